@@ -84,7 +84,7 @@ test-networks:
 	$(TEST) --no-parallel --filter NetworkTests
 
 # What moves bytes runs again in the other ways to move them. Routes that only change heads need not.
-HEADS_ONLY = (Access|Answer|Header|Rewrite|Split|Sticky|Example)FlowTests
+HEADS_ONLY = (Access|LocalResponse|Header|Rewrite|Split|Sticky|Example)FlowTests
 test-units:
 	nice Tests/apart $(TEST) --skip "ClusterTests|NetworkTests"
 	GWNODE_ENGINE=epoll nice Tests/apart $(TEST) --skip "$(HEADS_ONLY)" \

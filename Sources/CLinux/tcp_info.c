@@ -1,4 +1,4 @@
-// Apart from shims.c because the kernel's <linux/tcp.h>, which alone has the later fields of tcp_info, can not be
+// Apart from shims.c because the kernel's <linux/tcp.h>, which alone has the later fields of tcp_info, cannot be
 // included beside <netinet/tcp.h>.
 #include <linux/tcp.h>
 #include <netinet/in.h>

@@ -8,7 +8,7 @@ package struct AbstractUnixAddress {
     /// - Parameter name: The address, at most 107 bytes long.
     package init(_ name: String) { self.name = name }
 
-    package func with<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
+    package func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         let bytes = [0] + Array(name.utf8)

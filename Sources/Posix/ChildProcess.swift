@@ -8,19 +8,19 @@ package final class ChildProcess: Sendable {
         case exited(status: Int32)
         case killed(signal: Int32)
         /// The child was reaped elsewhere, so its exit status is lost.
-        case unseen
+        case unknown
 
         package var description: String {
             switch self {
             case .exited(let status): "exit status \(status)"
-            case .unseen: "unknown exit status"
+            case .unknown: "unknown exit status"
             case .killed(let signal): "signal \(signal) (\(String(cString: strsignal(signal))))"
             }
         }
     }
 
     package let pid: pid_t
-    private let ending = Mutex<Termination?>(nil)
+    private let termination = Mutex<Termination?>(nil)
 
     /// Spawns the program at `path` in a new process group. It inherits this process's environment, overridden by
     /// `environment`.
@@ -51,12 +51,12 @@ package final class ChildProcess: Sendable {
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
-        var none = sigset_t()
-        sigemptyset(&none)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        var all = sigset_t()
-        sigfillset(&all)
-        posix_spawnattr_setsigdefault(&attributes, &all)
+        var emptySet = sigset_t()
+        sigemptyset(&emptySet)
+        posix_spawnattr_setsigmask(&attributes, &emptySet)
+        var fullSet = sigset_t()
+        sigfillset(&fullSet)
+        posix_spawnattr_setsigdefault(&attributes, &fullSet)
         posix_spawnattr_setflags(
             &attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP))
 
@@ -64,23 +64,23 @@ package final class ChildProcess: Sendable {
         var argumentPointers: [UnsafeMutablePointer<CChar>?] = ([path] + arguments).map { strdup($0) } + [nil]
         var variablePointers: [UnsafeMutablePointer<CChar>?] = variables.map { strdup($0) } + [nil]
         defer { (argumentPointers + variablePointers).forEach { free($0) } }
-        var started: pid_t = 0
-        let code = posix_spawn(&started, path, &actions, &attributes, &argumentPointers, &variablePointers)
+        var childPID: pid_t = 0
+        let code = posix_spawn(&childPID, path, &actions, &attributes, &argumentPointers, &variablePointers)
         guard code == 0 else { throw SystemError("start", path, code: code) }
-        pid = started
+        pid = childPID
     }
 
     /// Signals the child. Does nothing once the child has been reaped, so a process that reuses the PID is never hit.
     package func signal(_ number: Int32) {
-        ending.withLock { ending in
-            if ending == nil { _ = kill(pid, number) }
+        termination.withLock { termination in
+            if termination == nil { _ = kill(pid, number) }
         }
     }
 
     /// Signals the child's whole process group. Does nothing once the child has been reaped.
     package func signalGroup(_ number: Int32) {
-        ending.withLock { ending in
-            if ending == nil { _ = kill(-pid, number) }
+        termination.withLock { termination in
+            if termination == nil { _ = kill(-pid, number) }
         }
     }
 
@@ -88,26 +88,26 @@ package final class ChildProcess: Sendable {
     package func poll() -> Termination? { reap(options: WNOHANG) }
 
     package func wait() -> Termination {
-        var information = siginfo_t()
+        var info = siginfo_t()
         // Wait without reaping (WNOWAIT), so that the lock stays free for `signal` meanwhile.
-        _ = retryingOnInterrupt { waitid(P_PID, id_t(pid), &information, WEXITED | WNOWAIT) }
+        _ = retryingOnInterrupt { waitid(P_PID, id_t(pid), &info, WEXITED | WNOWAIT) }
         return reap(options: 0)!
     }
 
     private func reap(options: Int32) -> Termination? {
-        ending.withLock { ending in
-            if let ending { return ending }
+        termination.withLock { termination in
+            if let termination { return termination }
             var status: Int32 = 0
             let result = retryingOnInterrupt { waitpid(pid, &status, options) }
             if result == 0 { return nil }
             if result != pid {
-                ending = .unseen
+                termination = .unknown
             } else if clinux_exited(status) {
-                ending = .exited(status: clinux_exit_status(status))
+                termination = .exited(status: clinux_exit_status(status))
             } else {
-                ending = .killed(signal: clinux_term_signal(status))
+                termination = .killed(signal: clinux_term_signal(status))
             }
-            return ending
+            return termination
         }
     }
 

@@ -4,16 +4,16 @@ import Glibc
 /// One end of a Unix socket pair whose datagrams can pass file descriptors to another process (SCM_RIGHTS).
 package final class DescriptorChannel: Sendable {
     /// The maximum size of one datagram.
-    package static let bytes = 128 << 10
+    package static let maxBytes = 128 << 10
     /// The maximum number of descriptors that one datagram can pass.
-    package static let descriptors = Int(CLINUX_PASSED)
+    package static let maxDescriptors = Int(CLINUX_PASSED)
 
     package enum ReceiveResult: Sendable {
         /// A datagram and the descriptors passed with it, which the receiver now owns.
         case datagram([UInt8], [Int32])
-        case nothing
+        case timedOut
         /// The other process has closed its end.
-        case end
+        case closed
     }
 
     private let descriptor: FileDescriptor
@@ -32,9 +32,9 @@ package final class DescriptorChannel: Sendable {
 
     /// Sends a datagram with duplicates of `descriptors`. Returns false if the other end is closed or the socket stays
     /// full for `timeout`.
-    package func send(_ bytes: [UInt8], _ descriptors: [Int32] = [], limit: Nanoseconds = .seconds(2)) -> Bool {
-        precondition(bytes.count <= Self.bytes && descriptors.count <= Self.descriptors, "datagram too large")
-        let deadline = Instant.now() + limit
+    package func send(_ bytes: [UInt8], _ descriptors: [Int32] = [], timeout: Nanoseconds = .seconds(2)) -> Bool {
+        precondition(bytes.count <= Self.maxBytes && descriptors.count <= Self.maxDescriptors, "datagram too large")
+        let deadline = Instant.now() + timeout
         while true {
             let count = retryingOnInterrupt {
                 clinux_send_passing(descriptor.raw, bytes, bytes.count, descriptors, descriptors.count)
@@ -45,20 +45,20 @@ package final class DescriptorChannel: Sendable {
     }
 
     package func receive(until deadline: Instant) -> ReceiveResult {
-        guard wait(for: POLLIN, until: deadline) else { return .nothing }
-        var bytes = [UInt8](repeating: 0, count: Self.bytes)
-        var descriptors = [Int32](repeating: -1, count: Self.descriptors)
-        var passed = 0
+        guard wait(for: POLLIN, until: deadline) else { return .timedOut }
+        var bytes = [UInt8](repeating: 0, count: Self.maxBytes)
+        var descriptors = [Int32](repeating: -1, count: Self.maxDescriptors)
+        var descriptorCount = 0
         let count = retryingOnInterrupt {
-            clinux_receive_passed(descriptor.raw, &bytes, bytes.count, &descriptors, &passed)
+            clinux_receive_passed(descriptor.raw, &bytes, bytes.count, &descriptors, &descriptorCount)
         }
-        if count > 0 { return .datagram(Array(bytes[..<count]), Array(descriptors[..<passed])) }
-        return count < 0 && errno == EAGAIN ? .nothing : .end
+        if count > 0 { return .datagram(Array(bytes[..<count]), Array(descriptors[..<descriptorCount])) }
+        return count < 0 && errno == EAGAIN ? .timedOut : .closed
     }
 
     private func wait(for events: Int32, until deadline: Instant) -> Bool {
-        var waiting = pollfd(fd: descriptor.raw, events: Int16(events), revents: 0)
-        let left = deadline == .distantFuture ? -1 : (deadline - Instant.now()).milliseconds.rounded(.up)
-        return retryingOnInterrupt { poll(&waiting, 1, Int32(clamping: Int(left))) } > 0
+        var pollFD = pollfd(fd: descriptor.raw, events: Int16(events), revents: 0)
+        let remaining = deadline == .distantFuture ? -1 : (deadline - Instant.now()).milliseconds.rounded(.up)
+        return retryingOnInterrupt { poll(&pollFD, 1, Int32(clamping: Int(remaining))) } > 0
     }
 }

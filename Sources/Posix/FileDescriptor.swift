@@ -18,7 +18,7 @@ package struct FileDescriptor: ~Copyable, Sendable {
     }
 
     /// Returns a close-on-exec duplicate of `raw` that the caller owns, or -1 on failure.
-    package static func copy(of raw: Int32) -> Int32 { fcntl(raw, F_DUPFD_CLOEXEC, 0) }
+    package static func duplicate(of raw: Int32) -> Int32 { fcntl(raw, F_DUPFD_CLOEXEC, 0) }
 
     deinit { _ = Glibc.close(raw) }
 }

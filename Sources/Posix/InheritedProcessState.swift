@@ -5,20 +5,22 @@ import Glibc
 /// signals.
 package enum InheritedProcessState {
     /// The signals that a parent ignores on purpose, as shells do for background jobs and as nohup(1) does.
-    private static let meant: Set<Int32> = [SIGHUP, SIGINT, SIGQUIT, SIGTSTP, SIGTTIN, SIGTTOU]
+    private static let deliberatelyIgnored: Set<Int32> = [SIGHUP, SIGINT, SIGQUIT, SIGTSTP, SIGTTIN, SIGTTOU]
 
     /// Resets standard descriptors and signal handling. Call this before opening or starting anything.
     ///
     /// Closed standard descriptors are opened on /dev/null. Otherwise the next file or socket would get that number and
     /// receive output meant for the terminal or the log. All signals are unblocked, and only the deliberately ignored
     /// ones stay ignored: a process that ignores SIGCHLD never learns the exit status of its children.
-    package static func shed() {
+    package static func reset() {
         var opened: Int32
         repeat { opened = open("/dev/null", O_RDWR) } while 0...STDERR_FILENO ~= opened
         if opened >= 0 { close(opened) }
-        for number in 1...SIGSYS where !meant.contains(number) && clinux_ignores(number) { _ = signal(number, SIG_DFL) }
-        var none = sigset_t()
-        sigemptyset(&none)
-        pthread_sigmask(SIG_SETMASK, &none, nil)
+        for number in 1...SIGSYS where !deliberatelyIgnored.contains(number) && clinux_ignores(number) {
+            _ = signal(number, SIG_DFL)
+        }
+        var emptySet = sigset_t()
+        sigemptyset(&emptySet)
+        pthread_sigmask(SIG_SETMASK, &emptySet, nil)
     }
 }

@@ -12,17 +12,17 @@ package enum LatencyBuckets {
         let exponent = 63 - duration.count.leadingZeroBitCount
         if exponent < firstExponent { return 0 }
         if exponent >= endExponent { return count - 1 }
-        let part = Int(duration.count >> UInt64(exponent - bucketsPerOctaveLog2)) & (1 << bucketsPerOctaveLog2 - 1)
-        return 1 + (exponent - firstExponent) << bucketsPerOctaveLog2 + part
+        let subBucket = Int(duration.count >> UInt64(exponent - bucketsPerOctaveLog2)) & (1 << bucketsPerOctaveLog2 - 1)
+        return 1 + (exponent - firstExponent) << bucketsPerOctaveLog2 + subBucket
     }
 
     /// Returns the exclusive upper bound of a bucket, or nil for the overflow bucket.
-    package static func bound(_ index: Int) -> Nanoseconds? {
+    package static func upperBound(_ index: Int) -> Nanoseconds? {
         if index == 0 { return Nanoseconds(1 << UInt64(firstExponent)) }
         if index >= count - 1 { return nil }
-        let (octave, part) = (index - 1).quotientAndRemainder(dividingBy: 1 << bucketsPerOctaveLog2)
-        let parts = UInt64(1 << bucketsPerOctaveLog2 + part + 1)
-        return Nanoseconds(parts << UInt64(octave + firstExponent - bucketsPerOctaveLog2))
+        let (octave, subBucket) = (index - 1).quotientAndRemainder(dividingBy: 1 << bucketsPerOctaveLog2)
+        let subBuckets = UInt64(1 << bucketsPerOctaveLog2 + subBucket + 1)
+        return Nanoseconds(subBuckets << UInt64(octave + firstExponent - bucketsPerOctaveLog2))
     }
 }
 
@@ -68,15 +68,15 @@ package struct LatencyHistogram: Equatable, Sendable {
 
     /// Returns the lowest bucket bound that at least `fraction` (0 to 1) of the samples are below, or nil if the
     /// histogram is empty.
-    package func quantile(_ share: Double) -> Nanoseconds? {
+    package func quantile(_ fraction: Double) -> Nanoseconds? {
         let total = total
         guard total > 0 else { return nil }
-        let wanted = max(1, UInt64((Double(total) * share).rounded(.up)))
-        var seen: UInt64 = 0
+        let rank = max(1, UInt64((Double(total) * fraction).rounded(.up)))
+        var cumulative: UInt64 = 0
         for (index, count) in counts.enumerated() {
-            seen += count
-            if seen >= wanted { return LatencyBuckets.bound(index) ?? LatencyBuckets.bound(index - 1) }
+            cumulative += count
+            if cumulative >= rank { return LatencyBuckets.upperBound(index) ?? LatencyBuckets.upperBound(index - 1) }
         }
-        return LatencyBuckets.bound(counts.count - 2)
+        return LatencyBuckets.upperBound(counts.count - 2)
     }
 }

@@ -38,16 +38,16 @@ package enum Log {
     private static let capacity = 4096
     private static let queue = Mutex(Queue())
     /// This lock is held while a batch is written, so that lines are neither interleaved nor reordered.
-    private static let output = Mutex(())
-    private static let patience = Nanoseconds.seconds(1)
+    private static let outputLock = Mutex(())
+    private static let flushTimeout = Nanoseconds.seconds(1)
     /// The `Instant`, in nanoseconds, at which writes stop waiting for a slow reader.
-    private static let endOfPatience = Atomic<UInt64>(.max)
-    private static let minimum = Atomic<Int>(Level.info.rawValue)
+    private static let flushDeadline = Atomic<UInt64>(.max)
+    private static let minimumLevel = Atomic<Int>(Level.info.rawValue)
     private static let format = Mutex(LogFormat.text)
     private static let wake = Result { () throws(SystemError) in try Mailbox<Void>(capacity: 1) }
 
     /// Sets the minimum level to log. Nil disables logging, which simulated nodes use.
-    package static func setLevel(_ level: Level?) { minimum.store(level?.rawValue ?? .max, ordering: .relaxed) }
+    package static func setLevel(_ level: Level?) { minimumLevel.store(level?.rawValue ?? .max, ordering: .relaxed) }
 
     /// Sets the log format of this process and exports it to child processes, which adopt it with `inheritFormat`.
     package static func setFormat(_ format: LogFormat) {
@@ -91,12 +91,12 @@ package enum Log {
     /// Writes all queued lines synchronously, waiting at most `flushTimeout` for a slow reader. Call this just before
     /// the process exits.
     package static func flush() {
-        endOfPatience.store((Instant.now() + patience).nanoseconds, ordering: .relaxed)
+        flushDeadline.store((Instant.now() + flushTimeout).nanoseconds, ordering: .relaxed)
         writeQueued()
     }
 
     private static func writeQueued() {
-        output.withLock { _ in
+        outputLock.withLock { _ in
             while let batch = takeBatch() { emit(batch) }
         }
     }
@@ -104,7 +104,7 @@ package enum Log {
     private static func write(
         _ level: Level, _ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField]
     ) {
-        guard level.rawValue >= minimum.load(ordering: .relaxed) else { return }
+        guard level.rawValue >= minimumLevel.load(ordering: .relaxed) else { return }
         let line = line(level, message(), fields())
         let mustStart = queue.withLock { queue -> Bool in
             if queue.lines.count < capacity { queue.lines.append(line) } else { queue.dropped += 1 }
@@ -147,20 +147,20 @@ package enum Log {
         text.withUTF8 { bytes in
             var rest = UnsafeRawBufferPointer(bytes)[...]
             while !rest.isEmpty {
-                guard waitForReader() else { return }
+                guard waitUntilWritable() else { return }
                 // A writable pipe accepts PIPE_BUF bytes without blocking.
-                let part = UnsafeRawBufferPointer(rebasing: rest.prefix(Int(PIPE_BUF)))
-                let written = retryingOnInterrupt { Glibc.write(STDERR_FILENO, part.baseAddress!, part.count) }
+                let chunk = UnsafeRawBufferPointer(rebasing: rest.prefix(Int(PIPE_BUF)))
+                let written = retryingOnInterrupt { Glibc.write(STDERR_FILENO, chunk.baseAddress!, chunk.count) }
                 guard written > 0 else { return }
                 rest = rest.dropFirst(written)
             }
         }
     }
 
-    private static func waitForReader() -> Bool {
-        var waiting = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
-        while poll(&waiting, 1, 100) <= 0 {
-            if Instant.now().nanoseconds >= endOfPatience.load(ordering: .relaxed) { return false }
+    private static func waitUntilWritable() -> Bool {
+        var pollFD = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
+        while poll(&pollFD, 1, 100) <= 0 {
+            if Instant.now().nanoseconds >= flushDeadline.load(ordering: .relaxed) { return false }
         }
         return true
     }

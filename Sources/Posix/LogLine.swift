@@ -72,7 +72,7 @@ package enum LogField: Sendable {
         let (name, value) = parts
         switch value {
         case .number(let digits): return "\(name)=\(digits)"
-        case .text(let text): return "\(name)=\(LogLine.bare(text) ? text : LogLine.quoted(text))"
+        case .text(let text): return "\(name)=\(LogLine.needsNoQuotes(text) ? text : LogLine.quoted(text))"
         }
     }
 
@@ -123,7 +123,7 @@ package enum LogLine {
     }
 
     /// Returns whether `text` can be written as a logfmt value without quotes.
-    fileprivate static func bare(_ text: String) -> Bool {
+    fileprivate static func needsNoQuotes(_ text: String) -> Bool {
         !text.isEmpty
             && text.utf8.allSatisfy {
                 0x21...0x7e ~= $0 && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "=") && $0 != UInt8(ascii: "\\")

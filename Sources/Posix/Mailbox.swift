@@ -10,7 +10,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
         var isSignalled = false
     }
 
-    private let waiting = Mutex(Queue())
+    private let queue = Mutex(Queue())
     private let wake: WakeEvent
     private let capacity: Int
 
@@ -25,49 +25,49 @@ package final class Mailbox<Message: Sendable>: Sendable {
     /// Queues a message and wakes the owning thread. Returns false and drops the message if the mailbox is full.
     @discardableResult
     package func post(_ message: Message) -> Bool {
-        guard postQuietly(message) else { return false }
+        guard postWithoutWaking(message) else { return false }
         wakeOwner()
         return true
     }
 
     /// Posts a message that must not be dropped, yielding the CPU until the mailbox has capacity.
-    package func insist(on message: Message) {
+    package func post(blocking message: Message) {
         while !post(message) { sched_yield() }
     }
 
     /// Queues a message without waking the owning thread, so that it can handle a whole batch after `wakeOwner`.
     /// Returns false if the mailbox is full.
     @discardableResult
-    package func postQuietly(_ message: Message) -> Bool {
-        waiting.withLock { waiting in
-            if waiting.messages.count >= capacity { return false }
-            waiting.messages.append(message)
+    package func postWithoutWaking(_ message: Message) -> Bool {
+        queue.withLock { queue in
+            if queue.messages.count >= capacity { return false }
+            queue.messages.append(message)
             return true
         }
     }
 
     /// Wakes the owning thread if messages are waiting. Call this after `postWithoutWaking`.
     package func wakeOwner() {
-        let isNeeded = waiting.withLock { waiting in
-            defer { waiting.isSignalled = !waiting.messages.isEmpty }
-            return !waiting.isSignalled && !waiting.messages.isEmpty
+        let needsWakeup = queue.withLock { queue in
+            defer { queue.isSignalled = !queue.messages.isEmpty }
+            return !queue.isSignalled && !queue.messages.isEmpty
         }
-        if isNeeded { wake.signal() }
+        if needsWakeup { wake.signal() }
     }
 
     /// Blocks until a message is waiting or `deadline` passes. Spurious wakeups are possible.
     package func wait(until deadline: Instant = .distantFuture) {
-        var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        let pause = deadline == .distantFuture ? -1 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
-        _ = poll(&waiting, 1, Int32(pause))
+        var pollFD = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        let timeout = deadline == .distantFuture ? -1 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
+        _ = poll(&pollFD, 1, Int32(timeout))
     }
 
     /// Removes and returns all waiting messages in the order in which they were posted.
     package func drain() -> [Message] {
         wake.clear()
-        return waiting.withLock { waiting in
-            let all = waiting.messages
-            waiting = Queue()
+        return queue.withLock { queue in
+            let all = queue.messages
+            queue = Queue()
             return all
         }
     }

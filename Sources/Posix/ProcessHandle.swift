@@ -19,16 +19,16 @@ package final class ProcessHandle: Sendable {
     package func signal(_ number: Int32) { _ = clinux_pidfd_signal(descriptor.raw, number) }
 
     /// Returns whether the process has a pending SIGKILL or its main thread has exited.
-    package static func isEnding(_ pid: pid_t) -> Bool {
+    package static func isTerminating(_ pid: pid_t) -> Bool {
         guard let status = try? readFile("/proc/\(pid)/status", limit: 65536) else { return false }
         let lines = String(decoding: status, as: UTF8.self).split(separator: "\n")
-        let signals = lines.first { $0.hasPrefix("ShdPnd:") }.flatMap { UInt64($0.suffix(16), radix: 16) } ?? 0
-        return signals & 1 << UInt64(SIGKILL - 1) != 0 || lines.contains { $0.hasPrefix("State:\tZ") }
+        let pendingSignals = lines.first { $0.hasPrefix("ShdPnd:") }.flatMap { UInt64($0.suffix(16), radix: 16) } ?? 0
+        return pendingSignals & 1 << UInt64(SIGKILL - 1) != 0 || lines.contains { $0.hasPrefix("State:\tZ") }
     }
 
-    package func hasEnded(by deadline: Instant) -> Bool {
-        var waiting = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
-        let left = Int32(clamping: Int((deadline - Instant.now()).milliseconds.rounded(.up)))
-        return retryingOnInterrupt { poll(&waiting, 1, left) } > 0
+    package func waitForExit(until deadline: Instant) -> Bool {
+        var pollFD = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
+        let remaining = Int32(clamping: Int((deadline - Instant.now()).milliseconds.rounded(.up)))
+        return retryingOnInterrupt { poll(&pollFD, 1, remaining) } > 0
     }
 }

@@ -22,8 +22,8 @@ package enum ProgramCode {
             guard fields.count == 6 else { return nil }
             let file = fields[5].drop { $0 == " " }
             guard file.hasPrefix("/") else { return nil }
-            let isBeginning = files.insert(file).inserted && UInt(fields[2], radix: 16) == 0
-            guard fields[1] == "r-xp" || fields[1] == "r--p" && isBeginning else { return nil }
+            let isFileStart = files.insert(file).inserted && UInt(fields[2], radix: 16) == 0
+            guard fields[1] == "r-xp" || fields[1] == "r--p" && isFileStart else { return nil }
             let bounds = fields[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
             return bounds.count == 2 && bounds[0] < bounds[1] ? bounds[0]..<bounds[1] : nil
         }

@@ -3,47 +3,47 @@ import Synchronization
 /// A lock-free latency histogram with one writing thread and any number of readers. A reader may see a sample in the
 /// sum before it appears in its bucket.
 package final class SharedHistogram: @unchecked Sendable {
-    private let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
     package init() {
-        cells = .allocate(capacity: HistogramCounters.count)
-        for index in 0..<HistogramCounters.count { (cells + index).initialize(to: Atomic(0)) }
+        counters = .allocate(capacity: HistogramCounters.count)
+        for index in 0..<HistogramCounters.count { (counters + index).initialize(to: Atomic(0)) }
     }
 
     deinit {
-        cells.deinitialize(count: HistogramCounters.count)
-        cells.deallocate()
+        counters.deinitialize(count: HistogramCounters.count)
+        counters.deallocate()
     }
 
     /// Records a sample. Only one thread may call this at a time.
-    package func record(_ duration: Nanoseconds) { HistogramCounters(cells).record(duration) }
+    package func record(_ duration: Nanoseconds) { HistogramCounters(counters).record(duration) }
 
-    package var snapshot: LatencyHistogram { HistogramCounters(cells).snapshot }
+    package var snapshot: LatencyHistogram { HistogramCounters(counters).snapshot }
 }
 
 /// A view of the counters of a single-writer histogram in memory that the caller owns. The sum in nanoseconds comes
 /// first, followed by the buckets.
 package struct HistogramCounters {
     package static let count = 1 + LatencyBuckets.count
-    private let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
     /// - Parameter counters: A pointer to `count` initialized counters.
-    package init(_ cells: UnsafeMutablePointer<Atomic<UInt64>>) { self.cells = cells }
+    package init(_ counters: UnsafeMutablePointer<Atomic<UInt64>>) { self.counters = counters }
 
     package func record(_ duration: Nanoseconds) {
-        Self.increase(cells, by: duration.count)
-        Self.increase(cells + 1 + LatencyBuckets.index(of: duration), by: 1)
+        Self.increase(counters, by: duration.count)
+        Self.increase(counters + 1 + LatencyBuckets.index(of: duration), by: 1)
     }
 
     package var snapshot: LatencyHistogram {
-        let sum = Nanoseconds(cells.pointee.load(ordering: .relaxed))
-        let counts = (0..<LatencyBuckets.count).map { cells[1 + $0].load(ordering: .relaxed) }
+        let sum = Nanoseconds(counters.pointee.load(ordering: .relaxed))
+        let counts = (0..<LatencyBuckets.count).map { counters[1 + $0].load(ordering: .relaxed) }
         return LatencyHistogram(counts: counts, sum: sum)
     }
 
     /// Adds with a plain load and store. There is only one writer, so a locked instruction is unnecessary.
     @inline(__always)
-    private static func increase(_ cell: UnsafeMutablePointer<Atomic<UInt64>>, by amount: UInt64) {
-        cell.pointee.store(cell.pointee.load(ordering: .relaxed) &+ amount, ordering: .relaxed)
+    private static func increase(_ counter: UnsafeMutablePointer<Atomic<UInt64>>, by amount: UInt64) {
+        counter.pointee.store(counter.pointee.load(ordering: .relaxed) &+ amount, ordering: .relaxed)
     }
 }

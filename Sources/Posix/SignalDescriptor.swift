@@ -21,17 +21,17 @@ package struct SignalDescriptor: ~Copyable, Sendable {
     package var raw: Int32 { descriptor.raw }
 
     /// Waits for a signal and consumes it. Returns false if none arrives in time.
-    package borrowing func arrives(withinMilliseconds limit: Int32) -> Bool {
-        var waiting = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
-        return poll(&waiting, 1, limit) > 0 && next() != nil
+    package borrowing func waitForSignal(withinMilliseconds timeout: Int32) -> Bool {
+        var pollFD = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
+        return poll(&pollFD, 1, timeout) > 0 && next() != nil
     }
 
     /// Consumes and returns the next pending signal, or returns nil if there is none.
     package borrowing func next() -> Int32? {
-        var information = signalfd_siginfo()
+        var info = signalfd_siginfo()
         let size = MemoryLayout<signalfd_siginfo>.size
-        guard read(descriptor.raw, &information, size) == size else { return nil }
-        return Int32(information.ssi_signo)
+        guard read(descriptor.raw, &info, size) == size else { return nil }
+        return Int32(info.ssi_signo)
     }
 }
 

@@ -7,9 +7,9 @@ package enum Socket {
         package let rawValue: Int
         package init(rawValue: Int) { self.rawValue = rawValue }
         /// Lets several sockets share the port, with the kernel distributing connections among them (SO_REUSEPORT).
-        package static let sharedPort = ListenOptions(rawValue: 1)
+        package static let reusePort = ListenOptions(rawValue: 1)
         /// Allows binding to an address that is not yet assigned to this machine (IP_FREEBIND).
-        package static let addressMayComeLater = ListenOptions(rawValue: 2)
+        package static let freeBind = ListenOptions(rawValue: 2)
     }
 
     package static func listen(
@@ -17,8 +17,8 @@ package enum Socket {
     ) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family)
         try set(socket.raw, SOL_SOCKET, SO_REUSEADDR, 1)
-        if options.contains(.sharedPort) { try set(socket.raw, SOL_SOCKET, SO_REUSEPORT, 1) }
-        if options.contains(.addressMayComeLater) { try set(socket.raw, Int32(IPPROTO_IP), IP_FREEBIND, 1) }
+        if options.contains(.reusePort) { try set(socket.raw, SOL_SOCKET, SO_REUSEPORT, 1) }
+        if options.contains(.freeBind) { try set(socket.raw, Int32(IPPROTO_IP), IP_FREEBIND, 1) }
         if !address.ip.isIPv4 && !address.ip.isUnspecified {
             try set(socket.raw, Int32(IPPROTO_IPV6), IPV6_V6ONLY, 1)
         }
@@ -56,12 +56,12 @@ package enum Socket {
     }
 
     private static func address(
-        _ ask: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32
+        _ query: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32
     ) -> SocketAddress? {
         var storage = sockaddr_storage()
         var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
         let result = withUnsafeMutablePointer(to: &storage) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { ask($0, &length) }
+            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { query($0, &length) }
         }
         return result == 0 ? SocketAddress(storage) : nil
     }
@@ -114,12 +114,12 @@ package enum Socket {
 
     /// Limits the unsent data that the kernel buffers for the connection (TCP_NOTSENT_LOWAT). Without a limit it
     /// buffers up to 4 MB, and a few hundred slow readers exhaust the machine's shared TCP memory (tcp_mem).
-    package static func limitUnsent(_ descriptor: Int32) {
+    package static func limitUnsentBytes(_ descriptor: Int32) {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, 128 << 10)
     }
 
     /// Makes `close` send RST, which frees all resources at once and avoids TIME_WAIT.
-    package static func resetWhenClosed(_ descriptor: Int32) {
+    package static func resetOnClose(_ descriptor: Int32) {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
@@ -133,21 +133,22 @@ package enum Socket {
     package static func enlarge(
         _ descriptor: Int32, _ buffer: Buffer, toHold bytes: Int
     ) throws(SystemError) {
-        let (forced, ordinary) =
+        let (forced, unprivileged) =
             switch buffer {
             case .sending: (SO_SNDBUFFORCE, SO_SNDBUF)
             case .receiving: (SO_RCVBUFFORCE, SO_RCVBUF)
             }
         do throws(SystemError) { try set(descriptor, SOL_SOCKET, forced, Int32(bytes)) } catch {
-            try set(descriptor, SOL_SOCKET, ordinary, Int32(bytes))
+            try set(descriptor, SOL_SOCKET, unprivileged, Int32(bytes))
         }
     }
 
     /// Sends RST and terminates the connection immediately, even if other descriptors refer to it (connect(2) with
     /// AF_UNSPEC).
     package static func abort(_ descriptor: Int32) {
-        var nowhere = sockaddr(sa_family: sa_family_t(AF_UNSPEC), sa_data: (0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0))
-        _ = connect(descriptor, &nowhere, socklen_t(MemoryLayout<sockaddr>.size))
+        var unspecified = sockaddr(
+            sa_family: sa_family_t(AF_UNSPEC), sa_data: (0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0))
+        _ = connect(descriptor, &unspecified, socklen_t(MemoryLayout<sockaddr>.size))
     }
 
     /// Lets the socket use non-local addresses (IP_TRANSPARENT in ip(7)). Requires CAP_NET_ADMIN.
@@ -178,7 +179,7 @@ package enum Socket {
         guard result == 0 else { throw SystemError("attach a socket filter") }
     }
 
-    static func ignoreArrivals(_ descriptor: Int32) throws(SystemError) {
+    static func dropIncomingPackets(_ descriptor: Int32) throws(SystemError) {
         try attachFilter(descriptor, [sock_filter(code: UInt16(BPF_RET | BPF_K), jt: 0, jf: 0, k: 0)])
     }
 

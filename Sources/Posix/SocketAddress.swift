@@ -15,14 +15,14 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Parses a numeric address. Host names are not resolved.
     package init?(_ text: String) {
-        var four = in_addr()
-        if inet_pton(AF_INET, text, &four) == 1 {
-            self.init(v4: UInt32(bigEndian: four.s_addr))
+        var ipv4 = in_addr()
+        if inet_pton(AF_INET, text, &ipv4) == 1 {
+            self.init(v4: UInt32(bigEndian: ipv4.s_addr))
             return
         }
-        var six = in6_addr()
-        guard inet_pton(AF_INET6, text, &six) == 1 else { return nil }
-        let words = withUnsafeBytes(of: &six) {
+        var ipv6 = in6_addr()
+        guard inet_pton(AF_INET6, text, &ipv6) == 1 else { return nil }
+        let words = withUnsafeBytes(of: &ipv6) {
             ($0.loadUnaligned(as: UInt64.self), $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
         }
         self.init(high: UInt64(bigEndian: words.0), low: UInt64(bigEndian: words.1))
@@ -38,15 +38,15 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         if isIPv4 {
-            var four = in_addr(s_addr: v4.bigEndian)
-            inet_ntop(AF_INET, &four, &text, socklen_t(text.count))
+            var ipv4 = in_addr(s_addr: v4.bigEndian)
+            inet_ntop(AF_INET, &ipv4, &text, socklen_t(text.count))
         } else {
-            var six = in6_addr()
-            withUnsafeMutableBytes(of: &six) {
+            var ipv6 = in6_addr()
+            withUnsafeMutableBytes(of: &ipv6) {
                 $0.storeBytes(of: high.bigEndian, as: UInt64.self)
                 $0.storeBytes(of: low.bigEndian, toByteOffset: 8, as: UInt64.self)
             }
-            inet_ntop(AF_INET6, &six, &text, socklen_t(text.count))
+            inet_ntop(AF_INET6, &ipv6, &text, socklen_t(text.count))
         }
         return text.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
     }

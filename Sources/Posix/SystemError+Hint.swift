@@ -2,11 +2,11 @@ import Glibc
 
 extension SystemError {
     /// A short suggestion of how the operator can fix this error, to be appended to the error message.
-    package var cure: String {
+    package var hint: String {
         switch code {
         case EADDRINUSE: "stop the program that uses it (see `ss -lxtnp`), or choose another address, port or path"
         case EADDRNOTAVAIL: "use an address of this machine (see `ip address`)"
-        case EACCES, EPERM: isAboutPort ? privilegeCure : "give this user permission to access it"
+        case EACCES, EPERM: isPortBindError ? privilegedPortHint : "give this user permission to access it"
         case EMFILE, ENFILE: "raise the limit of open files (`ulimit -n`)"
         case ENOTSOCK: "the file is not a socket: remove it, or choose another path"
         case ENOENT: "check the path"
@@ -20,7 +20,7 @@ extension SystemError {
         }
     }
 
-    private var isAboutPort: Bool { operation == "bind" && SocketAddress(subject) != nil }
+    private var isPortBindError: Bool { operation == "bind" && SocketAddress(subject) != nil }
 
-    private var privilegeCure: String { "use a port above 1023, or give the process CAP_NET_BIND_SERVICE" }
+    private var privilegedPortHint: String { "use a port above 1023, or give the process CAP_NET_BIND_SERVICE" }
 }

@@ -21,8 +21,8 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 
     package var description: String {
-        let what = subject.isEmpty ? operation : "\(operation) \(subject)"
-        return "\(what): \(SystemError.message(for: code))"
+        let context = subject.isEmpty ? operation : "\(operation) \(subject)"
+        return "\(context): \(SystemError.message(for: code))"
     }
 }
 

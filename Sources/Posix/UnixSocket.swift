@@ -5,7 +5,7 @@ import Glibc
 /// close-on-exec.
 package enum UnixSocket {
     /// The size of `sun_path` minus the terminating NUL byte.
-    package static let longestPath = 107
+    package static let maxPathLength = 107
 
     /// The mode and ownership of a socket file. Connecting requires write permission on the file.
     package struct Permissions: Sendable {
@@ -24,7 +24,7 @@ package enum UnixSocket {
     /// Creates the socket file and applies `permissions` before any client can connect. A stale socket left by a dead
     /// process is replaced. A socket that is still listening, or a file of another type, causes an error.
     package static func listen(
-        on path: String, rights: Permissions, backlog: Int32 = 4096
+        on path: String, permissions: Permissions, backlog: Int32 = 4096
     ) throws(SystemError) -> FileDescriptor {
         let socket = try open()
         if !bind(socket.raw, to: path) {
@@ -33,12 +33,12 @@ package enum UnixSocket {
             guard bind(socket.raw, to: path) else { throw SystemError("bind", path) }
         }
         do throws(SystemError) {
-            if rights.owner != nil || rights.group != nil {
-                guard chown(path, rights.owner ?? .max, rights.group ?? .max) == 0 else {
+            if permissions.owner != nil || permissions.group != nil {
+                guard chown(path, permissions.owner ?? .max, permissions.group ?? .max) == 0 else {
                     throw SystemError("change the owner of", path)
                 }
             }
-            guard chmod(path, rights.mode) == 0 else { throw SystemError("change the mode of", path) }
+            guard chmod(path, permissions.mode) == 0 else { throw SystemError("change the mode of", path) }
             guard Glibc.listen(socket.raw, backlog) == 0 else { throw SystemError("listen on", path) }
         } catch {
             unlink(path)
@@ -88,7 +88,7 @@ package enum UnixSocket {
         _ path: String, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
     ) -> Result {
         let bytes = Array(path.utf8)
-        precondition(bytes.count <= longestPath, "the path is too long for a socket")
+        precondition(bytes.count <= maxPathLength, "the path is too long for a socket")
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: bytes) }

@@ -12,15 +12,15 @@ package enum ApplicationProtocol: Equatable, Sendable {
         /// Offers HTTP/2 and HTTP/1.1, in that order of preference.
         case both
         /// Offers only `acme-tls/1`, as an ACME server does to validate a tls-alpn-01 challenge (RFC 8737).
-        case challenge
+        case acmeChallenge
 
         /// The protocol names in ALPN wire format, each prefixed with its length.
-        fileprivate var list: StaticString {
+        fileprivate var wireFormat: StaticString {
             switch self {
             case .none: ""
             case .http2: "\u{02}h2"
             case .both: "\u{02}h2\u{08}http/1.1"
-            case .challenge: "\u{0a}acme-tls/1"
+            case .acmeChallenge: "\u{0a}acme-tls/1"
             }
         }
     }
@@ -36,7 +36,7 @@ package enum ApplicationProtocol: Equatable, Sendable {
     }
 
     /// Returns the protocol that ALPN selected on the connection, or nil if none was negotiated.
-    static func chosen(by ssl: OpaquePointer) -> ApplicationProtocol? {
+    static func negotiated(by ssl: OpaquePointer) -> ApplicationProtocol? {
         var name: UnsafePointer<UInt8>?
         var count: UInt32 = 0
         SSL_get0_alpn_selected(ssl, &name, &count)
@@ -46,7 +46,7 @@ package enum ApplicationProtocol: Equatable, Sendable {
 
 extension ApplicationProtocol.Offer {
     /// Sets the ALPN offer on a client connection. Returns false if OpenSSL runs out of memory.
-    func make(on ssl: OpaquePointer) -> Bool {
-        self == .none || SSL_set_alpn_protos(ssl, list.utf8Start, UInt32(list.utf8CodeUnitCount)) == 0
+    func apply(to ssl: OpaquePointer) -> Bool {
+        self == .none || SSL_set_alpn_protos(ssl, wireFormat.utf8Start, UInt32(wireFormat.utf8CodeUnitCount)) == 0
     }
 }

@@ -15,118 +15,122 @@ package final class BufferedTLSConnection {
 
     package private(set) var state = State.handshake
     /// The reason why the last call failed, described from the point of view of a TLS client.
-    package private(set) var serverFault: OutboundTLSFailure?
-    private let wire: SharedBIO
-    private let link: SSLHandle
-    private var unsent: [UInt8] = []
+    package private(set) var outboundFailure: OutboundTLSFailure?
+    private let bio: SharedBIO
+    private let connection: SSLHandle
+    private var pendingOutput: [UInt8] = []
 
     /// The maximum plaintext size of a TLS record (RFC 8446, section 5.1).
-    private static let recordBytes = 16 << 10
+    private static let maxRecordBytes = 16 << 10
     /// The bytes that a TLS record adds: header, content type and authentication tag (RFC 8446, section 5.2).
     private static let recordOverhead = 22
     /// The size of the output buffer, which must hold one handshake flight including its certificates.
-    private static let wireBytes = 64 << 10
+    private static let bioCapacity = 64 << 10
 
     /// Creates a mutual TLS connection between two nodes, or between an operator and a node.
     package init(_ context: ClusterTLSContext, _ role: Role) throws(TLSError) {
-        wire = try SharedBIO(capacity: Self.wireBytes)
-        guard let link = SSLHandle(role, of: context, on: wire) else {
-            throw .noted("cannot start TLS on a connection")
+        bio = try SharedBIO(capacity: Self.bioCapacity)
+        guard let connection = SSLHandle(role, of: context, on: bio) else {
+            throw .fromErrorQueue("cannot start TLS on a connection")
         }
-        self.link = link
+        self.connection = connection
     }
 
     /// Creates a client connection. `address` is the server's numeric IP address without a port.
-    package init(dialling address: String, as client: TLSClientContext, offering offer: ApplicationProtocol.Offer = .none)
+    package init(
+        connectingTo address: String, as client: TLSClientContext, offering offer: ApplicationProtocol.Offer = .none
+    )
         throws(TLSError)
     {
-        wire = try SharedBIO(capacity: Self.wireBytes)
-        guard let link = SSLHandle(dialling: address, as: client, on: wire, offering: offer) else {
-            throw .noted("cannot start TLS on a connection")
+        bio = try SharedBIO(capacity: Self.bioCapacity)
+        guard let connection = SSLHandle(connectingTo: address, as: client, on: bio, offering: offer) else {
+            throw .fromErrorQueue("cannot start TLS on a connection")
         }
-        self.link = link
+        self.connection = connection
     }
 
-    deinit { link.free() }
+    deinit { connection.free() }
 
     /// Starts the handshake. Only a client produces output at this point.
-    package func begin() throws(TLSError) {
-        defer { takeFromWire() }
-        try shakeHands()
+    package func startHandshake() throws(TLSError) {
+        defer { drainBIO() }
+        try continueHandshake()
     }
 
     /// Processes ciphertext from the peer and passes the decrypted data to `plaintext` in chunks. Call `takeOutput`
     /// afterwards even if this throws, because the output may contain an alert.
     package func receive(
-        _ bytes: UnsafeRawBufferPointer, into plainText: (UnsafeRawBufferPointer) -> Void
+        _ bytes: UnsafeRawBufferPointer, into plaintext: (UnsafeRawBufferPointer) -> Void
     ) throws(TLSError) {
-        wire.offer(bytes)
-        defer { takeFromWire() }
-        if state == .handshake { try shakeHands() }
-        if state == .open { try decrypt(plainText) }
+        bio.setInput(bytes)
+        defer { drainBIO() }
+        if state == .handshake { try continueHandshake() }
+        if state == .open { try decrypt(plaintext) }
     }
 
     /// Encrypts the data and queues it for `takeOutput`. The handshake must be complete.
-    package func send(_ plainText: [UInt8]) throws(TLSError) {
+    package func send(_ plaintext: [UInt8]) throws(TLSError) {
         precondition(state != .handshake, "nothing is sent before the other end is known")
-        var rest = plainText[...]
-        while !rest.isEmpty {
-            guard rest.prefix(Self.recordBytes).withUnsafeBytes(link.write) else { throw .noted("cannot encrypt") }
-            takeFromWire()
-            rest = rest.dropFirst(Self.recordBytes)
+        var remaining = plaintext[...]
+        while !remaining.isEmpty {
+            guard remaining.prefix(Self.maxRecordBytes).withUnsafeBytes(connection.write) else {
+                throw .fromErrorQueue("cannot encrypt")
+            }
+            drainBIO()
+            remaining = remaining.dropFirst(Self.maxRecordBytes)
         }
     }
 
     /// Passes the pending ciphertext, if any, to `body`, which must send it to the peer.
     package func takeOutput(_ body: (UnsafeRawBufferPointer) -> Void) {
-        if unsent.isEmpty { return }
-        unsent.withUnsafeBytes(body)
-        unsent = []
+        if pendingOutput.isEmpty { return }
+        pendingOutput.withUnsafeBytes(body)
+        pendingOutput = []
     }
 
     /// Returns an upper bound on the ciphertext size for a plaintext of the given size.
-    package static func wireBytes(of plainBytes: Int) -> Int {
-        plainBytes + (plainBytes / recordBytes + 1) * recordOverhead
+    package static func maxCiphertextBytes(for plaintextBytes: Int) -> Int {
+        plaintextBytes + (plaintextBytes / maxRecordBytes + 1) * recordOverhead
     }
 
-    package var applicationProtocol: ApplicationProtocol? { link.applicationProtocol }
+    package var applicationProtocol: ApplicationProtocol? { connection.applicationProtocol }
 
     /// The subjectAltName URIs of the peer's certificate. Empty until the certificate has been received.
-    package var peerURIs: [String] { link.peerURIs }
+    package var peerURIs: [String] { connection.peerURIs }
 
     /// Moves the BIO's output to `pendingOutput` and drops its input, which has been consumed or is no longer needed.
-    private func takeFromWire() {
-        wire.offer(UnsafeRawBufferPointer(start: nil, count: 0))
-        unsent += wire.output
-        wire.clear()
+    private func drainBIO() {
+        bio.setInput(UnsafeRawBufferPointer(start: nil, count: 0))
+        pendingOutput += bio.output
+        bio.clearOutput()
     }
 
-    private func shakeHands() throws(TLSError) {
-        switch link.shakeHands() {
+    private func continueHandshake() throws(TLSError) {
+        switch connection.continueHandshake() {
         case .done: state = .open
-        case .waits: break
-        case .failed: throw fail()
+        case .wantRead: break
+        case .failed: throw recordFailure()
         }
     }
 
-    private func decrypt(_ plainText: (UnsafeRawBufferPointer) -> Void) throws(TLSError) {
-        let end = withUnsafeTemporaryAllocation(byteCount: Self.recordBytes, alignment: 16) { buffer in
+    private func decrypt(_ plaintext: (UnsafeRawBufferPointer) -> Void) throws(TLSError) {
+        let result = withUnsafeTemporaryAllocation(byteCount: Self.maxRecordBytes, alignment: 16) { buffer in
             while true {
-                switch link.read(into: buffer) {
-                case .bytes(let count): plainText(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
-                case let end: return end
+                switch connection.read(into: buffer) {
+                case .bytes(let count): plaintext(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+                case let result: return result
                 }
             }
         }
-        switch end {
-        case .bytes, .nothing: break
-        case .end: state = .closed
-        case .failed: throw fail()
+        switch result {
+        case .bytes, .wantRead: break
+        case .closed: state = .closed
+        case .failed: throw recordFailure()
         }
     }
 
-    private func fail() -> TLSError {
-        serverFault = link.serverFault
-        return link.failure
+    private func recordFailure() -> TLSError {
+        outboundFailure = connection.outboundFailure
+        return connection.lastError
     }
 }

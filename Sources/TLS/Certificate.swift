@@ -9,16 +9,16 @@ package final class Certificate {
     deinit { X509_free(raw) }
 
     /// The URI entries of the certificate's subjectAltName extension.
-    package var uris: [String] { texts { gw_for_each_uri(raw, $0, $1) } }
+    package var uris: [String] { collectStrings { gw_for_each_uri(raw, $0, $1) } }
 
     /// The host names that the certificate covers: the DNS entries of its subjectAltName extension, or its common name
     /// if there are none.
-    package var serverNames: [String] { texts { gw_for_each_name(raw, $0, $1) } }
+    package var serverNames: [String] { collectStrings { gw_for_each_name(raw, $0, $1) } }
 
     private typealias Visitor =
         @convention(c) (UnsafePointer<UInt8>?, Int32, UnsafeMutableRawPointer?) -> Void
 
-    private func texts(_ forEach: (@escaping Visitor, UnsafeMutableRawPointer) -> Void) -> [String] {
+    private func collectStrings(_ forEach: (@escaping Visitor, UnsafeMutableRawPointer) -> Void) -> [String] {
         var texts: [String] = []
         withUnsafeMutablePointer(to: &texts) { list in
             forEach(
@@ -32,39 +32,40 @@ package final class Certificate {
     }
 
     /// The time at which the certificate expires, in seconds since the Unix epoch.
-    package var expirySeconds: Int { Self.seconds(X509_get0_notAfter(raw)) }
+    package var notAfterSeconds: Int { Self.seconds(X509_get0_notAfter(raw)) }
 
     /// The time at which the certificate becomes valid, in seconds since the Unix epoch.
-    var startSeconds: Int { Self.seconds(X509_get0_notBefore(raw)) }
+    var notBeforeSeconds: Int { Self.seconds(X509_get0_notBefore(raw)) }
 
-    private static func seconds(_ moment: UnsafePointer<ASN1_TIME>?) -> Int {
+    private static func seconds(_ asn1Time: UnsafePointer<ASN1_TIME>?) -> Int {
         var time = tm()
-        guard ASN1_TIME_to_tm(moment, &time) == 1 else { return 0 }
+        guard ASN1_TIME_to_tm(asn1Time, &time) == 1 else { return 0 }
         return timegm(&time)
     }
 
-    package var text: [UInt8] { MemoryBIO.bytes { PEM_write_bio_X509($0, raw) } }
+    package var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_X509($0, raw) } }
 
     /// Parses the certificates of a PEM file in order, up to the first one that is malformed. Throws if there is no
     /// valid certificate at the start.
-    package static func readAll(_ text: [UInt8]) throws(TLSError) -> [Certificate] {
-        let (all, flaw) = scan(text)
+    package static func readAll(_ pem: [UInt8]) throws(TLSError) -> [Certificate] {
+        let (all, parseError) = scan(pem)
         if !all.isEmpty { return all }
-        throw PEMDiagnostics.failure(in: text, wanted: .certificate) ?? flaw ?? TLSError("not a PEM certificate")
+        throw PEMDiagnostics.diagnose(in: pem, expected: .certificate) ?? parseError
+            ?? TLSError("not a PEM certificate")
     }
 
     /// Returns the error at which `readAll` stops early, or nil if every certificate in the PEM text can be parsed.
-    package static func flaw(in text: [UInt8]) -> TLSError? { scan(text).flaw }
+    package static func parseError(in pem: [UInt8]) -> TLSError? { scan(pem).flaw }
 
-    private static func scan(_ text: [UInt8]) -> (certificates: [Certificate], flaw: TLSError?) {
+    private static func scan(_ pem: [UInt8]) -> (certificates: [Certificate], flaw: TLSError?) {
         var all: [Certificate] = []
         ERR_clear_error()
-        MemoryBIO.reading(text) { bio in
+        MemoryBIO.reading(pem) { bio in
             while let raw = PEM_read_bio_X509(bio, nil, nil, nil) { all.append(Certificate(owning: raw)) }
         }
-        let isWhole = gw_is_end_of_pem(ERR_peek_last_error()) == 1
-        let flaw = TLSError.noted("cannot read certificate \(all.count + 1) in the file")
-        return (all, isWhole ? nil : flaw)
+        let reachedEnd = gw_is_end_of_pem(ERR_peek_last_error()) == 1
+        let parseError = TLSError.fromErrorQueue("cannot read certificate \(all.count + 1) in the file")
+        return (all, reachedEnd ? nil : parseError)
     }
 }
 
@@ -76,20 +77,20 @@ package final class PrivateKey {
     deinit { EVP_PKEY_free(raw) }
 
     /// Generates a new key on the curve P-256.
-    package static func make() throws(TLSError) -> PrivateKey {
-        guard let raw = gw_new_key() else { throw .noted("cannot create a key") }
+    package static func generate() throws(TLSError) -> PrivateKey {
+        guard let raw = gw_new_key() else { throw .fromErrorQueue("cannot create a key") }
         return PrivateKey(owning: raw)
     }
 
     /// The private key in PEM, without a passphrase.
-    package var text: [UInt8] { MemoryBIO.bytes { PEM_write_bio_PrivateKey($0, raw, nil, nil, 0, nil, nil) } }
+    package var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_PrivateKey($0, raw, nil, nil, 0, nil, nil) } }
 
-    package static func read(_ text: [UInt8]) throws(TLSError) -> PrivateKey {
+    package static func read(_ pem: [UInt8]) throws(TLSError) -> PrivateKey {
         // The callback refuses to supply a passphrase. Without it, OpenSSL would prompt for one on the terminal.
-        let raw = MemoryBIO.reading(text) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
+        let raw = MemoryBIO.reading(pem) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
         guard let raw else {
-            let noted = TLSError.noted("not a PEM private key")
-            throw PEMDiagnostics.failure(in: text, wanted: .key) ?? noted
+            let openSSLError = TLSError.fromErrorQueue("not a PEM private key")
+            throw PEMDiagnostics.diagnose(in: pem, expected: .key) ?? openSSLError
         }
         return PrivateKey(owning: raw)
     }

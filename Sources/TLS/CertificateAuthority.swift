@@ -6,12 +6,12 @@ package struct CertificateAuthority {
     private let key: PrivateKey
 
     /// Certificates are backdated by this amount, because a verifier's clock may lag behind the signer's.
-    private static let leewaySeconds = 3600
-    private static let daySeconds = 86_400
+    private static let clockSkewSeconds = 3600
+    private static let secondsPerDay = 86_400
 
     package init(_ certificate: Certificate, _ key: PrivateKey) throws(TLSError) {
         guard X509_check_private_key(certificate.raw, key.raw) == 1 else {
-            throw .noted("the CA's key does not match its certificate")
+            throw .fromErrorQueue("the CA's key does not match its certificate")
         }
         guard X509_check_ca(certificate.raw) == 1 else {
             throw TLSError("not a CA certificate")
@@ -21,20 +21,20 @@ package struct CertificateAuthority {
     }
 
     /// Generates a new self-signed CA. `name` may contain only letters, digits, spaces and `-_.`.
-    package static func make(
+    package static func generate(
         name: String, days: Int
     ) throws(TLSError) -> (authority: CertificateAuthority, key: PrivateKey) {
-        let key = try PrivateKey.make()
-        let draft = try CertificateBuilder(subject: name, publicKey: key, start: 0, days: days)
-        try draft.extend(
-            issuer: draft.certificate,
+        let key = try PrivateKey.generate()
+        let builder = try CertificateBuilder(subject: name, publicKey: key, start: 0, days: days)
+        try builder.addExtensions(
+            issuer: builder.certificate,
             [
                 (NID_basic_constraints, "critical,CA:TRUE,pathlen:0"),
                 (NID_key_usage, "critical,keyCertSign,cRLSign"),
                 (NID_subject_key_identifier, "hash"),
             ])
-        try draft.sign(issuer: draft.certificate, key)
-        return (try CertificateAuthority(draft.certificate, key), key)
+        try builder.sign(issuer: builder.certificate, key)
+        return (try CertificateAuthority(builder.certificate, key), key)
     }
 
     /// Issues a certificate and a new key for a node. `hosts` are the DNS names or IP addresses at which the node is
@@ -43,7 +43,7 @@ package struct CertificateAuthority {
         for node: CertificateNodeName, hosts: [String], days: Int, startingInDays start: Int = 0
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
         try issue(
-            for: .node(node), more: hosts.map { Self.isAddress($0) ? "IP:\($0)" : "DNS:\($0)" },
+            for: .node(node), altNames: hosts.map { Self.isIPAddress($0) ? "IP:\($0)" : "DNS:\($0)" },
             usage: "serverAuth,clientAuth", days: days, start: start)
     }
 
@@ -51,17 +51,17 @@ package struct CertificateAuthority {
     package func issue(
         forOperator name: String, of cluster: String, days: Int
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
-        try issue(for: .operatorNamed(name, cluster: cluster), more: [], usage: "clientAuth", days: days, start: 0)
+        try issue(for: .operatorNamed(name, cluster: cluster), altNames: [], usage: "clientAuth", days: days, start: 0)
     }
 
     private func issue(
-        for member: ClusterIdentity, more names: [String], usage: String, days: Int, start: Int
+        for member: ClusterIdentity, altNames names: [String], usage: String, days: Int, start: Int
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
-        let memberKey = try PrivateKey.make()
-        let draft = try CertificateBuilder(
+        let memberKey = try PrivateKey.generate()
+        let builder = try CertificateBuilder(
             subject: "\(member.cluster) \(member)", publicKey: memberKey, start: start, days: days)
         let names = ["URI:\(member.uri)"] + names
-        try draft.extend(
+        try builder.addExtensions(
             issuer: certificate,
             [
                 (NID_basic_constraints, "critical,CA:FALSE"),
@@ -71,11 +71,11 @@ package struct CertificateAuthority {
                 (NID_authority_key_identifier, "keyid:always"),
                 (NID_subject_alt_name, names.joined(separator: ",")),
             ])
-        try draft.sign(issuer: certificate, key)
-        return (draft.certificate, memberKey)
+        try builder.sign(issuer: certificate, key)
+        return (builder.certificate, memberKey)
     }
 
-    private static func isAddress(_ host: String) -> Bool {
+    private static func isIPAddress(_ host: String) -> Bool {
         host.contains(":") || host.utf8.allSatisfy { 0x30...0x39 ~= $0 || $0 == 0x2e }
     }
 
@@ -84,7 +84,7 @@ package struct CertificateAuthority {
         let certificate: Certificate
 
         init(subject: String, publicKey: PrivateKey, start: Int, days: Int) throws(TLSError) {
-            guard let raw = X509_new() else { throw .noted("cannot create a certificate") }
+            guard let raw = X509_new() else { throw .fromErrorQueue("cannot create a certificate") }
             certificate = Certificate(owning: raw)
             let serial = BN_new()
             defer { BN_free(serial) }
@@ -92,30 +92,30 @@ package struct CertificateAuthority {
             defer { X509_NAME_free(name) }
             guard X509_set_version(raw, Int(X509_VERSION_3)) == 1, BN_rand(serial, 127, -1, 0) == 1,
                 BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(raw)) != nil,
-                X509_gmtime_adj(X509_getm_notBefore(raw), start * daySeconds - leewaySeconds) != nil,
-                X509_gmtime_adj(X509_getm_notAfter(raw), (start + days) * daySeconds) != nil,
+                X509_gmtime_adj(X509_getm_notBefore(raw), start * secondsPerDay - clockSkewSeconds) != nil,
+                X509_gmtime_adj(X509_getm_notAfter(raw), (start + days) * secondsPerDay) != nil,
                 X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8, subject, -1, -1, 0) == 1,
                 X509_set_subject_name(raw, name) == 1, X509_set_pubkey(raw, publicKey.raw) == 1
-            else { throw .noted("cannot create a certificate") }
+            else { throw .fromErrorQueue("cannot create a certificate") }
         }
 
         /// Adds X.509v3 extensions, whose values use OpenSSL's x509v3_config syntax.
-        func extend(issuer: Certificate, _ extensions: [(identifier: Int32, value: String)]) throws(TLSError) {
+        func addExtensions(issuer: Certificate, _ extensions: [(identifier: Int32, value: String)]) throws(TLSError) {
             var context = X509V3_CTX()
             X509V3_set_ctx(&context, issuer.raw, certificate.raw, nil, nil, 0)
             for (identifier, value) in extensions {
-                guard let one = X509V3_EXT_conf_nid(nil, &context, identifier, value) else {
-                    throw .noted("a certificate cannot contain '\(value)'")
+                guard let x509Extension = X509V3_EXT_conf_nid(nil, &context, identifier, value) else {
+                    throw .fromErrorQueue("a certificate cannot contain '\(value)'")
                 }
-                defer { X509_EXTENSION_free(one) }
-                guard X509_add_ext(certificate.raw, one, -1) == 1 else { throw .noted("'\(value)'") }
+                defer { X509_EXTENSION_free(x509Extension) }
+                guard X509_add_ext(certificate.raw, x509Extension, -1) == 1 else { throw .fromErrorQueue("'\(value)'") }
             }
         }
 
         func sign(issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
             guard X509_set_issuer_name(certificate.raw, X509_get_subject_name(issuer.raw)) == 1,
                 X509_sign(certificate.raw, key.raw, EVP_sha256()) > 0
-            else { throw .noted("cannot sign the certificate") }
+            else { throw .fromErrorQueue("cannot sign the certificate") }
         }
     }
 }

@@ -8,7 +8,7 @@ package struct CertificateExpiry: Hashable, Sendable {
 
     /// How long before a certificate expires the warnings start. CAs and their tools renew a month ahead, so renewal is
     /// overdue by then.
-    package static let noticeSeconds = 14 * 86_400
+    package static let warningPeriodSeconds = 14 * 86_400
 
     package init(file: String, seconds: Int) {
         self.file = file
@@ -16,13 +16,13 @@ package struct CertificateExpiry: Hashable, Sendable {
     }
 
     /// Uses the latest expiry in a CA bundle, because a CA that is still valid may have replaced the expired ones.
-    package init(file: String, ofLast authorities: [Certificate]) {
-        self.init(file: file, seconds: authorities.map(\.expirySeconds).max() ?? 0)
+    package init(file: String, latestOf authorities: [Certificate]) {
+        self.init(file: file, seconds: authorities.map(\.notAfterSeconds).max() ?? 0)
     }
 
     package func warning(at now: Int) -> String? {
         if seconds <= now { return "\(file) expired on \(WallTime(secondsSince1970: seconds).day): renew it" }
-        return seconds - now <= Self.noticeSeconds
+        return seconds - now <= Self.warningPeriodSeconds
             ? "\(file) expires on \(WallTime(secondsSince1970: seconds).day): renew it" : nil
     }
 }

@@ -17,32 +17,32 @@ struct CertifiedKey {
     }
 
     func install(in context: OpaquePointer) throws(TLSError) {
-        guard let own = chain.first, SSL_CTX_use_certificate(context, own.raw) == 1 else {
-            throw .noted("cannot use the certificate")
+        guard let leaf = chain.first, SSL_CTX_use_certificate(context, leaf.raw) == 1 else {
+            throw .fromErrorQueue("cannot use the certificate")
         }
         guard SSL_CTX_use_PrivateKey(context, key.raw) == 1, SSL_CTX_check_private_key(context) == 1 else {
-            throw mismatch
+            throw keyMismatchError
         }
         for certificate in chain.dropFirst() where gw_add_to_chain(context, certificate.raw) != 1 {
-            throw .noted("cannot use the certificate chain")
+            throw .fromErrorQueue("cannot use the certificate chain")
         }
     }
 
-    private var mismatch: TLSError {
+    private var keyMismatchError: TLSError {
         defer { ERR_clear_error() }
-        guard let place = chain.firstIndex(where: { X509_check_private_key($0.raw, key.raw) == 1 }), place > 0 else {
+        guard let index = chain.firstIndex(where: { X509_check_private_key($0.raw, key.raw) == 1 }), index > 0 else {
             return TLSError("the key does not match the certificate")
         }
         return TLSError(
-            "the certificates are in the wrong order: number \(place + 1) matches the key and must be first, "
+            "the certificates are in the wrong order: number \(index + 1) matches the key and must be first, "
                 + "followed by the intermediate certificates")
     }
 
     /// A warning if the chain is out of order, which breaks clients that do not sort it themselves. Nil if each
     /// certificate is followed by its issuer.
-    var disorder: String? {
-        let place = chain.indices.dropLast().first { X509_check_issued(chain[$0 + 1].raw, chain[$0].raw) != X509_V_OK }
-        return place.map {
+    var chainOrderWarning: String? {
+        let index = chain.indices.dropLast().first { X509_check_issued(chain[$0 + 1].raw, chain[$0].raw) != X509_V_OK }
+        return index.map {
             "certificate \($0 + 2) did not sign certificate \($0 + 1): put them in the right "
                 + "order, or clients may reject the chain"
         }

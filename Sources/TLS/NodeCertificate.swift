@@ -8,13 +8,13 @@ package final class NodeCertificate {
     private let files: NodeCertificateFiles
     private var fingerprints: [FileFingerprint]
     private var current: ClusterTLSContext
-    private var refreshesAt: Instant
-    private var remindsAt: Instant
+    private var nextReloadAt: Instant
+    private var nextWarningAt: Instant
     /// The time at which the certificate expires, in seconds since the Unix epoch.
     package private(set) var expirySeconds: Int
 
-    private static let refreshPause = Nanoseconds.seconds(1)
-    private static let daySeconds = 86_400
+    private static let reloadInterval = Nanoseconds.seconds(1)
+    private static let secondsPerDay = 86_400
 
     /// Loads the files and checks that the certificate was issued for the node `name`.
     package init(_ files: NodeCertificateFiles, name: CertificateNodeName, at now: Instant) throws(TLSError) {
@@ -22,22 +22,22 @@ package final class NodeCertificate {
         self.files = files
         fingerprints = Self.fingerprints(of: files)
         (current, expirySeconds) = try Self.load(files, name)
-        refreshesAt = now + Self.refreshPause
-        remindsAt = now
+        nextReloadAt = now + Self.reloadInterval
+        nextWarningAt = now
     }
 
     /// Logs a warning, at most once a day, if the certificate has expired or expires soon.
-    package func remind(at now: Instant) {
-        guard now >= remindsAt else { return }
-        remindsAt = now + .seconds(UInt64(Self.daySeconds))
+    package func logExpiryWarning(at now: Instant) {
+        guard now >= nextWarningAt else { return }
+        nextWarningAt = now + .seconds(UInt64(Self.secondsPerDay))
         if let warning = warning(atSeconds: time(nil)) { Log.warning("tls: \(warning)") }
     }
 
     /// Returns the TLS context for new connections, after reloading the files if they changed. Checks the files at most
     /// once a second.
     package func context(at now: Instant) -> ClusterTLSContext {
-        guard now >= refreshesAt else { return current }
-        refreshesAt = now + Self.refreshPause
+        guard now >= nextReloadAt else { return current }
+        nextReloadAt = now + Self.reloadInterval
         let found = Self.fingerprints(of: files)
         guard found != fingerprints else { return current }
         fingerprints = found
@@ -53,7 +53,7 @@ package final class NodeCertificate {
     }
 
     package func warning(atSeconds now: Int) -> String? {
-        let days = (expirySeconds - now) / Self.daySeconds
+        let days = (expirySeconds - now) / Self.secondsPerDay
         if expirySeconds <= now { return "\(files.certificate) has expired, and the other nodes refuse it; renew it" }
         return days < 30 ? "\(files.certificate) expires in \(days) days; renew it" : nil
     }
@@ -64,13 +64,13 @@ package final class NodeCertificate {
         let authorities = try PEMFile.certificates(files.authority)
         let chain = try PEMFile.certificates(files.certificate)
         let key = try PEMFile.key(files.key)
-        let own = chain[0]
-        guard own.uris.contains(name.uri) else {
-            let found = own.uris.isEmpty ? "no node" : own.uris.joined(separator: ", ")
+        let leaf = chain[0]
+        guard leaf.uris.contains(name.uri) else {
+            let found = leaf.uris.isEmpty ? "no node" : leaf.uris.joined(separator: ", ")
             throw TLSError("\(files.certificate): it is for \(found); this is \(name), which needs \(name.uri)")
         }
         do throws(TLSError) {
-            return (try ClusterTLSContext(chain: chain, key: key, authorities: authorities), own.expirySeconds)
+            return (try ClusterTLSContext(chain: chain, key: key, authorities: authorities), leaf.notAfterSeconds)
         } catch { throw TLSError("\(files.certificate), \(files.key): \(error)") }
     }
 

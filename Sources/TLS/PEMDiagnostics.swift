@@ -10,7 +10,7 @@ enum PEMDiagnostics {
             }
         }
 
-        fileprivate var command: String {
+        fileprivate var opensslCommand: String {
             switch self {
             case .certificate: "x509"
             case .key: "pkey"
@@ -19,11 +19,11 @@ enum PEMDiagnostics {
     }
 
     /// Returns an error that explains what the file contains instead, or nil if no common mistake is recognized.
-    static func failure(in text: [UInt8], wanted: ExpectedContent) -> TLSError? {
-        find(in: text, wanted: wanted).map { TLSError("not a PEM \(wanted.name): \($0)") }
+    static func diagnose(in text: [UInt8], expected: ExpectedContent) -> TLSError? {
+        findProblem(in: text, expected: expected).map { TLSError("not a PEM \(expected.name): \($0)") }
     }
 
-    private static func find(in text: [UInt8], wanted: ExpectedContent) -> String? {
+    private static func findProblem(in text: [UInt8], expected: ExpectedContent) -> String? {
         if text.isEmpty { return "the file is empty" }
         if text.starts(with: [0xff, 0xfe]) || text.starts(with: [0xfe, 0xff]) || text.prefix(2).contains(0) {
             return "the file is encoded in UTF-16; convert it with `iconv -f UTF-16 -t UTF-8 OLD > NEW`"
@@ -33,12 +33,12 @@ enum PEMDiagnostics {
             // A PKCS #12 file has a long-form length, followed by the version number 3.
             return text.dropFirst(4).starts(with: [2, 1, 3])
                 ? "the file is PKCS #12; convert it with `openssl pkcs12 -in OLD -nodes -out NEW`"
-                : "the file is DER; convert it with `openssl \(wanted.command) -inform DER -in OLD -out NEW`"
+                : "the file is DER; convert it with `openssl \(expected.opensslCommand) -inform DER -in OLD -out NEW`"
         }
         let labels = labels(in: text)
         if labels.isEmpty { return "no line begins with -----BEGIN" }
         func has(_ label: String) -> Bool { labels.contains { $0.hasSuffix(label) } }
-        switch wanted {
+        switch expected {
         case .key:
             if has("ENCRYPTED PRIVATE KEY") || String(decoding: text, as: UTF8.self).contains("4,ENCRYPTED") {
                 return "the key has a passphrase; remove it with `openssl pkey -in OLD -out NEW`"

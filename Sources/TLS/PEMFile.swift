@@ -3,7 +3,7 @@ import Posix
 
 /// Reads certificates and keys from PEM files. Errors include the file's path.
 package enum PEMFile {
-    private static let limit = 1 << 20
+    private static let maxFileBytes = 1 << 20
 
     package static func certificates(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> [Certificate] {
         try reading(path, allowsPipes: allowsPipes) { text throws(TLSError) in try Certificate.readAll(text) }
@@ -11,11 +11,11 @@ package enum PEMFile {
 
     /// Returns the error that keeps some certificates in the file from being loaded, or nil if all of them can be
     /// parsed.
-    package static func flaw(in path: String) -> TLSError? {
+    package static func parseError(in path: String) -> TLSError? {
         do throws(TLSError) {
             try reading(path) { text throws(TLSError) in
                 _ = try Certificate.readAll(text)
-                if let flaw = Certificate.flaw(in: text) { throw flaw }
+                if let parseError = Certificate.parseError(in: text) { throw parseError }
             }
             return nil
         } catch { return error }
@@ -23,7 +23,7 @@ package enum PEMFile {
 
     package static func key(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> PrivateKey {
         try reading(path, allowsPipes: allowsPipes) { text throws(TLSError) in
-            try checkSecrecy(path)
+            try checkPermissions(path)
             return try PrivateKey.read(text)
         }
     }
@@ -32,17 +32,17 @@ package enum PEMFile {
         _ path: String, allowsPipes: Bool = false, _ body: ([UInt8]) throws(TLSError) -> Value
     ) throws(TLSError) -> Value {
         let text: [UInt8]
-        do throws(SystemError) { text = try readFile(path, limit: limit, allowsPipes: allowsPipes) } catch {
-            throw TLSError("\(error); \(error.cure)")
+        do throws(SystemError) { text = try readFile(path, limit: maxFileBytes, allowsPipes: allowsPipes) } catch {
+            throw TLSError("\(error); \(error.hint)")
         }
         // Some editors prepend a UTF-8 byte order mark, which would make OpenSSL skip the first certificate.
-        let mark: [UInt8] = [0xef, 0xbb, 0xbf]
-        let plain = text.starts(with: mark) ? Array(text.dropFirst(mark.count)) : text
-        do throws(TLSError) { return try body(plain) } catch { throw TLSError("\(path): \(error)") }
+        let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
+        let contents = text.starts(with: byteOrderMark) ? Array(text.dropFirst(byteOrderMark.count)) : text
+        do throws(TLSError) { return try body(contents) } catch { throw TLSError("\(path): \(error)") }
     }
 
     /// Rejects a world-readable private key, because such a key cannot prove anyone's identity.
-    private static func checkSecrecy(_ path: String) throws(TLSError) {
+    private static func checkPermissions(_ path: String) throws(TLSError) {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & 0o007 == 0 else {
             throw TLSError("every user of this machine can read this key; create a new one with mode 600")
@@ -53,7 +53,7 @@ package enum PEMFile {
 /// A file's inode, size and ctime, which reveal a change without reading the file.
 package struct FileFingerprint: Equatable, Sendable {
     private var inode: UInt = 0
-    private var bytes = 0
+    private var size = 0
     /// The file's ctime. Unlike mtime, it also changes when the permissions of a world-readable key are fixed.
     private var changedSeconds = 0
     private var changedNanoseconds = 0
@@ -63,7 +63,7 @@ package struct FileFingerprint: Equatable, Sendable {
         var status = stat()
         guard stat(path, &status) == 0 else { return }
         inode = status.st_ino
-        bytes = status.st_size
+        size = status.st_size
         changedSeconds = status.st_ctim.tv_sec
         changedNanoseconds = status.st_ctim.tv_nsec
     }

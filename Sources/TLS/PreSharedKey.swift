@@ -12,8 +12,8 @@ package struct PreSharedKey: Equatable, Sendable {
     }
 
     package static func random() -> PreSharedKey {
-        var source = SystemRandomNumberGenerator()
-        return PreSharedKey(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &source) })!
+        var generator = SystemRandomNumberGenerator()
+        return PreSharedKey(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &generator) })!
     }
 }
 
@@ -24,7 +24,7 @@ struct InstalledPreSharedKey: ~Copyable {
     init(_ secret: PreSharedKey, in context: OpaquePointer) throws(TLSError) {
         memory = .allocate(byteCount: PreSharedKey.byteCount, alignment: 1)
         UnsafeMutableRawBufferPointer(start: memory, count: PreSharedKey.byteCount).copyBytes(from: secret.bytes)
-        guard gw_share_secret(context, memory) == 1 else { throw .noted("cannot use a shared secret") }
+        guard gw_share_secret(context, memory) == 1 else { throw .fromErrorQueue("cannot use a shared secret") }
     }
 
     deinit { memory.deallocate() }

@@ -19,8 +19,8 @@ package struct SealingKey: Equatable, Sendable {
     package static func random() -> SealingKey { SealingKey(bytes: randomBytes(byteCount))! }
 
     private static func randomBytes(_ count: Int) -> [UInt8] {
-        var source = SystemRandomNumberGenerator()
-        return (0..<count).map { _ in UInt8.random(in: 0...255, using: &source) }
+        var generator = SystemRandomNumberGenerator()
+        return (0..<count).map { _ in UInt8.random(in: 0...255, using: &generator) }
     }
 
     /// Encrypts a secret.
@@ -30,16 +30,16 @@ package struct SealingKey: Equatable, Sendable {
     package func seal(_ secret: [UInt8], for purpose: String) throws(TLSError) -> SealedSecret {
         let nonce = Self.randomBytes(Self.nonceBytes)
         var tag = [UInt8](repeating: 0, count: Self.tagBytes)
-        guard let text = crypt(secret, nonce, purpose, tag: &tag, encrypts: true) else {
-            throw .noted("cannot encrypt a secret")
+        guard let ciphertext = crypt(secret, nonce, purpose, tag: &tag, encrypts: true) else {
+            throw .fromErrorQueue("cannot encrypt a secret")
         }
-        return SealedSecret(key: id, bytes: nonce + tag + text)
+        return SealedSecret(keyID: id, bytes: nonce + tag + ciphertext)
     }
 
     /// Decrypts a secret. Returns nil if it was sealed with another key or for another purpose, or was tampered with.
     package func open(_ sealed: SealedSecret, for purpose: String) -> [UInt8]? {
         let (nonce, rest) = (sealed.bytes.prefix(Self.nonceBytes), sealed.bytes.dropFirst(Self.nonceBytes))
-        guard sealed.key == id, rest.count > Self.tagBytes else { return nil }
+        guard sealed.keyID == id, rest.count > Self.tagBytes else { return nil }
         var tag = Array(rest.prefix(Self.tagBytes))
         defer { ERR_clear_error() }
         return crypt(Array(rest.dropFirst(Self.tagBytes)), Array(nonce), purpose, tag: &tag, encrypts: false)
@@ -50,11 +50,11 @@ package struct SealingKey: Equatable, Sendable {
     ) -> [UInt8]? {
         guard let context = EVP_CIPHER_CTX_new() else { return nil }
         defer { EVP_CIPHER_CTX_free(context) }
-        let label = Array(purpose.utf8)
+        let associatedData = Array(purpose.utf8)
         var output = [UInt8](repeating: 0, count: input.count)
         var (count, rest): (Int32, [UInt8]) = (0, [UInt8](repeating: 0, count: Self.tagBytes))
         guard EVP_CipherInit_ex(context, EVP_aes_256_gcm(), nil, bytes, nonce, encrypts ? 1 : 0) == 1,
-            EVP_CipherUpdate(context, nil, &count, label, Int32(label.count)) == 1,
+            EVP_CipherUpdate(context, nil, &count, associatedData, Int32(associatedData.count)) == 1,
             EVP_CipherUpdate(context, &output, &count, input, Int32(input.count)) == 1,
             encrypts || EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, Int32(tag.count), &tag) == 1,
             EVP_CipherFinal_ex(context, &rest, &count) == 1,
@@ -66,11 +66,11 @@ package struct SealingKey: Equatable, Sendable {
 
 /// A secret encrypted with a `SealingKey`.
 package struct SealedSecret: Equatable, Sendable {
-    package let key: UInt64
+    package let keyID: UInt64
     package let bytes: [UInt8]
 
-    package init(key: UInt64, bytes: [UInt8]) {
-        self.key = key
+    package init(keyID: UInt64, bytes: [UInt8]) {
+        self.keyID = keyID
         self.bytes = bytes
     }
 }

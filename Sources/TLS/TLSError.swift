@@ -4,23 +4,23 @@ import COpenSSL
 package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
-    package static let noTLS = TLSError("it does not speak TLS")
+    package static let notTLS = TLSError("it does not speak TLS")
 
     package init(_ description: String) { self.description = description }
 
     /// Drains this thread's OpenSSL error queue and appends the reason of the oldest entry to the message.
-    static func noted(_ what: String) -> TLSError {
+    static func fromErrorQueue(_ message: String) -> TLSError {
         var first: UInt = 0
         while case let code = ERR_get_error(), code != 0 {
             if first == 0 { first = code }
         }
-        guard first != 0, let reason = ERR_reason_error_string(first) else { return TLSError(what) }
-        return TLSError("\(what): \(String(cString: reason))")
+        guard first != 0, let reason = ERR_reason_error_string(first) else { return TLSError(message) }
+        return TLSError("\(message): \(String(cString: reason))")
     }
 
     /// The reason code of the newest entry in OpenSSL's error queue, or nil if the queue is empty or the entry is not
     /// from libssl.
-    static var notedReason: Int32? {
+    static var lastSSLReason: Int32? {
         let code = ERR_peek_last_error()
         return code != 0 && gw_is_ssl_error(code) == 1 ? gw_reason(code) : nil
     }

@@ -10,10 +10,10 @@ package enum Program {
     /// - Parameter arguments: The command-line arguments, without the program name.
     /// - Returns: The exit code of the process.
     package static func main(_ arguments: [String]) -> Int32 {
-        InheritedProcessState.shed()
-        SystemTrustStore.find()
+        InheritedProcessState.reset()
+        SystemTrustStore.configure()
         // The gateway starts its guard process with this internal command.
-        if arguments.count == 2, arguments[0] == GuardProcess.command {
+        if arguments.count == 2, arguments[0] == GuardProcess.subcommand {
             return GuardProcess.run(interface: arguments[1], version: gwnodeVersion)
         }
         // During an upgrade, the old process starts the new process with this internal command.
@@ -25,21 +25,21 @@ package enum Program {
 
     private static func run(_ arguments: [String]) -> ExitCode {
         do throws(UsageError) {
-            return carryOut(try Invocation(arguments))
+            return execute(try Invocation(arguments))
         } catch {
-            Terminal.complain(error.description)
+            Terminal.writeError(error.description)
             return .usage
         }
     }
 
-    private static func carryOut(_ invocation: Invocation) -> ExitCode {
+    private static func execute(_ invocation: Invocation) -> ExitCode {
         do throws(CommandError) {
             switch invocation {
             case .help(let command):
-                Terminal.write(command.map(HelpText.explanation) ?? HelpText.overview)
+                Terminal.write(command.map(HelpText.details) ?? HelpText.overview)
                 return .success
-            case .helpOfGroup(let word):
-                Terminal.write(HelpText.group(word))
+            case .groupHelp(let group):
+                Terminal.write(HelpText.group(group))
                 return .success
             case .version:
                 Terminal.write("gwnode \(gwnodeVersion)\n")
@@ -59,7 +59,7 @@ package enum Program {
             case .run(let configPath):
                 return try RunCommand.start(configPath: configPath)
             case .proxy(let listen, let targets, let directory, let prints):
-                return try ProxyCommand.run(listen: listen, to: targets, directory: directory, prints: prints)
+                return try ProxyCommand.run(listen: listen, to: targets, directory: directory, printsOnly: prints)
             case .demo(let directory, let basePort):
                 return try DemoCommand.start(directory: directory, basePort: basePort)
             case .demoBackend(let listen, let name):
@@ -123,7 +123,7 @@ package enum Program {
             case .undrainNode(let access, let node):
                 return try NodeCommands.undrain(client(access), node)
             case .upgrade(let access):
-                return try UpgradeCommand.run(ownClient(access))
+                return try UpgradeCommand.run(singleNodeClient(access))
             case .drill(let access, let kind, let count, let isConfirmed):
                 return try DrillCommand.run(client(access), kind, count: count, isConfirmed: isConfirmed)
             case .makeAuthority(let directory, let days):
@@ -169,17 +169,17 @@ package enum Program {
                 return try ForceNewClusterCommand.run(configPath: configPath, isConfirmed: isConfirmed)
             }
         } catch {
-            for line in error.lines { Terminal.note(printable(line)) }
+            for line in error.lines { Terminal.writeNotice(printable(line)) }
             return error.code
         }
     }
 
     private static func client(_ access: AdminClientOptions) throws(CommandError) -> ClusterClient {
-        try access.client(environment)
+        try access.makeClient(environment)
     }
 
-    private static func ownClient(_ access: AdminClientOptions) throws(CommandError) -> ClusterClient {
-        try access.client(environment, ofOneNode: true)
+    private static func singleNodeClient(_ access: AdminClientOptions) throws(CommandError) -> ClusterClient {
+        try access.makeClient(environment, singleNode: true)
     }
 
     private static var environment: AdminClientOptions.Environment {

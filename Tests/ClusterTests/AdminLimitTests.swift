@@ -35,7 +35,7 @@ extension ClusterTests {
                 try cluster.start(id)
             }
             try cluster.waitUntilServing()
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             for node in cluster.nodes {
                 #expect(try BlockingClient.get(node.admin, "/v1/consumers?stale").body == before)
                 #expect(!cluster.log(of: node.id).contains("has no effect on any node"))

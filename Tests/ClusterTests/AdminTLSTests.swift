@@ -7,60 +7,66 @@ import Waiting
 extension ClusterTests {
     @Suite struct AdminTLSTests {
         /// Starts one node whose admin API uses TLS and requires client certificates.
-        private func cluster() throws -> TestCluster {
+        private func makeCluster() throws -> TestCluster {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             let node = cluster.directory + "/gw1.json5"
             for folder in ["secrets", "rogue"] {
-                let place = ["--directory", "\(cluster.directory)/\(folder)"]
+                let directoryOption = ["--directory", "\(cluster.directory)/\(folder)"]
                 for command in [["init"], ["issue", node], ["issue", node, "--operator", "anna"]] {
-                    let (status, said) = try cluster.run(["certificates"] + command + place)
-                    try #require(status == 0, "\(said)")
+                    let (status, output) = try cluster.run(["certificates"] + command + directoryOption)
+                    try #require(status == 0, "\(output)")
                 }
             }
             cluster.kill(1)
             try cluster.writeNodeFile(
                 1, peers: [1],
-                more: """
+                extraSettings: """
                     adminTls: true,
                     nodeCertificate: { authority: "secrets/ca.crt", certificate: "secrets/node-1.crt",
                       key: "secrets/node-1.key" },
                     """)
-            let (valid, said) = try cluster.run(["validate", node])
-            try #require(valid == 0, "\(said)")
+            let (validateStatus, output) = try cluster.run(["validate", node])
+            try #require(validateStatus == 0, "\(output)")
             try cluster.start(1)
             return cluster
         }
 
-        private func access(_ cluster: TestCluster, _ folder: String, authority: String = "secrets") -> [String] {
-            let place = "\(cluster.directory)/\(folder)/operator-anna"
+        private func clientOptions(_ cluster: TestCluster, _ folder: String, authority: String = "secrets") -> [String]
+        {
+            let basePath = "\(cluster.directory)/\(folder)/operator-anna"
             return [
-                "--ca", "\(cluster.directory)/\(authority)/ca.crt", "--certificate", place + ".crt", "--key",
-                place + ".key",
+                "--ca", "\(cluster.directory)/\(authority)/ca.crt", "--certificate", basePath + ".crt", "--key",
+                basePath + ".key",
             ]
         }
 
-        @Test func onlyWhoIsCertifiedIsHeard() throws {
-            let cluster = try cluster()
+        @Test func acceptsOnlyClientsWithTrustedCertificate() throws {
+            let cluster = try makeCluster()
             let file = ["--config", cluster.directory + "/gw1.json5"]
-            let own = eventually { try? cluster.run(["status"] + file).status == 0 ? true : nil }
-            #expect(own == true, "the node's own certificate\n\(cluster.logs())")
+            let acceptsNodeCertificate = eventually { try? cluster.run(["status"] + file).status == 0 ? true : nil }
+            #expect(acceptsNodeCertificate == true, "the node's own certificate\n\(cluster.logs())")
 
-            let anna = access(cluster, "secrets")
-            let (taken, said) = try cluster.run(["keys", "put", "color", "red"] + anna)
-            #expect(taken == 0, "\(said)")
+            let anna = clientOptions(cluster, "secrets")
+            let (putStatus, putOutput) = try cluster.run(["keys", "put", "color", "red"] + anna)
+            #expect(putStatus == 0, "\(putOutput)")
             let next = cluster.directory + "/next.json5"
             try cluster.gatewayFile(comment: "anna's").write(toFile: next, atomically: false, encoding: .utf8)
-            let (applied, output) = try cluster.run(["config", "apply", next] + anna)
-            #expect(applied == 0, "\(output)")
+            let (applyStatus, output) = try cluster.run(["config", "apply", next] + anna)
+            #expect(applyStatus == 0, "\(output)")
             #expect(try cluster.run(["config", "history"] + anna).output.contains("operator anna at 127.0.0.1"))
 
-            let (rogue, why) = try cluster.run(
-                ["keys", "put", "color", "green"] + access(cluster, "rogue", authority: "secrets"))
-            #expect(rogue == 3 && why.contains("it refuses this node's certificate: unknown CA"), "\(why)")
-            let (doubting, whyNot) = try cluster.run(["status"] + access(cluster, "rogue", authority: "rogue"))
-            #expect(doubting == 3 && whyNot.contains("its certificate is from an unknown CA"), "\(whyNot)")
-            let (plain, advice) = try cluster.run(["keys", "put", "color", "green"])
-            #expect(plain == 1 && advice.contains("this admin API needs TLS"), "\(advice)")
+            let (rogueStatus, rogueOutput) = try cluster.run(
+                ["keys", "put", "color", "green"] + clientOptions(cluster, "rogue", authority: "secrets"))
+            #expect(
+                rogueStatus == 3 && rogueOutput.contains("it refuses this node's certificate: unknown CA"),
+                "\(rogueOutput)")
+            let (wrongCAStatus, wrongCAOutput) = try cluster.run(
+                ["status"] + clientOptions(cluster, "rogue", authority: "rogue"))
+            #expect(
+                wrongCAStatus == 3 && wrongCAOutput.contains("its certificate is from an unknown CA"),
+                "\(wrongCAOutput)")
+            let (plainStatus, plainOutput) = try cluster.run(["keys", "put", "color", "green"])
+            #expect(plainStatus == 1 && plainOutput.contains("this admin API needs TLS"), "\(plainOutput)")
             let logged = eventually {
                 cluster.log(of: 1).contains("admin: refused a connection from 127.0.0.1: ") ? true : nil
             }
@@ -68,14 +74,16 @@ extension ClusterTests {
             #expect(try cluster.run(["keys", "get", "color"] + anna).output.contains("red"))
         }
 
-        @Test func validationAsksForWhatItTakes() throws {
+        @Test func incompleteTLSSettingsAreRejected() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             let node = cluster.directory + "/gw1.json5"
-            try cluster.writeNodeFile(1, peers: [1], more: "adminTls: true,")
-            let (status, said) = try cluster.run(["validate", node])
-            #expect(status == 1 && said.contains("adminTls: needs a certificate"), "\(said)")
-            let (usage, line) = try cluster.run(["status", "--ca", "ca.crt"])
-            #expect(usage != 0 && line.contains("--ca, --certificate and --key must be used together"), "\(line)")
+            try cluster.writeNodeFile(1, peers: [1], extraSettings: "adminTls: true,")
+            let (status, output) = try cluster.run(["validate", node])
+            #expect(status == 1 && output.contains("adminTls: needs a certificate"), "\(output)")
+            let (usageStatus, usageOutput) = try cluster.run(["status", "--ca", "ca.crt"])
+            #expect(
+                usageStatus != 0 && usageOutput.contains("--ca, --certificate and --key must be used together"),
+                "\(usageOutput)")
         }
     }
 }

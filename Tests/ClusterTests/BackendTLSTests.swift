@@ -30,8 +30,8 @@ extension ClusterTests {
                         "cd \(directory) && exec openssl s_server -accept 127.0.0.1:\(port) -cert \(pair.certificate) "
                             + "-key \(pair.key) -HTTP",
                     ], output: output.raw)
-                let isThere = eventually { Self.accepts(port) ? true : nil }
-                try #require(isThere == true, "openssl s_server listens")
+                let isListening = eventually { Self.accepts(port) ? true : nil }
+                try #require(isListening == true, "openssl s_server listens")
             }
 
             deinit {
@@ -53,14 +53,16 @@ extension ClusterTests {
 
             init(_ directory: String, authority file: String = "ca.crt") throws {
                 self.directory = directory
-                authority = try CertificateAuthority.make(name: "test authority", days: 10).authority
-                try replaceFile("\(directory)/\(file)", with: authority.certificate.text)
+                authority = try CertificateAuthority.generate(name: "test authority", days: 10).authority
+                try replaceFile("\(directory)/\(file)", with: authority.certificate.pem)
             }
 
-            private func write(_ file: String, _ made: (certificate: Certificate, key: PrivateKey)) throws -> CertificateFiles {
+            private func write(_ file: String, _ issued: (certificate: Certificate, key: PrivateKey)) throws
+                -> CertificateFiles
+            {
                 let pair = CertificateFiles(certificate: "\(directory)/\(file).crt", key: "\(directory)/\(file).key")
-                try replaceFile(pair.certificate, with: made.certificate.text)
-                try replaceFile(pair.key, with: made.key.text)
+                try replaceFile(pair.certificate, with: issued.certificate.pem)
+                try replaceFile(pair.key, with: issued.key.pem)
                 return pair
             }
 
@@ -70,15 +72,17 @@ extension ClusterTests {
                     file, authority.issue(for: node, hosts: [host], days: days, startingInDays: start))
             }
 
-            func signItself(_ file: String, for name: String) throws -> CertificateFiles {
-                let (own, key) = try CertificateAuthority.make(name: name, days: 10)
-                return try write(file, (own.certificate, key))
+            func selfSign(_ file: String, for name: String) throws -> CertificateFiles {
+                let (selfSigned, key) = try CertificateAuthority.generate(name: name, days: 10)
+                return try write(file, (selfSigned.certificate, key))
             }
         }
 
         private typealias CertificateFiles = TLSServerSettings.CertificateFiles
 
-        private func file(_ cluster: TestCluster, authority: String, ports: [UInt16], more: String = "") -> String {
+        private func gatewayFile(
+            _ cluster: TestCluster, authority: String, ports: [UInt16], extraTLSSettings: String = ""
+        ) -> String {
             let list = ports.map { "{ address: \"127.0.0.1:\($0)\" }" }.joined(separator: ", ")
             return """
                 {
@@ -86,7 +90,7 @@ extension ClusterTests {
                   listeners: [{ name: "web", port: \(cluster.virtualAddress.port) }],
                   routes: [{ path: "/", upstream: "app" }],
                   upstreams: [{ name: "app", backends: [\(list)],
-                    tls: { authority: "\(authority)", serverName: "api.test"\(more) },
+                    tls: { authority: "\(authority)", serverName: "api.test"\(extraTLSSettings) },
                     timeouts: { connect: "10s" }, health: { type: "http", path: "/page", interval: "10s", timeout: "10s" } }],
                 }
                 """
@@ -96,45 +100,46 @@ extension ClusterTests {
         /// it.
         private static func page(of cluster: TestCluster) -> String? {
             eventually {
-                let answer = try? BlockingClient.get(cluster.nodes[0].proxy, "/page")
-                return answer?.status == 200 ? answer?.body : nil
+                let response = try? BlockingClient.get(cluster.nodes[0].proxy, "/page")
+                return response?.status == 200 ? response?.body : nil
             }
         }
 
-        @Test func impostorsAreDownAndTheStatusSaysWhy() throws {
+        @Test func backendsWithInvalidCertificatesAreDownWithReason() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
-            let secrets = try CertificateFixture(cluster.directory)
-            let stranger = try CertificateFixture(cluster.directory, authority: "stranger.crt")
-            let good = try OpenSSLServer(try secrets.issue("good", for: "api.test"), in: cluster.directory)
+            let certificates = try CertificateFixture(cluster.directory)
+            let unknownCA = try CertificateFixture(cluster.directory, authority: "stranger.crt")
+            let good = try OpenSSLServer(try certificates.issue("good", for: "api.test"), in: cluster.directory)
             let bad: [(OpenSSLServer, reason: String)] = [
                 (
-                    try OpenSSLServer(try secrets.issue("old", for: "api.test", days: -3), in: cluster.directory),
+                    try OpenSSLServer(try certificates.issue("old", for: "api.test", days: -3), in: cluster.directory),
                     "its certificate expired on 20"
                 ),
                 (
-                    try OpenSSLServer(try secrets.issue("early", for: "api.test", start: 3), in: cluster.directory),
+                    try OpenSSLServer(
+                        try certificates.issue("early", for: "api.test", start: 3), in: cluster.directory),
                     "its certificate is not valid before 20"
                 ),
                 (
-                    try OpenSSLServer(try secrets.issue("other", for: "other.test"), in: cluster.directory),
+                    try OpenSSLServer(try certificates.issue("other", for: "other.test"), in: cluster.directory),
                     "its certificate is not for api.test, but for other.test"
                 ),
                 (
-                    try OpenSSLServer(try secrets.signItself("own", for: "api.test"), in: cluster.directory),
+                    try OpenSSLServer(try certificates.selfSign("own", for: "api.test"), in: cluster.directory),
                     "its certificate is self-signed, and not in tls.authority"
                 ),
                 (
-                    try OpenSSLServer(try stranger.issue("strange", for: "api.test"), in: cluster.directory),
+                    try OpenSSLServer(try unknownCA.issue("strange", for: "api.test"), in: cluster.directory),
                     "its certificate is from an unknown CA"
                 ),
             ]
             let plain = cluster.backends[0].address.port
-            let wanted = bad.map { ($0.0.port, $0.reason) } + [(plain, "it does not speak TLS")]
-            let text = file(
-                cluster, authority: cluster.directory + "/ca.crt", ports: [good.port] + wanted.map(\.0))
-            let (applied, said) = try cluster.apply(text: text)
-            try #require(applied == 0, "\(said)")
-            for (port, reason) in wanted {
+            let expected = bad.map { ($0.0.port, $0.reason) } + [(plain, "it does not speak TLS")]
+            let text = gatewayFile(
+                cluster, authority: cluster.directory + "/ca.crt", ports: [good.port] + expected.map(\.0))
+            let (applyStatus, message) = try cluster.apply(text: text)
+            try #require(applyStatus == 0, "\(message)")
+            for (port, reason) in expected {
                 let shown = eventually { () -> Bool? in
                     let backend = cluster.status()?.backend("127.0.0.1:\(port)", in: "app")
                     return backend?.healthy == false && backend?.reason?.contains(reason) == true ? true : nil
@@ -151,32 +156,32 @@ extension ClusterTests {
             withExtendedLifetime((good, bad)) {}
         }
 
-        @Test func filesAreReadAgainAndThoseThatCanNotBeUsedAreNamed() throws {
+        @Test func reloadsTLSFilesAndReportsUnusableOnes() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
-            let secrets = try CertificateFixture(cluster.directory)
-            let server = try OpenSSLServer(try secrets.issue("good", for: "api.test"), in: cluster.directory)
+            let certificates = try CertificateFixture(cluster.directory)
+            let server = try OpenSSLServer(try certificates.issue("good", for: "api.test"), in: cluster.directory)
             let other = try CertificateFixture(cluster.directory, authority: "ca2.crt")
-            let absent = file(cluster, authority: "\(cluster.directory)/absent.crt", ports: [server.port])
-            let mismatched = file(
+            let absent = gatewayFile(cluster, authority: "\(cluster.directory)/absent.crt", ports: [server.port])
+            let mismatched = gatewayFile(
                 cluster, authority: "\(cluster.directory)/ca.crt", ports: [server.port],
-                more:
+                extraTLSSettings:
                     ", certificate: { certificate: \"\(cluster.directory)/good.crt\", key: \"\(try other.issue("x", for: "x").key)\" }"
             )
-            for (text, said) in [(absent, "absent.crt"), (mismatched, "x.key: the key does not match")] {
+            for (text, message) in [(absent, "absent.crt"), (mismatched, "x.key: the key does not match")] {
                 let (status, output) = try cluster.apply(text: text)
-                #expect(status == 1 && output.contains(said) && output.contains("upstreams[0].tls: "), "\(output)")
+                #expect(status == 1 && output.contains(message) && output.contains("upstreams[0].tls: "), "\(output)")
             }
             // Trust the wrong CA first, then replace the file's contents with the right one.
             let trusted = "\(cluster.directory)/trusted.crt"
-            try replaceFile(trusted, with: other.authority.certificate.text)
-            let (applied, said) = try cluster.apply(
-                text: file(cluster, authority: trusted, ports: [server.port])
+            try replaceFile(trusted, with: other.authority.certificate.pem)
+            let (applyStatus, message) = try cluster.apply(
+                text: gatewayFile(cluster, authority: trusted, ports: [server.port])
                     .replacing(
                         "interval: \"10s\", timeout: \"10s\"", with: "interval: \"2s\", timeout: \"2s\", rise: 1"))
-            try #require(applied == 0, "\(said)")
+            try #require(applyStatus == 0, "\(message)")
             func reason() -> String? { cluster.status()?.backend("127.0.0.1:\(server.port)", in: "app")?.reason }
             #expect(eventually { reason()?.contains("unknown CA") == true ? true : nil } == true)
-            try replaceFile(trusted, with: secrets.authority.certificate.text)
+            try replaceFile(trusted, with: certificates.authority.certificate.pem)
             #expect(eventually { reason() == "status 200" ? true : nil } == true, "\(cluster.logs())")
             #expect(Self.page(of: cluster) == "ok", "\(cluster.logs())")
             // If the file is deleted, the loaded CA stays in use and the node reports a problem.

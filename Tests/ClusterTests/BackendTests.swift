@@ -4,9 +4,9 @@ import Waiting
 
 extension ClusterTests {
     @Suite struct BackendTests {
-        @Test func aKilledBackendCostsNoRequestAndComesBack() throws {
+        @Test func killedBackendFailsNoRequestAndRecovers() throws {
             let cluster = try TestCluster()
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             let load = try LoadProbe(cluster.nodes[0].proxy, path: "/round-robin")
             try #require(load.waitForSuccesses(50))
             let killed = cluster.backends[1].address.description
@@ -25,28 +25,32 @@ extension ClusterTests {
                 }
                 #expect(healthy == true, "node \(id) sees it recovered")
             }
-            let again = eventually {
+            let servedAgain = eventually {
                 (try? BlockingClient.get(cluster.nodes[0].proxy, "/round-robin"))?.fields["x-backend"] == "b2" ? 1 : nil
             }
-            #expect(again != nil, "it serves again")
+            #expect(servedAgain != nil, "it serves again")
             let outcome = load.stop()
             #expect(outcome.failures.isEmpty, "\(outcome.failures)\n\(cluster.logs())")
         }
 
-        @Test func drainSendsNoNewRequestsAndEnableBringsThemBack() throws {
+        @Test func drainStopsNewRequestsAndEnableResumesThem() throws {
             let cluster = try TestCluster()
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             let address = cluster.backends[0].address.description
-            #expect(try cluster.runUntilTaken(["backend", "drain", "round-robin", address]).status == 0)
-            let drained = eventually { Set(cluster.names(12, "/round-robin")) == ["b2", "b3"] ? true : nil }
+            #expect(try cluster.runWithRetries(["backend", "drain", "round-robin", address]).status == 0)
+            let drained = eventually {
+                Set(cluster.respondingBackends(12, "/round-robin")) == ["b2", "b3"] ? true : nil
+            }
             #expect(drained == true)
             func mode() -> String? { cluster.status()?.backend(address, in: "round-robin")?.mode }
             #expect(eventually { mode() == "draining" ? true : nil } == true)
-            #expect(try cluster.runUntilTaken(["backend", "enable", "round-robin", address]).status == 0)
-            #expect(eventually { Set(cluster.names(12, "/round-robin")) == ["b1", "b2", "b3"] ? true : nil } == true)
+            #expect(try cluster.runWithRetries(["backend", "enable", "round-robin", address]).status == 0)
+            #expect(
+                eventually { Set(cluster.respondingBackends(12, "/round-robin")) == ["b1", "b2", "b3"] ? true : nil }
+                    == true)
         }
 
-        @Test func eachAlgorithmDoesWhatItsNameSays() throws {
+        @Test func eachAlgorithmDistributesRequestsAsExpected() throws {
             let cluster = try TestCluster(nodes: 1)
             // The first health check alone decides a backend's state, so a late one would take the backend out of
             // rotation.
@@ -55,14 +59,16 @@ extension ClusterTests {
                 return !backends.isEmpty && backends.allSatisfy { $0.reason == "status 200" } ? true : nil
             }
             try #require(areUp == true, "\(cluster.logs())")
-            let inTurn = cluster.names(9, "/round-robin")
-            #expect((3..<9).allSatisfy { inTurn[$0] == inTurn[$0 - 3] } && Set(inTurn).count == 3, "\(inTurn)")
-            let weighted = cluster.names(18, "/weighted")
+            let roundRobin = cluster.respondingBackends(9, "/round-robin")
+            #expect(
+                (3..<9).allSatisfy { roundRobin[$0] == roundRobin[$0 - 3] } && Set(roundRobin).count == 3,
+                "\(roundRobin)")
+            let weighted = cluster.respondingBackends(18, "/weighted")
             let shares = ["b1", "b2", "b3"].map { name in weighted.filter { $0 == name }.count }
             #expect(shares == [10, 6, 2], "\(weighted)")
-            #expect(Set(cluster.names(10, "/ip-hash")).count == 1)
-            #expect(Set(cluster.names(60, "/random")).count == 3)
-            #expect(Set(cluster.names(12, "/least-connections")).count == 3)
+            #expect(Set(cluster.respondingBackends(10, "/ip-hash")).count == 1)
+            #expect(Set(cluster.respondingBackends(60, "/random")).count == 3)
+            #expect(Set(cluster.respondingBackends(12, "/least-connections")).count == 3)
         }
     }
 }
@@ -79,7 +85,7 @@ extension StatusView.Backend {
 
 extension TestCluster {
     /// Sends `count` requests, each on a new connection, and returns the names of the backends that responded.
-    func names(_ count: Int, _ path: String) -> [String] {
+    func respondingBackends(_ count: Int, _ path: String) -> [String] {
         (0..<count).map { _ in (try? BlockingClient.get(nodes[0].proxy, path))?.fields["x-backend"] ?? "nobody" }
     }
 }

@@ -17,108 +17,110 @@ extension ClusterTests {
             init() throws {
                 cluster = try TestCluster(nodes: 1, backends: 1)
                 port = freePort()
-                for shop in ["good", "bad"] { try certify(shop) }
+                for site in ["good", "bad"] { try issueCertificate(site) }
                 try apply()
                 #expect(eventually { serial("good") } != nil, "\(cluster.logs())")
             }
 
-            deinit { cluster.killStrays() }
+            deinit { cluster.killStrayNodes() }
 
-            private func file(_ shop: String) -> String { "\(cluster.directory)/\(shop).crt" }
+            private func certificatePath(_ site: String) -> String { "\(cluster.directory)/\(site).crt" }
 
-            func certify(_ shop: String) throws {
-                let authority = try CertificateAuthority.make(name: "authority", days: 60).authority
+            func issueCertificate(_ site: String) throws {
+                let authority = try CertificateAuthority.generate(name: "authority", days: 60).authority
                 let (certificate, key) = try authority.issue(
-                    for: CertificateNodeName(cluster: "shops", node: 1), hosts: ["\(shop).test"], days: 60)
-                try replaceFile("\(cluster.directory)/\(shop).key", with: key.text)
-                try replaceFile(file(shop), with: certificate.text)
+                    for: CertificateNodeName(cluster: "shops", node: 1), hosts: ["\(site).test"], days: 60)
+                try replaceFile("\(cluster.directory)/\(site).key", with: key.pem)
+                try replaceFile(certificatePath(site), with: certificate.pem)
             }
 
-            func spoil(_ shop: String) throws { try replaceFile(file(shop), with: []) }
+            func corruptCertificate(_ site: String) throws { try replaceFile(certificatePath(site), with: []) }
 
             /// Applies a configuration with the certificates of both sites and `extraCertificates`.
             @discardableResult
-            func apply(comment: String = "", more: String = "") throws -> (status: Int32, output: String) {
+            func apply(comment: String = "", extraCertificates: String = "") throws -> (status: Int32, output: String) {
                 let pairs = ["bad", "good"].map {
-                    "{ certificate: \"\(file($0))\", key: \"\(cluster.directory)/\($0).key\" }"
+                    "{ certificate: \"\(certificatePath($0))\", key: \"\(cluster.directory)/\($0).key\" }"
                 }
                 let secure =
-                    "{ name: \"secure\", port: \(port), tls: { certificates: [\(pairs.joined(separator: ",")) \(more)] } }"
+                    "{ name: \"secure\", port: \(port), tls: { certificates: [\(pairs.joined(separator: ",")) \(extraCertificates)] } }"
                 let text = cluster.gatewayFile(comment: comment).replacing(
                     "listeners: [", with: "listeners: [\(secure), ")
                 let path = "\(cluster.directory)/shops.json5"
                 try text.write(toFile: path, atomically: false, encoding: .utf8)
-                return try cluster.runUntilTaken(["config", "apply", path])
+                return try cluster.runWithRetries(["config", "apply", path])
             }
 
             /// Returns the serial number of the certificate that the site's clients get, or nil if they get none for
             /// its name.
-            func serial(_ shop: String) -> String? {
-                let seen = try? cluster.run(
+            func serial(_ site: String) -> String? {
+                let result = try? cluster.run(
                     [
                         "-c",
-                        "timeout 10 openssl s_client -connect 127.0.0.1:\(port) -servername \(shop).test </dev/null "
+                        "timeout 10 openssl s_client -connect 127.0.0.1:\(port) -servername \(site).test </dev/null "
                             + "2>/dev/null | openssl x509 -noout -serial -ext subjectAltName 2>&1",
                     ], program: "/bin/sh")
-                guard let seen, seen.status == 0, seen.output.contains("DNS:\(shop).test") else { return nil }
-                return seen.output
+                guard let result, result.status == 0, result.output.contains("DNS:\(site).test") else { return nil }
+                return result.output
             }
 
-            func logs(_ text: String) -> Bool {
+            func waitForLog(_ text: String) -> Bool {
                 eventually { cluster.log(of: 1).contains(text) ? true : nil } == true
             }
 
             var problem: String? { cluster.status(of: 1)?.nodes.first?.problems.first }
         }
 
-        @Test func othersAreRenewedAndServedAfterARestart() throws {
-            let shops = try TwoSiteFixture()
-            let (good, bad) = (try #require(shops.serial("good")), try #require(shops.serial("bad")))
-            try shops.spoil("bad")
-            try shops.certify("good")
+        @Test func otherCertificatesStillReloadAndSurviveRestart() throws {
+            let sites = try TwoSiteFixture()
+            let (good, bad) = (try #require(sites.serial("good")), try #require(sites.serial("bad")))
+            try sites.corruptCertificate("bad")
+            try sites.issueCertificate("good")
             let isRenewed = eventually { () -> Bool? in
-                guard let serial = shops.serial("good") else { return nil }
+                guard let serial = sites.serial("good") else { return nil }
                 return serial != good ? true : nil
             }
-            #expect(isRenewed == true, "\(shops.cluster.logs())")
-            #expect(shops.serial("bad") == bad)
-            let said = eventually { shops.problem }
-            #expect(said?.contains("cannot use ") == true && said?.contains("/bad.crt: ") == true, "\(said ?? "")")
-            #expect(shops.logs("the previous one stays in use"))
+            #expect(isRenewed == true, "\(sites.cluster.logs())")
+            #expect(sites.serial("bad") == bad)
+            let problem = eventually { sites.problem }
+            #expect(
+                problem?.contains("cannot use ") == true && problem?.contains("/bad.crt: ") == true, "\(problem ?? "")")
+            #expect(sites.waitForLog("the previous one stays in use"))
             // An unrelated change is accepted, but a change that adds another unusable certificate is refused.
-            let (status, output) = try shops.apply(comment: "another")
+            let (status, output) = try sites.apply(comment: "another")
             #expect(status == 0, "\(output)")
-            let refused = try shops.apply(more: ", { certificate: \"/nowhere.crt\", key: \"/nowhere.key\" }")
+            let refused = try sites.apply(
+                extraCertificates: ", { certificate: \"/nowhere.crt\", key: \"/nowhere.key\" }")
             #expect(refused.status == 1 && refused.output.contains("/nowhere.crt"), "\(refused.output)")
             #expect(!refused.output.contains("bad.crt"), "\(refused.output)")
 
-            shops.cluster.kill(1, signal: SIGTERM)
-            try shops.cluster.start(1)
-            #expect(eventually { shops.serial("good") } != nil, "\(shops.cluster.logs())")
-            #expect(shops.serial("bad") == nil)
-            #expect(shops.logs("clients that ask for its names get another certificate"))
+            sites.cluster.kill(1, signal: SIGTERM)
+            try sites.cluster.start(1)
+            #expect(eventually { sites.serial("good") } != nil, "\(sites.cluster.logs())")
+            #expect(sites.serial("bad") == nil)
+            #expect(sites.waitForLog("clients that ask for its names get another certificate"))
             // The running process never loaded the bad certificate, so an upgrade cannot lose it.
-            let upgrade = try shops.cluster.runUntilTaken(["upgrade"])
+            let upgrade = try sites.cluster.runWithRetries(["upgrade"])
             #expect(upgrade.status == 0, "\(upgrade.output)")
-            #expect(shops.serial("good") != nil)
-            try shops.certify("bad")
-            #expect(eventually { shops.serial("bad") } != nil, "\(shops.cluster.logs())")
+            #expect(sites.serial("good") != nil)
+            try sites.issueCertificate("bad")
+            #expect(eventually { sites.serial("bad") } != nil, "\(sites.cluster.logs())")
         }
 
-        @Test func upgradeThatWouldLoseACertificateChangesNothing() throws {
-            let shops = try TwoSiteFixture()
-            let bad = try #require(shops.serial("bad"))
-            try shops.spoil("bad")
-            #expect(eventually { shops.problem } != nil)
-            let refused = try shops.cluster.runUntilTaken(["upgrade"])
+        @Test func refusesUpgradeThatWouldLoseCertificate() throws {
+            let sites = try TwoSiteFixture()
+            let bad = try #require(sites.serial("bad"))
+            try sites.corruptCertificate("bad")
+            #expect(eventually { sites.problem } != nil)
+            let refused = try sites.cluster.runWithRetries(["upgrade"])
             #expect(refused.status == 1 && refused.output.contains("/bad.crt: "), "\(refused.output)")
             #expect(refused.output.contains("fix it first"), "\(refused.output)")
-            #expect(shops.serial("bad") == bad && shops.cluster.nodes[0].process?.poll() == nil)
-            try shops.certify("bad")
-            #expect(eventually { shops.problem == nil ? true : nil } == true)
-            let done = try shops.cluster.runUntilTaken(["upgrade"])
+            #expect(sites.serial("bad") == bad && sites.cluster.nodes[0].process?.poll() == nil)
+            try sites.issueCertificate("bad")
+            #expect(eventually { sites.problem == nil ? true : nil } == true)
+            let done = try sites.cluster.runWithRetries(["upgrade"])
             #expect(done.status == 0, "\(done.output)")
-            #expect(shops.serial("bad") != nil && shops.serial("good") != nil)
+            #expect(sites.serial("bad") != nil && sites.serial("good") != nil)
         }
     }
 }

@@ -24,14 +24,14 @@ private final class PageBackend: Sendable {
     var address: SocketAddress { acceptor.address }
 
     func stop() {
-        hold(false)
+        holdResponses(false)
         acceptor.stop()
     }
 
     func requests(for path: String) -> Int { state.withLock { $0.requests[path] ?? 0 } }
 
     /// Starts or stops holding responses back. A response that was held has a `max-age` of one minute.
-    func hold(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
+    func holdResponses(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
 
     private func serve(_ connection: Int32) {
         var bytes = [UInt8](repeating: 0, count: 16_384)
@@ -45,10 +45,10 @@ private final class PageBackend: Sendable {
                 return state.isHeld
             }
             while state.withLock({ $0.isHeld }) { _ = poll(nil, 0, 1) }
-            let lenience = path.hasPrefix("/page/lenient") ? ", stale-while-revalidate=600" : ""
-            let control =
-                path.hasPrefix("/page/plain") ? "" : "Cache-Control: max-age=\(isHeld ? 60 : 1)\(lenience)\r\n"
-            let text = "HTTP/1.1 200 OK\r\n\(control)Content-Length: 4\r\n\r\npage"
+            let staleDirective = path.hasPrefix("/page/lenient") ? ", stale-while-revalidate=600" : ""
+            let cacheControl =
+                path.hasPrefix("/page/plain") ? "" : "Cache-Control: max-age=\(isHeld ? 60 : 1)\(staleDirective)\r\n"
+            let text = "HTTP/1.1 200 OK\r\n\(cacheControl)Content-Length: 4\r\n\r\npage"
             guard Glibc.send(connection, text, text.utf8.count, Int32(MSG_NOSIGNAL)) == text.utf8.count else { return }
         }
     }
@@ -60,45 +60,47 @@ private final class PageClient {
 
     init(_ address: SocketAddress) throws { client = try BlockingClient(address, timeoutMilliseconds: 30_000) }
 
-    func ask(_ path: String) throws { try client.ask("GET", path, fields: ["Host": "shop.test"]) }
-    func answer() throws -> BlockingClient.Response { try client.answer() }
+    func send(_ path: String) throws { try client.sendRequest("GET", path, fields: ["Host": "shop.test"]) }
+    func receiveResponse() throws -> BlockingClient.Response { try client.receiveResponse() }
 }
 
 extension ClusterTests {
     /// Tests the cache across nodes, which fetch pages from each other.
     @Suite struct CacheTests {
-        private static let clients = 1000
+        private static let clientCount = 1000
 
-        private func cluster(_ backend: PageBackend, _ cache: String = "true") throws -> TestCluster {
+        private func makeCluster(_ backend: PageBackend, _ cache: String = "true") throws -> TestCluster {
             let cluster = try TestCluster()
             let file = cluster.gatewayFile()
                 .replacing("routes: [", with: "routes: [{ path: \"/page\", upstream: \"pages\", cache: \(cache) }, ")
                 .replacing(
                     "upstreams: [", with: "upstreams: [{ name: \"pages\", backends: [\"\(backend.address)\"] }, ")
-            try cluster.putInForce(file)
+            try cluster.applyAndWait(file)
             return cluster
         }
 
         /// Caches the pages on the nodes. Then waits until the pages have expired and no node still avoids a peer
         /// because of an earlier failed fetch.
-        private func expire(_ paths: [String], at nodes: [TestCluster.Node]) throws {
+        private func cacheAndExpire(_ paths: [String], at nodes: [TestCluster.Node]) throws {
             for node in nodes {
                 for path in paths {
                     let isCached = eventually { () -> Bool? in
-                        guard let asker = try? PageClient(node.proxy), (try? asker.ask(path)) != nil else { return nil }
-                        return (try? asker.answer())?.fields["cache-status"] == nil ? nil : true
+                        guard let client = try? PageClient(node.proxy), (try? client.send(path)) != nil else {
+                            return nil
+                        }
+                        return (try? client.receiveResponse())?.fields["cache-status"] == nil ? nil : true
                     }
                     try #require(isCached == true)
                 }
             }
-            let end = Instant.now() + .milliseconds(2200)
-            _ = eventually { Instant.now() > end ? true : nil }
+            let expiry = Instant.now() + .milliseconds(2200)
+            _ = eventually { Instant.now() > expiry ? true : nil }
         }
 
-        private func ask(_ paths: [String], at nodes: [TestCluster.Node]) throws -> [PageClient] {
-            let askers = try (0..<Self.clients).map { try PageClient(nodes[$0 % nodes.count].proxy) }
-            for (index, asker) in askers.enumerated() { try asker.ask(paths[index / nodes.count % paths.count]) }
-            return askers
+        private func sendConcurrentRequests(_ paths: [String], at nodes: [TestCluster.Node]) throws -> [PageClient] {
+            let clients = try (0..<Self.clientCount).map { try PageClient(nodes[$0 % nodes.count].proxy) }
+            for (index, client) in clients.enumerated() { try client.send(paths[index / nodes.count % paths.count]) }
+            return clients
         }
 
         /// Returns the metric lines of all nodes that count failed peer fetches.
@@ -115,37 +117,37 @@ extension ClusterTests {
 
         /// On a busy machine, the page's owner may not respond in time, and another node then fetches the page too. In
         /// that case the test retries with a new page.
-        @Test func oneRequestBringsAnExpiredPageToAllNodes() throws {
+        @Test func oneBackendRequestRefreshesExpiredPageOnAllNodes() throws {
             let backend = try PageBackend()
             defer { backend.stop() }
-            let cluster = try cluster(backend)
+            let cluster = try makeCluster(backend)
             var counts: [Int] = []
             while counts.last != 1, counts.count < 20 {
                 let path = "/page/\(counts.count)"
                 let failed = try failedFetches(cluster)
-                try expire([path], at: cluster.nodes)
+                try cacheAndExpire([path], at: cluster.nodes)
                 let before = backend.requests(for: path)
-                backend.hold(true)
-                var askers = try cluster.nodes.map { try PageClient($0.proxy) }
-                for asker in askers { try asker.ask(path) }
-                let patience = Instant.now() + .milliseconds(200)
-                _ = eventually { Instant.now() > patience && backend.requests(for: path) > before ? true : nil }
+                backend.holdResponses(true)
+                var clients = try cluster.nodes.map { try PageClient($0.proxy) }
+                for client in clients { try client.send(path) }
+                let deadline = Instant.now() + .milliseconds(200)
+                _ = eventually { Instant.now() > deadline && backend.requests(for: path) > before ? true : nil }
                 let isShared = backend.requests(for: path) == before + 1
-                if isShared { askers += try ask([path], at: cluster.nodes) }
-                backend.hold(false)
-                for asker in askers { #expect(try asker.answer().status == 200) }
+                if isShared { clients += try sendConcurrentRequests([path], at: cluster.nodes) }
+                backend.holdResponses(false)
+                for client in clients { #expect(try client.receiveResponse().status == 200) }
                 counts.append(backend.requests(for: path) - before)
                 let wasInTime = try failedFetches(cluster) == failed
                 if isShared { #expect(counts[counts.count - 1] <= (wasInTime ? 1 : cluster.nodes.count)) }
             }
-            print("cache: \(Self.clients) clients of three nodes led to so many requests: \(counts)")
+            print("cache: \(Self.clientCount) clients of three nodes led to so many requests: \(counts)")
             #expect(counts.last == 1, "\(counts)\n\(cluster.logs())")
         }
 
         @Test func aPurgeReachesAllNodes() throws {
             let backend = try PageBackend()
             defer { backend.stop() }
-            let cluster = try cluster(backend, "{ lifetime: \"1h\" }")
+            let cluster = try makeCluster(backend, "{ lifetime: \"1h\" }")
             func isHit(_ node: TestCluster.Node, _ path: String) -> Bool {
                 let status = try? BlockingClient.get(node.proxy, path).fields["cache-status"]
                 return status?.contains("hit") == true && status?.contains("other-node") == false
@@ -155,7 +157,7 @@ extension ClusterTests {
                     try #require(eventually { isHit(node, path) ? true : nil } == true)
                 }
             }
-            let (status, output) = try cluster.runUntilTaken(["cache", "purge", "/page/plain/a"])
+            let (status, output) = try cluster.runWithRetries(["cache", "purge", "/page/plain/a"])
             try #require(status == 0, "\(output)")
             for node in cluster.nodes {
                 #expect(eventually { isHit(node, "/page/plain/a") ? nil : true } == true)
@@ -164,38 +166,38 @@ extension ClusterTests {
         }
 
         /// A node sends the peer fetch for a page that it owns to itself. With this many pages, it owns some of them.
-        @Test func nobodyWaitsForARevalidation() throws {
+        @Test func servesStaleWhileRevalidating() throws {
             let backend = try PageBackend()
             defer { backend.stop() }
-            let cluster = try cluster(backend)
+            let cluster = try makeCluster(backend)
             let node = cluster.nodes[0]
             var isServed = false
             // On a busy machine, a peer may not respond in time. In that case, retry with new pages.
             for attempt in 0..<20 where !isServed {
                 let paths = (0..<24).map { "/page/lenient/\(attempt)/\($0)" }
-                try expire(paths, at: [node])
-                backend.hold(true)
+                try cacheAndExpire(paths, at: [node])
+                backend.holdResponses(true)
                 isServed = paths.allSatisfy { path in
                     var client = try? BlockingClient(node.proxy, timeoutMilliseconds: 2000)
                     return (try? client?.request("GET", path, fields: ["Host": "shop.test"]))?.status == 200
                 }
-                backend.hold(false)
+                backend.holdResponses(false)
             }
             #expect(isServed, "\(cluster.logs())")
         }
 
         /// The node that dies or hangs owns some of the pages, and the other nodes are waiting for it.
-        @Test(arguments: [SIGKILL, SIGSTOP]) func aLostOwnerKeepsNoPageBack(signal: Int32) throws {
+        @Test(arguments: [SIGKILL, SIGSTOP]) func requestsSucceedWhenOwnerDiesOrHangs(signal: Int32) throws {
             let backend = try PageBackend()
             defer { backend.stop() }
-            let cluster = try cluster(backend)
+            let cluster = try makeCluster(backend)
             let paths = (0..<12).map { "/page/\($0)" }
-            try expire(paths, at: cluster.nodes)
-            backend.hold(true)
-            let askers = try ask(paths, at: Array(cluster.nodes[..<2]))
+            try cacheAndExpire(paths, at: cluster.nodes)
+            backend.holdResponses(true)
+            let clients = try sendConcurrentRequests(paths, at: Array(cluster.nodes[..<2]))
             cluster.nodes[2].process?.signal(signal)
-            backend.hold(false)
-            for asker in askers { #expect(try asker.answer().status == 200) }
+            backend.holdResponses(false)
+            for client in clients { #expect(try client.receiveResponse().status == 200) }
             // The cluster keeps serving new pages without the lost node.
             for path in paths { #expect(try BlockingClient.get(cluster.nodes[0].proxy, path + "/new").status == 200) }
         }

@@ -11,7 +11,7 @@ extension ClusterTests {
             try cluster.start(id)
         }
 
-        private func logged(_ cluster: TestCluster, _ id: Int, _ text: String) -> Bool {
+        private func waitForLog(_ cluster: TestCluster, _ id: Int, _ text: String) -> Bool {
             eventually { cluster.log(of: id).contains(text) ? true : nil } == true
         }
 
@@ -21,75 +21,75 @@ extension ClusterTests {
             return response?.status == 200 ? response?.body : nil
         }
 
-        @Test func onlyCertifiedNodesTakePart() throws {
+        @Test func onlyNodesWithTrustedCertificateCanJoin() throws {
             let cluster = try TestCluster()
             let secrets = cluster.directory + "/secrets"
             let rogue = cluster.directory + "/rogue"
             for folder in [secrets, rogue] {
-                let (made, said) = try cluster.run(["certificates", "init", "--directory", folder])
-                try #require(made == 0, "\(said)")
+                let (initStatus, output) = try cluster.run(["certificates", "init", "--directory", folder])
+                try #require(initStatus == 0, "\(output)")
                 let node = cluster.directory + "/gw1.json5"
-                let (issued, list) = try cluster.run(["certificates", "issue", node, "--directory", folder])
-                try #require(issued == 0, "\(list)")
+                let (issueStatus, issueOutput) = try cluster.run(["certificates", "issue", node, "--directory", folder])
+                try #require(issueStatus == 0, "\(issueOutput)")
             }
             for id in 1...3 { cluster.kill(id) }
             for id in 1...3 {
                 try cluster.writeNodeFile(id, certifiedBy: "secrets")
-                let (valid, said) = try cluster.run(["validate", "\(cluster.directory)/gw\(id).json5"])
-                #expect(valid == 0, "\(said)")
+                let (validateStatus, output) = try cluster.run(["validate", "\(cluster.directory)/gw\(id).json5"])
+                #expect(validateStatus == 0, "\(output)")
                 try cluster.start(id)
             }
             try cluster.waitUntilServing()
-            try cluster.waitUntilLevel()
-            #expect(try cluster.runUntilTaken(["keys", "put", "color", "red"]).status == 0)
+            try cluster.waitUntilCaughtUp()
+            #expect(try cluster.runWithRetries(["keys", "put", "color", "red"]).status == 0)
 
             // Restart node 3 with a certificate from another CA, then with none, then with the right one.
             try restart(cluster, 3, folder: "rogue")
-            #expect(logged(cluster, 1, "its certificate is refused"))
-            #expect(logged(cluster, 3, "it refuses this node's certificate: unknown CA"))
-            #expect(try cluster.runUntilTaken(["keys", "put", "color", "green"]).status == 0)
+            #expect(waitForLog(cluster, 1, "its certificate is refused"))
+            #expect(waitForLog(cluster, 3, "it refuses this node's certificate: unknown CA"))
+            #expect(try cluster.runWithRetries(["keys", "put", "color", "green"]).status == 0)
             #expect(localValue(cluster, 3) != "green")
             try restart(cluster, 3, folder: nil)
-            #expect(logged(cluster, 3, "it does not speak TLS, which this node requires; see nodeCertificate"))
+            #expect(waitForLog(cluster, 3, "it does not speak TLS, which this node requires; see nodeCertificate"))
             #expect(localValue(cluster, 3) != "green")
             try restart(cluster, 3, folder: "secrets")
             #expect(eventually { localValue(cluster, 3) == "green" ? true : nil } == true, "\(cluster.logs())")
         }
 
-        @Test func certificatesAreRenewedWithoutAPause() throws {
+        @Test func renewedCertificatesLoadWithoutRestart() throws {
             let cluster = try TestCluster()
             let secrets = cluster.directory + "/secrets"
             let issue = ["certificates", "issue", cluster.directory + "/gw1.json5", "--directory", secrets]
             #expect(try cluster.run(["certificates", "init", "--directory", secrets]).status == 0)
             #expect(try cluster.run(issue).status == 0)
             for id in 1...3 { try restart(cluster, id, folder: "secrets") }
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
 
-            let (refused, why) = try cluster.run(issue)
-            #expect(refused == 1 && why.contains("exists; nothing was changed"), "\(why)")
-            let (again, whyNot) = try cluster.run(["certificates", "init", "--directory", secrets])
-            #expect(again == 1 && whyNot.contains("ca.crt exists"), "\(whyNot)")
-            let (renewed, said) = try cluster.run(issue + ["--renew"])
-            #expect(renewed == 0, "\(said)")
+            let (reissueStatus, reissueOutput) = try cluster.run(issue)
+            #expect(reissueStatus == 1 && reissueOutput.contains("exists; nothing was changed"), "\(reissueOutput)")
+            let (reinitStatus, reinitOutput) = try cluster.run(["certificates", "init", "--directory", secrets])
+            #expect(reinitStatus == 1 && reinitOutput.contains("ca.crt exists"), "\(reinitOutput)")
+            let (renewStatus, output) = try cluster.run(issue + ["--renew"])
+            #expect(renewStatus == 0, "\(output)")
             // A node restarts with its new certificate and connects to nodes that started before the renewal. Retry,
             // because they check for new files at most once a second.
-            let taken = eventually { () -> Bool? in
+            let isReloaded = eventually { () -> Bool? in
                 try? restart(cluster, 2, folder: "secrets")
-                try? cluster.waitUntilLevel()
+                try? cluster.waitUntilCaughtUp()
                 return cluster.log(of: 1).contains("tls: loaded a new certificate") ? true : nil
             }
-            #expect(taken == true, "\(cluster.logs())")
+            #expect(isReloaded == true, "\(cluster.logs())")
         }
 
-        @Test func validationNamesTheFileThatIsWrong() throws {
+        @Test func validationReportsMissingCertificateFile() throws {
             let cluster = try TestCluster(nodes: 1)
             let node = cluster.directory + "/gw1.json5"
             try cluster.writeNodeFile(1, certifiedBy: "secrets")
-            let (missing, line) = try cluster.run(["validate", node])
-            #expect(missing == 1 && line.contains("secrets/ca.crt: No such file or directory"), "\(line)")
+            let (status, output) = try cluster.run(["validate", node])
+            #expect(status == 1 && output.contains("secrets/ca.crt: No such file or directory"), "\(output)")
             cluster.kill(1)
             try cluster.start(1)
-            #expect(cluster.waitForEnd(of: 1) == .exited(status: 1))
+            #expect(cluster.waitForExit(of: 1) == .exited(status: 1))
             #expect(cluster.log(of: 1).contains("secrets/ca.crt"))
         }
     }

@@ -9,31 +9,31 @@ extension ClusterTests {
     /// Tests TLS listeners with a real client, `openssl s_client`.
     @Suite struct ClientTLSTests {
         /// Starts a cluster that serves HTTPS, and returns it with the HTTPS port.
-        private func cluster() throws -> (TestCluster, port: UInt16) {
+        private func makeCluster() throws -> (TestCluster, port: UInt16) {
             let cluster = try TestCluster()
             let ports = (0..<4).map { _ in freePort() }
             let secrets = cluster.directory
-            let made = try shell(
+            let generated = try shell(
                 cluster,
                 """
                 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=shop.test \
                   -keyout \(secrets)/shop.key -out \(secrets)/shop.crt && chmod 600 \(secrets)/shop.key
                 """)
-            try #require(made.status == 0, "\(made.output)")
+            try #require(generated.status == 0, "\(generated.output)")
             let tls = "{ certificates: [{ certificate: \"\(secrets)/shop.crt\", key: \"\(secrets)/shop.key\" }] }"
             let text = cluster.gatewayFile().replacing(
                 "listeners: [", with: "listeners: [{ name: \"secure\", port: \(ports[3]), tls: \(tls) }, ")
             let file = "\(cluster.directory)/secure.json5"
             try text.write(toFile: file, atomically: false, encoding: .utf8)
-            let (applied, said) = try cluster.runUntilTaken(["config", "apply", file])
-            try #require(applied == 0, "\(said)")
+            let (applyStatus, output) = try cluster.runWithRetries(["config", "apply", file])
+            try #require(applyStatus == 0, "\(output)")
             for id in 1...3 {
                 // The thread that logs the revision loads the certificate before it reports a quorum again.
-                let isRead = eventually { () -> Bool? in
+                let isLoaded = eventually { () -> Bool? in
                     guard cluster.log(of: id).contains("revision 2 by") else { return nil }
                     return cluster.status(of: id)?.quorum == true ? true : nil
                 }
-                try #require(isRead == true, "\(cluster.logs())")
+                try #require(isLoaded == true, "\(cluster.logs())")
             }
             return (cluster, ports[3])
         }
@@ -56,11 +56,11 @@ extension ClusterTests {
 
         @Test(arguments: ["-tls1_2", "-tls1_3"])
         func sessionIsResumedAtTheNextHolder(version: String) throws {
-            let (cluster, port) = try cluster()
+            let (cluster, port) = try makeCluster()
             let session = "\(cluster.directory)/session"
             let first = eventually { () -> String? in
-                let said = try? connect(cluster, port: port, "\(version) -sess_out \(session)")
-                return said?.contains("HTTP/1.1 200 OK") == true ? said : nil
+                let output = try? connect(cluster, port: port, "\(version) -sess_out \(session)")
+                return output?.contains("HTTP/1.1 200 OK") == true ? output : nil
             }
             #expect(first?.contains("Verify return code: 0 (ok)") == true, "\(first ?? cluster.logs())")
             // The nodes get the cluster's session ticket key shortly after the configuration.
@@ -69,33 +69,33 @@ extension ClusterTests {
                 #expect(hasKey == true, "\(cluster.logs())")
             }
             let isSaved = eventually { () -> Bool? in
-                let said = try? connect(cluster, port: port, "\(version) -sess_out \(session)")
-                return said?.contains("HTTP/1.1 200 OK") == true ? true : nil
+                let output = try? connect(cluster, port: port, "\(version) -sess_out \(session)")
+                return output?.contains("HTTP/1.1 200 OK") == true ? true : nil
             }
             try #require(isSaved == true, "\(cluster.logs())")
             let holder = try cluster.leader()
             cluster.kill(holder)
             try cluster.waitUntilServing()
             let resumed = eventually { () -> String? in
-                let said = try? connect(cluster, port: port, "\(version) -sess_in \(session)")
-                return said?.contains("HTTP/1.1 200 OK") == true ? said : nil
+                let output = try? connect(cluster, port: port, "\(version) -sess_in \(session)")
+                return output?.contains("HTTP/1.1 200 OK") == true ? output : nil
             }
             #expect(resumed?.contains("Reused, TLSv1") == true, "\(resumed ?? cluster.logs())")
         }
 
-        @Test func certificateThatCanNotBeUsedIsRefusedAndNamed() throws {
-            let (cluster, _) = try cluster()
+        @Test func unusableCertificateIsRefusedAndReported() throws {
+            let (cluster, _) = try makeCluster()
             let before = try #require(cluster.status()?.revision)
             let file = "\(cluster.directory)/secure.json5"
             let text = try String(contentsOfFile: file, encoding: .utf8)
-            let wrong = [
+            let invalidEdits = [
                 ("shop.key", "absent.key", "absent.key"), ("shop.crt", "shop.key", "not a PEM certificate"),
             ]
-            for (good, bad, said) in wrong {
+            for (good, bad, message) in invalidEdits {
                 try text.replacing(good, with: bad).write(toFile: file, atomically: false, encoding: .utf8)
                 for command in [["validate", file], ["config", "apply", file]] {
                     let (status, output) = try cluster.run(command)
-                    #expect(status == 1 && output.contains(said), "\(command): \(output)")
+                    #expect(status == 1 && output.contains(message), "\(command): \(output)")
                 }
             }
             #expect(cluster.status()?.revision == before)
@@ -108,16 +108,18 @@ extension ClusterTests {
                     cluster.kill(2)
                     try cluster.start(2)
                 }
-                let said = eventually { cluster.status(of: 1)?.nodes.first { $0.id == id }?.problems.first }
+                let message = eventually { cluster.status(of: 1)?.nodes.first { $0.id == id }?.problems.first }
                 let file = "\(cluster.directory)/shop.crt"
                 #expect(
-                    said?.contains("listener secure: cannot use the certificate \(file)") == true,
+                    message?.contains("listener secure: cannot use the certificate \(file)") == true,
                     "\(cluster.logs())")
-                #expect(said?.contains("shop.key") == true)
+                #expect(message?.contains("shop.key") == true)
                 #expect(eventually { cluster.log(of: id).contains(consequence) ? true : nil } == true)
             }
-            let (status, shown) = try cluster.run(["status"])
-            #expect(status == 1 && shown.contains("gw2: listener secure: cannot use the certificate"), "\(shown)")
+            let (status, statusOutput) = try cluster.run(["status"])
+            #expect(
+                status == 1 && statusOutput.contains("gw2: listener secure: cannot use the certificate"),
+                "\(statusOutput)")
         }
     }
 }

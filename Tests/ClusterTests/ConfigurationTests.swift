@@ -7,7 +7,7 @@ extension ClusterTests {
     @Suite(SharedCluster()) struct ConfigurationTests {
         /// With a Linux AIO ring mapped, failover after a kill takes 30 ms instead of 5. Only epoll workers gain enough
         /// from the ring to justify that.
-        @Test func aNodeWithIoUringMapsNoRingForSubmit() throws {
+        @Test func ioUringNodeMapsNoAIORing() throws {
             let cluster = try SharedCluster.get()
             for node in cluster.nodes where cluster.log(of: node.id).contains("engine io_uring") {
                 let maps = try readFile("/proc/\(try #require(node.process).pid)/maps", limit: 1 << 20)
@@ -15,7 +15,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func sixMistakesGiveSixLinesAndChangeNothing() throws {
+        @Test func invalidFileReportsEachErrorAndChangesNothing() throws {
             let cluster = try SharedCluster.get()
             let before = try cluster.confirmedStatus().revision
             let broken = """
@@ -34,7 +34,7 @@ extension ClusterTests {
             #expect(try cluster.confirmedStatus().revision == before)
         }
 
-        @Test func aGoodFileIsSeenByAllNodes() throws {
+        @Test func validFileReachesAllNodes() throws {
             let cluster = try SharedCluster.get()
             let before = try cluster.confirmedStatus().revision
             #expect(try cluster.applyGatewayFile(comment: "for all").status == 0)
@@ -43,16 +43,16 @@ extension ClusterTests {
             }
         }
 
-        @Test func oneCommandTakesAChangeBackOnAllNodes() throws {
+        @Test func rollbackRevertsChangeOnAllNodes() throws {
             let cluster = try SharedCluster.get()
             #expect(try cluster.applyGatewayFile(comment: "good").status == 0)
             #expect(try cluster.applyGatewayFile(comment: "regretted").status == 0)
             let before = try cluster.confirmedStatus().revision
-            let changed = try cluster.runUntilTaken(["config", "diff"]).output
+            let changed = try cluster.runWithRetries(["config", "diff"]).output
             #expect(changed.contains("-// good") && changed.contains("+// regretted"), "\(changed)")
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             let start = Instant.now()
-            let (status, output) = try cluster.runUntilTaken(["config", "rollback"])
+            let (status, output) = try cluster.runWithRetries(["config", "rollback"])
             #expect(status == 0 && output.contains("with the text of revision \(before - 1)"), "\(output)")
             for id in 1...3 {
                 let line = "revision \(before + 1) by"
@@ -62,10 +62,10 @@ extension ClusterTests {
             for id in 1...3 {
                 #expect(eventually { cluster.status(of: id)?.revision == before + 1 ? true : nil } == true)
             }
-            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// good"))
+            #expect(try cluster.runWithRetries(["config", "show"]).output.contains("// good"))
             #expect(
-                try cluster.runUntilTaken(["config", "history"]).output.contains("back to \(before - 1) (in force)"))
-            #expect(try cluster.runUntilTaken(["events"]).output.contains("configuration \(before + 1) applied"))
+                try cluster.runWithRetries(["config", "history"]).output.contains("back to \(before - 1) (in force)"))
+            #expect(try cluster.runWithRetries(["events"]).output.contains("configuration \(before + 1) applied"))
         }
 
         @Test func aHundredReloadsUnderLoadFailNoRequest() throws {
@@ -87,13 +87,13 @@ extension ClusterTests {
             #expect(listeningSockets(on: node.proxy) == sockets)
         }
 
-        @Test func anOlderRevisionIsRefused() throws {
+        @Test func refusesOutdatedIfRevision() throws {
             let cluster = try SharedCluster.get()
             let before = try cluster.confirmedStatus().revision
             #expect(try cluster.applyGatewayFile(comment: "one", ifRevision: before).status == 0)
             let (status, output) = try cluster.applyGatewayFile(comment: "two", ifRevision: before)
             #expect(status == 1 && output.contains("revision"), "\(output)")
-            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// one"))
+            #expect(try cluster.runWithRetries(["config", "show"]).output.contains("// one"))
         }
     }
 }
@@ -123,6 +123,6 @@ extension TestCluster {
     func apply(text: String, ifRevision: Int? = nil) throws -> (status: Int32, output: String) {
         let path = "\(directory)/next.json5"
         try text.write(toFile: path, atomically: false, encoding: .utf8)
-        return try runUntilTaken(["config", "apply", path] + (ifRevision.map { ["--if-revision", "\($0)"] } ?? []))
+        return try runWithRetries(["config", "apply", path] + (ifRevision.map { ["--if-revision", "\($0)"] } ?? []))
     }
 }

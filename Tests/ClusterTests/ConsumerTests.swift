@@ -4,31 +4,31 @@ import Waiting
 
 extension ClusterTests {
     @Suite struct ConsumerTests {
-        @Test func aKeyCountsOnAllNodesUntilItsConsumerIsRemoved() throws {
+        @Test func apiKeyIsValidOnAllNodesUntilConsumerIsRemoved() throws {
             let cluster = try TestCluster()
             let route = "routes: [{ path: \"/private\", upstream: \"round-robin\", auth: [\"key\"] }, "
-            try cluster.putInForce(cluster.gatewayFile().replacing("routes: [", with: route))
-            func run(_ words: String...) throws -> String {
-                let (status, output) = try cluster.runUntilTaken(words)
+            try cluster.applyAndWait(cluster.gatewayFile().replacing("routes: [", with: route))
+            func run(_ arguments: String...) throws -> String {
+                let (status, output) = try cluster.runWithRetries(arguments)
                 try #require(status == 0, "\(output)")
                 return output
             }
-            func expectEverywhere(_ wanted: Int, _ key: String) {
+            func expectStatusOnAllNodes(_ expected: Int, _ key: String) {
                 for node in cluster.nodes {
-                    let isAnswered = eventually { () -> Bool? in
+                    let matches = eventually { () -> Bool? in
                         var client = try? BlockingClient(node.proxy)
-                        return (try? client?.request("GET", "/private", fields: ["apikey": key]))?.status == wanted
+                        return (try? client?.request("GET", "/private", fields: ["apikey": key]))?.status == expected
                             ? true : nil
                     }
-                    #expect(isAnswered == true, "gw\(node.id): \(wanted)\n\(cluster.logs())")
+                    #expect(matches == true, "gw\(node.id): \(expected)\n\(cluster.logs())")
                 }
             }
             _ = try run("consumers", "add", "mobile")
             let key = String(try #require(run("consumers", "key", "mobile").split(separator: "\n").last))
-            expectEverywhere(401, "gw_other")
-            expectEverywhere(200, key)
+            expectStatusOnAllNodes(401, "gw_other")
+            expectStatusOnAllNodes(200, key)
             _ = try run("consumers", "remove", "mobile")
-            expectEverywhere(401, key)
+            expectStatusOnAllNodes(401, key)
         }
     }
 }

@@ -24,8 +24,8 @@ extension ClusterTests {
                         try ChildProcess(
                             TestCluster.binary,
                             ["demo-backend", "--listen", "\(address):\(port)", "--name", "c\(index)"]))
-                    let place = SocketAddress("\(address):\(port)")!
-                    try #require(eventually { try? BlockingClient.get(place) } != nil)
+                    let endpoint = SocketAddress("\(address):\(port)")!
+                    try #require(eventually { try? BlockingClient.get(endpoint) } != nil)
                 }
             }
 
@@ -37,49 +37,49 @@ extension ClusterTests {
             }
 
             func records(_ indices: Int...) -> [Zone.Record] { indices.map { .address(addresses[$0]) } }
-            func places(_ indices: Int...) -> Set<String> { Set(indices.map { "\(addresses[$0]):\(port)" }) }
+            func endpoints(_ indices: Int...) -> Set<String> { Set(indices.map { "\(addresses[$0]):\(port)" }) }
         }
 
         private func backends(_ cluster: TestCluster, at node: Int) -> Set<String>? {
             cluster.status(of: node).map { Set($0.upstreams.first { $0.name == "app" }?.backends.map(\.address) ?? []) }
         }
 
-        private func expect(
-            _ places: Set<String>, on cluster: TestCluster, _ what: Comment,
+        private func expectBackends(
+            _ endpoints: Set<String>, on cluster: TestCluster, _ step: Comment,
             sourceLocation: SourceLocation = #_sourceLocation
         ) {
             for node in cluster.nodes where node.process != nil {
-                let isSame = eventually(every: 25) { backends(cluster, at: node.id) == places ? true : nil }
-                #expect(isSame == true, "\(what), gw\(node.id)\n\(cluster.logs())", sourceLocation: sourceLocation)
+                let isSame = eventually(every: 25) { backends(cluster, at: node.id) == endpoints ? true : nil }
+                #expect(isSame == true, "\(step), gw\(node.id)\n\(cluster.logs())", sourceLocation: sourceLocation)
             }
         }
 
-        @Test func allNodesFollowTheNameAndNoRequestFails() throws {
+        @Test func allNodesFollowDNSChangesWithoutFailedRequests() throws {
             let containers = try Containers(3)
             var zone = Zone()
             zone.records["app.test"] = containers.records(0)
             let server = try NameServer(zone)
-            let cluster = try TestCluster(backends: 1, more: "nameServers: [\"\(server.address)\"],")
+            let cluster = try TestCluster(backends: 1, extraSettings: "nameServers: [\"\(server.address)\"],")
             let text = cluster.gatewayFile().replacing(
                 "upstreams: [",
                 with: "upstreams: [{ name: \"app\", backends: [\"app.test:\(containers.port)\"], health: \"/\" }, "
             ).replacing("routes: [", with: "routes: [{ path: \"/app\", upstream: \"app\" }, ")
-            try cluster.putInForce(text)
-            expect(containers.places(0), on: cluster, "the first answer")
-            try cluster.waitUntilAllWorkersAnswer("/app") { $0.fields["x-backend"] == "c0" }
-            let load = try LoadProbe(cluster.nodes[0].proxy, path: "/app", pauseMilliseconds: 1)
+            try cluster.applyAndWait(text)
+            expectBackends(containers.endpoints(0), on: cluster, "the first answer")
+            try cluster.waitUntilAllWorkersRespond("/app") { $0.fields["x-backend"] == "c0" }
+            let load = try LoadProbe(cluster.nodes[0].proxy, path: "/app", intervalMilliseconds: 1)
             try #require(load.waitForSuccesses(50))
 
-            let changed = Instant.now()
+            let changeTime = Instant.now()
             server.change { $0.records["app.test"] = containers.records(0, 1) }
             let isUsed = eventually {
                 (try? BlockingClient.get(cluster.nodes[0].proxy, "/app"))?.fields["x-backend"] == "c1" ? true : nil
             }
             #expect(isUsed == true, "\(cluster.logs())")
-            print("a new address had its first request after \(Instant.now() - changed)")
-            expect(containers.places(0, 1), on: cluster, "a new address")
+            print("a new address had its first request after \(Instant.now() - changeTime)")
+            expectBackends(containers.endpoints(0, 1), on: cluster, "a new address")
             server.change { $0.records["app.test"] = containers.records(1, 2) }
-            expect(containers.places(1, 2), on: cluster, "another one gone")
+            expectBackends(containers.endpoints(1, 2), on: cluster, "another one gone")
 
             server.stop()
             let problem = eventually(every: 100) { () -> String? in
@@ -88,7 +88,7 @@ extension ClusterTests {
             }
             #expect(problem?.contains("its last known addresses stay in use") == true, "\(problem ?? "none")")
             try #require(load.waitForSuccesses(50))
-            expect(containers.places(1, 2), on: cluster, "without a name server")
+            expectBackends(containers.endpoints(1, 2), on: cluster, "without a name server")
             let outcome = load.stop()
             #expect(outcome.failures.isEmpty, "\(outcome.failures)\n\(cluster.logs())")
 
@@ -96,12 +96,12 @@ extension ClusterTests {
             cluster.kill(try cluster.leader())
             let next = cluster.nodes[try cluster.leader() - 1]
             try cluster.waitUntilServing()
-            expect(containers.places(1, 2), on: cluster, "under another leader")
+            expectBackends(containers.endpoints(1, 2), on: cluster, "under another leader")
             #expect((try? BlockingClient.get(next.proxy, "/app"))?.status == 200)
 
-            let again = try NameServer(zone, at: server.address)
-            defer { again.stop() }
-            expect(containers.places(0), on: cluster, "with a name server again")
+            let restartedServer = try NameServer(zone, at: server.address)
+            defer { restartedServer.stop() }
+            expectBackends(containers.endpoints(0), on: cluster, "with a name server again")
         }
     }
 }

@@ -20,7 +20,7 @@ extension ClusterTests {
             let cluster = try TestCluster(timing: .lan)
             var gaps: [Double] = []
             for round in 1...rounds {
-                try cluster.waitUntilLevel()
+                try cluster.waitUntilCaughtUp()
                 // With this timing, a busy machine can start an election at any time, which leaves the outcome of a
                 // change unknown.
                 let isApplied = eventually { () -> Bool? in
@@ -32,7 +32,7 @@ extension ClusterTests {
 
                 let load = try LoadProbe(cluster.virtualAddress)
                 try #require(load.waitForSuccesses(20))
-                cluster.killAtOnce(leader)
+                cluster.killWithoutWaiting(leader)
                 try #require(load.waitForSuccesses(20), "somebody serves again\n\(cluster.logs())")
                 let outcome = load.stop()
                 gaps.append(outcome.longestGap.milliseconds)
@@ -47,18 +47,18 @@ extension ClusterTests {
                 #expect(healthy, "health is intact: \(after.upstreams)")
 
                 try cluster.start(leader)
-                try cluster.waitUntilLevel()
-                let shown = try cluster.runUntilTaken(["config", "show"])
-                #expect(shown.status == 0 && shown.output.contains("// round \(round)"))
+                try cluster.waitUntilCaughtUp()
+                let result = try cluster.runWithRetries(["config", "show"])
+                #expect(result.status == 0 && result.output.contains("// round \(round)"))
             }
             gaps.sort()
             print("leader killed \(rounds) times: outage median \(gaps[rounds / 2]) ms, maximum \(gaps[rounds - 1]) ms")
         }
 
-        @Test func aKilledFollowerCostsNoRequest() throws {
+        @Test func killedFollowerFailsNoRequest() throws {
             let cluster = try TestCluster(timing: .wan)
             for round in 1...rounds {
-                try cluster.waitUntilLevel()
+                try cluster.waitUntilCaughtUp()
                 let leader = try cluster.leader()
                 let follower = (1...3).filter { $0 != leader }[round % 2]
                 let load = try LoadProbe(cluster.virtualAddress)
@@ -66,27 +66,27 @@ extension ClusterTests {
                 cluster.kill(follower)
                 try #require(load.waitForSuccesses(50))
                 try cluster.start(follower)
-                try cluster.waitUntilLevel()
+                try cluster.waitUntilCaughtUp()
                 let outcome = load.stop()
                 #expect(outcome.failures.isEmpty, "round \(round): \(outcome.failures)\n\(cluster.logs())")
                 #expect(try cluster.leader() == leader, "a follower's death elects nobody")
             }
         }
 
-        @Test func aNodeStartsWhileItsKilledProcessStillEnds() throws {
+        @Test func nodeStartsWhileKilledProcessIsStillExiting() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             for _ in 1...10 {
                 let killed = cluster.nodes[0].process
-                cluster.killAtOnce(1)
+                cluster.killWithoutWaiting(1)
                 try cluster.start(1)
                 _ = killed?.wait()
                 try cluster.waitUntilServing()
             }
         }
 
-        @Test func withoutAQuorumTheVirtualAddressIsWithdrawnAndTheNodesGoOnServing() throws {
+        @Test func quorumLossWithdrawsVirtualAddressButNodesKeepServing() throws {
             let cluster = try TestCluster()
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             let leader = try cluster.leader()
             let others = (1...3).filter { $0 != leader }
             others.forEach { cluster.kill($0) }
@@ -95,8 +95,8 @@ extension ClusterTests {
                 (try? BlockingClient.get(cluster.virtualAddress, timeoutMilliseconds: 200)) == nil ? true : nil
             }
             #expect(withdrawn == true, "nobody answers on the virtual address")
-            let own = try BlockingClient.get(cluster.nodes[leader - 1].proxy)
-            #expect(own.status == 200, "the node's own address is served")
+            let direct = try BlockingClient.get(cluster.nodes[leader - 1].proxy)
+            #expect(direct.status == 200, "the node's own address is served")
             let alone = eventually { () -> StatusView? in
                 guard let status = cluster.status(of: leader), !status.quorum, status.leader == nil else { return nil }
                 guard status.virtualAddresses[0].holder == nil else { return nil }
@@ -110,22 +110,22 @@ extension ClusterTests {
             let degraded = eventually { (try? cluster.run(["status"]))?.status == 1 ? true : nil }
             #expect(degraded == true, "one node is still missing")
             try cluster.start(others[1])
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             #expect(eventually { (try? cluster.run(["status"]))?.status == 0 ? true : nil } == true)
         }
 
-        @Test func allThreeKilledComeBackWithTheCommittedConfiguration() throws {
+        @Test func committedConfigurationSurvivesKillingAllNodes() throws {
             let cluster = try TestCluster()
-            let (applied, text) = try cluster.applyGatewayFile(comment: "kept over a blackout")
-            try #require(applied == 0, "\(text)")
+            let (applyStatus, output) = try cluster.applyGatewayFile(comment: "kept over a blackout")
+            try #require(applyStatus == 0, "\(output)")
             let revision = try cluster.confirmedStatus().revision
-            (1...3).forEach { cluster.killAtOnce($0) }
+            (1...3).forEach { cluster.killWithoutWaiting($0) }
             (1...3).forEach { cluster.kill($0) }
             for id in 1...3 { try cluster.start(id) }
             try cluster.waitUntilServing()
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             for id in 1...3 { #expect(cluster.status(of: id)?.revision == revision) }
-            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// kept over a blackout"))
+            #expect(try cluster.runWithRetries(["config", "show"]).output.contains("// kept over a blackout"))
         }
     }
 }

@@ -31,15 +31,15 @@ extension ClusterTests {
                     virtualAddress: "{ provider: \"exec\", command: \"hook\", statusInterval: \"100ms\" }")
             }
             for node in cluster.nodes { try cluster.start(node.id) }
-            let first = try #require(holder(of: cluster), "\(cluster.logs())")
+            let first = try #require(waitForHolder(of: cluster), "\(cluster.logs())")
             #expect(cluster.status()?.leader == first)
 
             cluster.kill(first)
-            let second = try #require(holder(of: cluster, otherThan: first), "\(cluster.logs())")
+            let second = try #require(waitForHolder(of: cluster, otherThan: first), "\(cluster.logs())")
 
             // Remove the address externally. The holder notices and resigns, and the next leader claims the address.
             try "nobody\n".write(toFile: "\(cluster.directory)/association", atomically: false, encoding: .utf8)
-            #expect(holder(of: cluster, otherThan: first) != nil, "\(cluster.logs())")
+            #expect(waitForHolder(of: cluster, otherThan: first) != nil, "\(cluster.logs())")
             let reason = "resigning as leader, another program removed the address"
             #expect(eventually { cluster.log(of: second).contains(reason) ? true : nil } == true, "\(cluster.logs())")
 
@@ -53,9 +53,9 @@ extension ClusterTests {
         }
 
         /// Waits until the file and the status name the same holder, and returns that node.
-        private func holder(of cluster: TestCluster, otherThan former: Int? = nil) -> Int? {
+        private func waitForHolder(of cluster: TestCluster, otherThan oldHolder: Int? = nil) -> Int? {
             eventually { () -> Int? in
-                guard let holder = cluster.status()?.virtualAddresses.first?.holder, holder != former else {
+                guard let holder = cluster.status()?.virtualAddresses.first?.holder, holder != oldHolder else {
                     return nil
                 }
                 return association(in: cluster) == "gw\(holder)\n" ? holder : nil

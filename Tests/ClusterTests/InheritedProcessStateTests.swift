@@ -8,7 +8,7 @@ extension ClusterTests {
     /// Tests how the program handles the descriptors, signal dispositions and environment that it inherits from its
     /// parent.
     @Suite struct InheritedProcessStateTests {
-        @Test func closedDescriptorsAndIgnoredSignalsDoNotStay() throws {
+        @Test func reopensClosedDescriptorsAndResetsIgnoredSignals() throws {
             let address = freeAddress()
             let start = "trap '' CHLD USR1 HUP; exec \"$0\" demo-backend --listen \(address) --name a <&- 2>&-"
             let process = try ChildProcess("/bin/sh", ["-c", start, TestCluster.binary])

@@ -12,24 +12,28 @@ extension ClusterTests {
             }
         }
 
-        @Test func aLockIsTakenOnceSeenByAllAndOutlivesAllNodes() throws {
+        @Test func lockKeyIsExclusiveReplicatedAndDurable() throws {
             let cluster = try TestCluster()
-            let (taken, first) = try cluster.runUntilTaken(["keys", "put", "deploy/lock", "alice", "--if-absent"])
-            try #require(taken == 0, "\(first)")
-            let (refused, second) = try cluster.runUntilTaken(["keys", "put", "deploy/lock", "bob", "--if-absent"])
-            #expect(refused == 1 && second.contains("exists, at revision 1"), "\(second)")
+            let (firstStatus, firstOutput) = try cluster.runWithRetries([
+                "keys", "put", "deploy/lock", "alice", "--if-absent",
+            ])
+            try #require(firstStatus == 0, "\(firstOutput)")
+            let (secondStatus, secondOutput) = try cluster.runWithRetries([
+                "keys", "put", "deploy/lock", "bob", "--if-absent",
+            ])
+            #expect(secondStatus == 1 && secondOutput.contains("exists, at revision 1"), "\(secondOutput)")
             for id in 1...3 { #expect(eventuallyRead(cluster, id, "deploy/lock") == "alice") }
 
             for id in 1...3 { cluster.kill(id) }
             for id in 1...3 { try cluster.start(id) }
             try cluster.waitUntilServing()
             for id in 1...3 { #expect(eventuallyRead(cluster, id, "deploy/lock") == "alice") }
-            let listed = try cluster.runUntilTaken(["keys", "list", "deploy/", "--format", "json"])
+            let listed = try cluster.runWithRetries(["keys", "list", "deploy/", "--format", "json"])
             #expect(listed.status == 0 && listed.output.contains("\"deploy/lock\""), "\(listed.output)")
-            let wrong = try cluster.runUntilTaken(["keys", "delete", "deploy/lock", "--if-revision", "7"])
-            #expect(wrong.status == 1, "\(wrong.output)")
-            #expect(try cluster.runUntilTaken(["keys", "delete", "deploy/lock", "--if-revision", "1"]).status == 0)
-            #expect(try cluster.runUntilTaken(["keys", "get", "deploy/lock"]).status == 1)
+            let wrongRevision = try cluster.runWithRetries(["keys", "delete", "deploy/lock", "--if-revision", "7"])
+            #expect(wrongRevision.status == 1, "\(wrongRevision.output)")
+            #expect(try cluster.runWithRetries(["keys", "delete", "deploy/lock", "--if-revision", "1"]).status == 0)
+            #expect(try cluster.runWithRetries(["keys", "get", "deploy/lock"]).status == 1)
         }
     }
 }

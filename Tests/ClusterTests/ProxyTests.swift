@@ -51,61 +51,63 @@ extension ClusterTests {
             var status: Int? { (try? BlockingClient.get(listen))?.status }
         }
 
-        @Test func serversTakeTurnsAndNothingStays() throws {
-            let trial = try ProxyFixture(backends: 2)
-            for index in 0...1 { try trial.startBackend(index) }
-            let proxy = try trial.start(
+        @Test func balancesRequestsAndRemovesTemporaryFiles() throws {
+            let fixture = try ProxyFixture(backends: 2)
+            for index in 0...1 { try fixture.startBackend(index) }
+            let proxy = try fixture.start(
                 [
-                    "proxy", "--listen", "\(trial.listen)", "--to", "\(trial.backends[0])", "--to",
-                    "\(trial.backends[1])",
+                    "proxy", "--listen", "\(fixture.listen)", "--to", "\(fixture.backends[0])", "--to",
+                    "\(fixture.backends[1])",
                 ])
-            try #require(eventually { trial.status == 200 ? true : nil } != nil, "\(trial.output)")
-            let names = try (0..<4).compactMap { _ in try BlockingClient.get(trial.listen).fields["x-backend"] }
+            try #require(eventually { fixture.status == 200 ? true : nil } != nil, "\(fixture.output)")
+            let names = try (0..<4).compactMap { _ in try BlockingClient.get(fixture.listen).fields["x-backend"] }
             #expect(Set(names) == ["b0", "b1"])
-            #expect(eventually { trial.output.contains("Dashboard: http://") ? true : nil } == true)
+            #expect(eventually { fixture.output.contains("Dashboard: http://") ? true : nil } == true)
             // Ctrl-C must not wait for a client that keeps its connection open, as browsers do.
-            let client = try BlockingClient(trial.listen)
+            let client = try BlockingClient(fixture.listen)
             proxy.signal(SIGINT)
-            #expect(proxy.wait() == .exited(status: 0), "\(trial.output)")
+            #expect(proxy.wait() == .exited(status: 0), "\(fixture.output)")
             withExtendedLifetime(client) {}
-            #expect(trial.files == ["output"])
+            #expect(fixture.files == ["output"])
         }
 
-        @Test func aServerMayComeLater() throws {
-            let trial = try ProxyFixture(backends: 1)
-            _ = try trial.start(["proxy", "--listen", "\(trial.listen)", "--to", "\(trial.backends[0])"])
-            let isTold = eventually { trial.output.contains("\(trial.backends[0]) is not reachable yet") ? true : nil }
-            try #require(isTold == true, "\(trial.output)")
-            #expect((trial.status ?? 0) >= 500)
-            try trial.startBackend(0)
-            #expect(eventually { trial.status == 200 ? true : nil } == true, "\(trial.output)")
+        @Test func backendMayStartAfterProxy() throws {
+            let fixture = try ProxyFixture(backends: 1)
+            _ = try fixture.start(["proxy", "--listen", "\(fixture.listen)", "--to", "\(fixture.backends[0])"])
+            let isReported = eventually {
+                fixture.output.contains("\(fixture.backends[0]) is not reachable yet") ? true : nil
+            }
+            try #require(isReported == true, "\(fixture.output)")
+            #expect((fixture.status ?? 0) >= 500)
+            try fixture.startBackend(0)
+            #expect(eventually { fixture.status == 200 ? true : nil } == true, "\(fixture.output)")
         }
 
-        @Test func aTakenPortIsNamed() throws {
-            let trial = try ProxyFixture(backends: 1)
-            try trial.startBackend(0)
-            let proxy = try trial.start(["proxy", "--listen", "\(trial.backends[0])", "--to", "3000"])
+        @Test func reportsPortInUse() throws {
+            let fixture = try ProxyFixture(backends: 1)
+            try fixture.startBackend(0)
+            let proxy = try fixture.start(["proxy", "--listen", "\(fixture.backends[0])", "--to", "3000"])
             #expect(proxy.wait() == .exited(status: 1))
-            #expect(trial.output.contains("port \(trial.backends[0].port) is already in use"), "\(trial.output)")
-            #expect(trial.files == ["output"])
+            #expect(fixture.output.contains("port \(fixture.backends[0].port) is already in use"), "\(fixture.output)")
+            #expect(fixture.files == ["output"])
         }
 
-        @Test func keptFilesGoOn() throws {
-            let trial = try ProxyFixture(backends: 1)
-            try trial.startBackend(0)
-            let folder = "\(trial.directory)/kept"
+        @Test func savedFilesWorkWithRunCommand() throws {
+            let fixture = try ProxyFixture(backends: 1)
+            try fixture.startBackend(0)
+            let folder = "\(fixture.directory)/kept"
             let arguments = [
-                "proxy", "--listen", "\(trial.listen)", "--to", "\(trial.backends[0])", "--directory", folder,
+                "proxy", "--listen", "\(fixture.listen)", "--to", "\(fixture.backends[0])", "--directory", folder,
             ]
-            let proxy = try trial.start(arguments)
-            try #require(eventually { trial.status == 200 ? true : nil } != nil, "\(trial.output)")
+            let proxy = try fixture.start(arguments)
+            try #require(eventually { fixture.status == 200 ? true : nil } != nil, "\(fixture.output)")
             proxy.signal(SIGTERM)
             #expect(proxy.wait() == .exited(status: 0))
-            let again = try trial.start(arguments)
-            #expect(again.wait() == .exited(status: 1))
-            #expect(trial.output.contains("gwnode run --config \(folder)/node.json5"))
-            _ = try trial.start(["run", "--config", "\(folder)/node.json5"])
-            #expect(eventually { trial.status == 200 ? true : nil } == true, "\(trial.output)")
+            let secondRun = try fixture.start(arguments)
+            #expect(secondRun.wait() == .exited(status: 1))
+            #expect(fixture.output.contains("gwnode run --config \(folder)/node.json5"))
+            _ = try fixture.start(["run", "--config", "\(folder)/node.json5"])
+            #expect(eventually { fixture.status == 200 ? true : nil } == true, "\(fixture.output)")
         }
     }
 }

@@ -21,21 +21,21 @@ private final class RateLimitProbe: Sendable {
 
     init(_ address: SocketAddress) throws {
         let thread = try Posix.Thread(name: "limited") { [self] in
-            while goesOn() { try? ask(address) }
+            while sleepAndCheckRunning() { try? sendRequests(address) }
         }
         self.thread.withLock { $0 = thread }
     }
 
     /// Sleeps for 2 ms, then returns false if the probe is stopping. That rate is still several times the limit, and
     /// leaves CPU time for the nodes.
-    private func goesOn() -> Bool {
+    private func sleepAndCheckRunning() -> Bool {
         _ = poll(nil, 0, 2)
         return !isStopping.load(ordering: .relaxed)
     }
 
-    private func ask(_ address: SocketAddress) throws {
+    private func sendRequests(_ address: SocketAddress) throws {
         var client = try BlockingClient(address)
-        while goesOn() {
+        while sleepAndCheckRunning() {
             let sent = Instant.now()
             let status = try client.request("GET", "/limited", fields: ["X-Tenant": "a"]).status
             counts.withLock { counts in
@@ -50,12 +50,12 @@ private final class RateLimitProbe: Sendable {
         }
     }
 
-    var present: Counts { counts.withLock { $0 } }
+    var currentCounts: Counts { counts.withLock { $0 } }
 
     func stop() -> Counts {
         isStopping.store(true, ordering: .relaxed)
         thread.withLock { $0.take() }?.join()
-        return present
+        return currentCounts
     }
 }
 
@@ -64,7 +64,7 @@ extension ClusterTests {
     @Suite struct RateLimitTests {
         private static let (perSecond, burst) = (200.0, 200.0)
 
-        private func cluster() throws -> TestCluster {
+        private func makeCluster() throws -> TestCluster {
             let cluster = try TestCluster()
             let file = cluster.gatewayFile().replacing(
                 "routes: [",
@@ -72,12 +72,12 @@ extension ClusterTests {
                     rateLimits: [{ name: "tenant", requests: 200, per: "1s", by: "header:X-Tenant" }],
                     routes: [{ path: "/limited", respond: { status: 200 }, rateLimits: ["tenant"] },
                     """)
-            try cluster.putInForce(file)
+            try cluster.applyAndWait(file)
             return cluster
         }
 
         /// Starts two probes on the virtual address and one on each node's own address.
-        private func probes(_ cluster: TestCluster) throws -> [RateLimitProbe] {
+        private func startProbes(_ cluster: TestCluster) throws -> [RateLimitProbe] {
             try [cluster.virtualAddress, cluster.virtualAddress].map(RateLimitProbe.init)
                 + cluster.nodes.map { try RateLimitProbe($0.proxy) }
         }
@@ -85,52 +85,55 @@ extension ClusterTests {
         /// Runs `event` under load, and compares the number of admitted requests with the limit.
         ///
         /// - Parameter slackSeconds: How many seconds' worth of requests may be admitted a second time.
-        private func measure(_ name: String, _ cluster: TestCluster, more: Double, _ event: () throws -> Void) throws {
-            let begin = Instant.now()
-            let probes = try probes(cluster)
+        private func measure(_ name: String, _ cluster: TestCluster, slackSeconds: Double, _ event: () throws -> Void)
+            throws
+        {
+            let start = Instant.now()
+            let probes = try startProbes(cluster)
             defer { for probe in probes { _ = probe.stop() } }
-            func sum() -> Int { probes.reduce(0) { $0 + $1.present.admitted } }
+            func totalAdmitted() -> Int { probes.reduce(0) { $0 + $1.currentCounts.admitted } }
             func wait(until condition: () -> Bool) {
                 #expect(
-                    eventually(within: .seconds(60)) { condition() ? true : nil } == true, "\(probes.map(\.present))")
+                    eventually(within: .seconds(60)) { condition() ? true : nil } == true,
+                    "\(probes.map(\.currentCounts))")
             }
-            wait { sum() >= 600 && probes.allSatisfy { $0.present.refused > 0 } }
+            wait { totalAdmitted() >= 600 && probes.allSatisfy { $0.currentCounts.refused > 0 } }
             try event()
-            let before = sum()
-            wait { sum() >= before + 600 }
+            let before = totalAdmitted()
+            wait { totalAdmitted() >= before + 600 }
             let counts = probes.map { $0.stop() }
-            let admitted = Double(sum())
-            let most = Self.burst + (Instant.now() - begin).seconds * Self.perSecond
-            let usedUp = counts.map(\.lastRefused).max()! - counts.map(\.firstAdmitted).min()!
-            let least = Self.burst + usedUp.seconds * Self.perSecond
-            print("rate limit, \(name): \(admitted) admitted, of \(least) to \(most)")
+            let admitted = Double(totalAdmitted())
+            let upperBound = Self.burst + (Instant.now() - start).seconds * Self.perSecond
+            let saturatedTime = counts.map(\.lastRefused).max()! - counts.map(\.firstAdmitted).min()!
+            let lowerBound = Self.burst + saturatedTime.seconds * Self.perSecond
+            print("rate limit, \(name): \(admitted) admitted, of \(lowerBound) to \(upperBound)")
             // When threads wait for a CPU, nodes exchange their counts slightly late.
-            #expect(admitted <= most + (more + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
-            #expect(admitted >= least * 0.97, "\(counts)\n\(cluster.logs())")
+            #expect(admitted <= upperBound + (slackSeconds + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
+            #expect(admitted >= lowerBound * 0.97, "\(counts)\n\(cluster.logs())")
         }
 
-        @Test func allNodesTogetherLetThroughWhatTheLimitSays() throws {
-            let cluster = try cluster()
-            try measure("all alive", cluster, more: 0) {}
-            let shown = try cluster.run(["limits"])
-            #expect(shown.status == 0 && shown.output.contains("X-Tenant: a"), "\(shown.output)")
+        @Test func limitAppliesAcrossAllNodes() throws {
+            let cluster = try makeCluster()
+            try measure("all alive", cluster, slackSeconds: 0) {}
+            let result = try cluster.run(["limits"])
+            #expect(result.status == 0 && result.output.contains("X-Tenant: a"), "\(result.output)")
         }
 
-        @Test func aKilledLeaderTakesNoCountAlong() throws {
-            let cluster = try cluster()
+        @Test func countsSurviveLeaderKill() throws {
+            let cluster = try makeCluster()
             let leader = try cluster.leader()
-            try measure("leader killed", cluster, more: 0.1) {
+            try measure("leader killed", cluster, slackSeconds: 0.1) {
                 cluster.kill(leader)
                 let next = eventually { cluster.status()?.leader.flatMap { $0 == leader ? nil : $0 } }
                 #expect(next != nil)
             }
         }
 
-        @Test func aPlannedMoveTakesNoCountAlong() throws {
-            let cluster = try cluster()
+        @Test func countsSurviveLeadershipTransfer() throws {
+            let cluster = try makeCluster()
             let next = try cluster.leader() % 3 + 1
-            try measure("leader moved", cluster, more: 0) {
-                let moved = try cluster.runUntilTaken(["leader", "transfer", "--to", "gw\(next)"])
+            try measure("leader moved", cluster, slackSeconds: 0) {
+                let moved = try cluster.runWithRetries(["leader", "transfer", "--to", "gw\(next)"])
                 #expect(moved.status == 0, "\(moved.output)")
             }
         }

@@ -7,12 +7,12 @@ import Waiting
 extension ClusterTests {
     /// Tests disaster recovery after the loss of more than one node.
     @Suite struct RecoveryTests {
-        @Test func aClusterComesBackFromItsSnapshotAndKeepsOldNodesOut() throws {
+        @Test func restoresClusterFromSnapshotAndRejectsOldNodes() throws {
             let cluster = try TestCluster()
             #expect(try cluster.applyGatewayFile(comment: "saved").status == 0)
-            #expect(try cluster.runUntilTaken(["keys", "put", "flags/checkout", "on"]).status == 0)
+            #expect(try cluster.runWithRetries(["keys", "put", "flags/checkout", "on"]).status == 0)
             let file = "\(cluster.directory)/backup"
-            let saved = try cluster.runUntilTaken(["snapshot", "save", file])
+            let saved = try cluster.runWithRetries(["snapshot", "save", file])
             try #require(saved.status == 0 && saved.output.contains("1 key of cluster test"), "\(saved.output)")
             #expect(try cluster.run(["snapshot", "show", file]).output.contains("members        1, 2, 3"))
             #expect(try cluster.applyGatewayFile(comment: "lost").status == 0)
@@ -29,8 +29,8 @@ extension ClusterTests {
             try cluster.waitUntilServing()
             #expect(
                 eventually { cluster.log(of: 3).contains("must not mix") ? true : nil } == true, "\(cluster.logs())")
-            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// saved"))
-            #expect(try cluster.runUntilTaken(["keys", "get", "flags/checkout"]).output.contains("on"))
+            #expect(try cluster.runWithRetries(["config", "show"]).output.contains("// saved"))
+            #expect(try cluster.runWithRetries(["keys", "get", "flags/checkout"]).output.contains("on"))
 
             // A node that returns with its data from before the restore is rejected too.
             cluster.kill(3)
@@ -46,14 +46,14 @@ extension ClusterTests {
             try cluster.moveData(of: 3, to: "old3")
             #expect(try cluster.restore(3, from: file, ["--token", String(token)]).status == 0)
             try cluster.start(3)
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             #expect(cluster.memberIDs() == [1, 2, 3])
         }
 
-        @Test func oneNodeOfThreeGoesOnAloneAndGrowsToThreeAgain() throws {
+        @Test func forcedNewClusterRunsAloneAndGrowsToThreeNodes() throws {
             let cluster = try TestCluster()
             #expect(try cluster.applyGatewayFile(comment: "kept").status == 0)
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             for id in 2...3 { cluster.kill(id) }
             let force = ["force-new-cluster", "--config", "\(cluster.directory)/gw1.json5"]
             let running = try cluster.run(force + ["--yes"])
@@ -66,20 +66,20 @@ extension ClusterTests {
 
             try cluster.start(1)
             try cluster.waitUntilServing()
-            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// kept"))
+            #expect(try cluster.runWithRetries(["config", "show"]).output.contains("// kept"))
             #expect(eventually { cluster.memberIDs() == [1] ? true : nil } == true, "\(cluster.memberIDs())")
             for id in 4...5 { try cluster.join(id) }
             #expect(cluster.memberIDs() == [1, 4, 5])
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
 
             // A lost node that returns learns that it was removed, and exits.
             try cluster.start(2)
-            #expect(cluster.waitForEnd(of: 2) == .exited(status: 4), "\(cluster.logs())")
+            #expect(cluster.waitForExit(of: 2) == .exited(status: 4), "\(cluster.logs())")
             // The new members have persisted the cluster's incarnation, so they can restart.
             for id in [1, 4, 5] { cluster.kill(id) }
             for id in [1, 4, 5] { try cluster.start(id) }
             try cluster.waitUntilServing()
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
         }
     }
 }

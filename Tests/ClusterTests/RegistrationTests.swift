@@ -23,40 +23,40 @@ extension ClusterTests {
             cluster.status(of: node)?.upstreams[0].backends.contains { $0.address == "\(address)" }
         }
 
-        @Test func aBackendThatRenewsOutlivesTheLeaderAndOneThatDoesNotGoes() throws {
+        @Test func renewedRegistrationSurvivesFailoverAndUnrenewedOneExpires() throws {
             let cluster = try TestCluster(backends: 2)
             let address = cluster.backends[1].address
-            let (removed, output) = try cluster.runUntilTaken(["backend", "remove", "round-robin", "\(address)"])
-            try #require(removed == 0, "\(output)")
+            let (status, output) = try cluster.runWithRetries(["backend", "remove", "round-robin", "\(address)"])
+            try #require(status == 0, "\(output)")
             let first = eventually { register(cluster, address) }
             try #require(first?.contains("\"renewed\" : false") == true, "\(cluster.logs())")
             // Keep renewing, because the wait may be longer than the registration's TTL.
-            func eventuallyRenewed(_ condition: () -> Bool) -> Bool? {
+            func waitWhileRenewing(_ condition: () -> Bool) -> Bool? {
                 eventually(every: 100) {
                     _ = register(cluster, address)
                     return condition() ? true : nil
                 }
             }
-            for node in 1...3 { #expect(eventuallyRenewed { isListed(cluster, by: node, address) == true } == true) }
-            let own = cluster.nodes[0].proxy
-            #expect(eventuallyRenewed { (try? BlockingClient.get(own))?.fields["x-backend"] == "b2" } == true)
+            for node in 1...3 { #expect(waitWhileRenewing { isListed(cluster, by: node, address) == true } == true) }
+            let proxy = cluster.nodes[0].proxy
+            #expect(waitWhileRenewing { (try? BlockingClient.get(proxy))?.fields["x-backend"] == "b2" } == true)
 
             // Add a registration with the same TTL that is never renewed. Its expiry shows that the fresh TTL granted
             // by the new leader has run out.
-            let silent = SocketAddress("127.0.0.1:1")!
-            let isKnown = eventuallyRenewed {
-                register(cluster, silent, as: "silent") != nil
-                    && (1...3).allSatisfy { isListed(cluster, by: $0, silent) == true }
+            let unrenewed = SocketAddress("127.0.0.1:1")!
+            let isKnown = waitWhileRenewing {
+                register(cluster, unrenewed, as: "silent") != nil
+                    && (1...3).allSatisfy { isListed(cluster, by: $0, unrenewed) == true }
             }
             try #require(isKnown == true, "\(cluster.logs())")
             cluster.kill(try cluster.leader())
             let survivor = try cluster.leader()
             var renewals: [String] = []
-            let isOver = eventually(within: .seconds(60), every: 100) { () -> Bool? in
+            let hasExpired = eventually(within: .seconds(60), every: 100) { () -> Bool? in
                 if let renewal = register(cluster, address) { renewals.append(renewal) }
-                return isListed(cluster, by: survivor, silent) == false ? true : nil
+                return isListed(cluster, by: survivor, unrenewed) == false ? true : nil
             }
-            #expect(isOver == true, "\(cluster.logs())")
+            #expect(hasExpired == true, "\(cluster.logs())")
             #expect(!renewals.isEmpty && renewals.allSatisfy { $0.contains("\"renewed\" : true") }, "\(renewals)")
             #expect(isListed(cluster, by: survivor, address) == true, "\(cluster.logs())")
 
@@ -64,7 +64,7 @@ extension ClusterTests {
                 isListed(cluster, by: survivor, address) == false ? true : nil
             }
             #expect(isGone == true, "\(cluster.logs())")
-            let (_, events) = try cluster.runUntilTaken(["events"])
+            let (_, events) = try cluster.runWithRetries(["events"])
             #expect(events.contains("removed: registration web-7 expired"), "\(events)")
         }
     }

@@ -7,7 +7,7 @@ import Waiting
 extension ClusterTests {
     /// Tests virtual addresses that are spread over the nodes.
     @Suite struct SpreadTests {
-        @Test func eachNodeHoldsOneAndOthersTakeThoseOfADeadOne() throws {
+        @Test func eachNodeHoldsOneAddressAndSurvivorsTakeOver() throws {
             let cluster = try TestCluster()
             let addresses = try spread(over: cluster)
             try waitUntilBalanced(cluster, addresses, over: [1, 2, 3])
@@ -22,26 +22,26 @@ extension ClusterTests {
             }
         }
 
-        @Test func aDrainedNodeHoldsNoneAndWithoutTheOptionTheLeaderHasAll() throws {
+        @Test func drainedNodeHoldsNoAddressAndLeaderHoldsAllWithoutSpreading() throws {
             let cluster = try TestCluster()
             let addresses = try spread(over: cluster)
             try waitUntilBalanced(cluster, addresses, over: [1, 2, 3])
 
             let leader = try cluster.leader()
             let follower = (1...3).first { $0 != leader }!
-            let drained = try cluster.runUntilTaken(["node", "drain", "gw\(follower)"])
+            let drained = try cluster.runWithRetries(["node", "drain", "gw\(follower)"])
             #expect(drained.status == 0, "\(drained.output)")
             try waitUntilHeld(cluster, addresses, by: Set([1, 2, 3]).subtracting([follower]))
 
             try apply(cluster, "virtualAddresses: [\(list(addresses))]")
-            let isBack = eventually { () -> Bool? in
+            let leaderHoldsAll = eventually { () -> Bool? in
                 guard let status = cluster.status(), let leader = status.leader else { return nil }
                 return status.virtualAddresses.allSatisfy { $0.holder == leader } ? true : nil
             }
-            #expect(isBack == true, "the leader holds all\n\(cluster.logs())")
+            #expect(leaderHoldsAll == true, "the leader holds all\n\(cluster.logs())")
         }
 
-        @Test func aNodeWhoseDiskHangsGivesUpItsAddressAndSaysSo() throws {
+        @Test func nodeWithHungDiskReleasesAddressAndReportsIt() throws {
             let cluster = try TestCluster()
             let follower = try cluster.leader() % 3 + 1
             let (node, hang) = (cluster.nodes[follower - 1], "\(cluster.directory)/hang")
@@ -67,7 +67,7 @@ extension ClusterTests {
             #expect(try BlockingClient.get(node.proxy, "/new").status == 200)
 
             try #require(unlink(hang) == 0)
-            try cluster.waitUntilAllWorkersAnswer("/new") { $0.status == 403 }
+            try cluster.waitUntilAllWorkersRespond("/new") { $0.status == 403 }
         }
 
         /// Builds a library for LD_PRELOAD whose `fdatasync` blocks while the file at `path` exists.
@@ -99,11 +99,11 @@ extension ClusterTests {
         }
 
         private func apply(_ cluster: TestCluster, _ line: String) throws {
-            let former = "virtualAddresses: [\"\(cluster.virtualAddress.ip)\"]"
-            let text = cluster.gatewayFile(comment: line).replacing(former, with: line)
+            let original = "virtualAddresses: [\"\(cluster.virtualAddress.ip)\"]"
+            let text = cluster.gatewayFile(comment: line).replacing(original, with: line)
             let path = "\(cluster.directory)/spread.json5"
             try text.write(toFile: path, atomically: false, encoding: .utf8)
-            let applied = try cluster.runUntilTaken(["config", "apply", path])
+            let applied = try cluster.runWithRetries(["config", "apply", path])
             try #require(applied.status == 0, "\(applied.output)")
         }
 

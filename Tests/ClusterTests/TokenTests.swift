@@ -14,12 +14,12 @@ private final class TokenProbe: Sendable {
 
     init(_ address: SocketAddress, _ issuer: TestKeyServer) throws {
         let thread = try Posix.Thread(name: "tokens") { [self] in
-            while !state.withLock({ $0.isStopping }) { try? ask(address, issuer) }
+            while !state.withLock({ $0.isStopping }) { try? sendRequests(address, issuer) }
         }
         self.thread.withLock { $0 = thread }
     }
 
-    private func ask(_ address: SocketAddress, _ issuer: TestKeyServer) throws {
+    private func sendRequests(_ address: SocketAddress, _ issuer: TestKeyServer) throws {
         var client = try BlockingClient(address)
         var count = 0
         while !state.withLock({ $0.isStopping }) {
@@ -36,7 +36,7 @@ private final class TokenProbe: Sendable {
         }
     }
 
-    var good: Int { state.withLock { $0.good } }
+    var validCount: Int { state.withLock { $0.good } }
 
     func stop() -> (good: Int, forged: Int, wrong: [String]) {
         state.withLock { $0.isStopping = true }
@@ -48,7 +48,7 @@ private final class TokenProbe: Sendable {
 extension ClusterTests {
     /// Tests JWT authentication, for which the cluster shares one key set per issuer.
     @Suite struct TokenTests {
-        private func cluster(_ issuer: TestKeyServer) throws -> TestCluster {
+        private func makeCluster(_ issuer: TestKeyServer) throws -> TestCluster {
             let cluster = try TestCluster()
             let file = cluster.gatewayFile().replacing(
                 "routes: [",
@@ -56,14 +56,14 @@ extension ClusterTests {
                     authProviders: [{ name: "accounts", type: "jwt", keys: "http://\(issuer.address)/keys" }],
                     routes: [{ path: "/secured", upstream: "round-robin", auth: ["accounts"] },
                     """)
-            try cluster.putInForce(file)
+            try cluster.applyAndWait(file)
             for node in cluster.nodes {
-                try #require(answers(node.proxy, try issuer.token(), 200), "\(cluster.logs())")
+                try #require(waitForStatus(node.proxy, try issuer.token(), 200), "\(cluster.logs())")
             }
             return cluster
         }
 
-        private func answers(_ address: SocketAddress, _ token: String, _ status: Int) -> Bool {
+        private func waitForStatus(_ address: SocketAddress, _ token: String, _ status: Int) -> Bool {
             eventually {
                 var client = try? BlockingClient(address)
                 let fields = ["Authorization": "Bearer \(token)"]
@@ -84,49 +84,50 @@ extension ClusterTests {
             } ?? false
         }
 
-        @Test func keysAreReplacedUnderLoad() throws {
+        @Test func keysRotateUnderLoad() throws {
             let issuer = try TestKeyServer()
-            let cluster = try cluster(issuer)
-            let begin = Instant.now()
-            let former = issuer.requests.count
+            let cluster = try makeCluster(issuer)
+            let start = Instant.now()
+            let initialFetches = issuer.requestTimes.count
             let probes = try ([cluster.virtualAddress] + cluster.nodes.map(\.proxy)).map { try TokenProbe($0, issuer) }
             for _ in 0..<4 {
-                let asked = issuer.requests.count
+                let fetches = issuer.requestTimes.count
                 try issuer.rotate()
                 // From here on, each probe counts at most one token that was signed with the previous key.
-                let good = probes.map(\.good)
+                let good = probes.map(\.validCount)
                 let isServed = eventually {
-                    issuer.requests.count > asked && zip(probes, good).allSatisfy { $0.good > $1 + 8 } ? true : nil
+                    issuer.requestTimes.count > fetches && zip(probes, good).allSatisfy { $0.validCount > $1 + 8 }
+                        ? true : nil
                 }
                 #expect(isServed == true, "\(cluster.logs())")
             }
             let counts = probes.map { $0.stop() }
-            let seconds = (Instant.now() - begin).seconds
-            let asked = issuer.requests.count - former
-            print("tokens: \(counts), the issuer was asked \(asked) times in \(seconds) s")
+            let seconds = (Instant.now() - start).seconds
+            let fetches = issuer.requestTimes.count - initialFetches
+            print("tokens: \(counts), the issuer was asked \(fetches) times in \(seconds) s")
             #expect(counts.allSatisfy { $0.wrong.isEmpty && $0.forged > 0 }, "\(counts)\n\(cluster.logs())")
-            #expect(Double(asked) <= seconds + 2)
+            #expect(Double(fetches) <= seconds + 2)
         }
 
         @Test func aNodeStartsWithoutTheIssuer() throws {
             let issuer = try TestKeyServer()
-            let cluster = try cluster(issuer)
+            let cluster = try makeCluster(issuer)
             try #require(hasKeys(cluster), "\(cluster.logs())")
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             let token = try issuer.token()
             issuer.stop()
-            let asked = issuer.requests.count
+            let fetches = issuer.requestTimes.count
             let node = try cluster.leader() % 3 + 1
             cluster.kill(node)
             try cluster.start(node)
-            try cluster.waitUntilInForce()
-            #expect(answers(cluster.nodes[node - 1].proxy, token, 200), "\(cluster.logs())")
+            try cluster.waitUntilConfigurationIsActive()
+            #expect(waitForStatus(cluster.nodes[node - 1].proxy, token, 200), "\(cluster.logs())")
             // After a restart of all nodes, the keys can come only from the Raft log.
             for node in 1...3 { cluster.kill(node) }
             for node in 1...3 { try cluster.start(node) }
-            try cluster.waitUntilInForce()
-            for node in cluster.nodes { #expect(answers(node.proxy, token, 200), "\(cluster.logs())") }
-            #expect(issuer.requests.count == asked)
+            try cluster.waitUntilConfigurationIsActive()
+            for node in cluster.nodes { #expect(waitForStatus(node.proxy, token, 200), "\(cluster.logs())") }
+            #expect(issuer.requestTimes.count == fetches)
         }
     }
 }

@@ -17,7 +17,7 @@ extension ClusterTests {
 
         /// Adds two listeners that trust the same client CA and whose names share a long prefix, and returns their
         /// ports.
-        private func listen(_ cluster: TestCluster) throws -> (optional: UInt16, required: UInt16) {
+        private func addListeners(_ cluster: TestCluster) throws -> (optional: UInt16, required: UInt16) {
             let (folder, ports) = (cluster.directory, [freePort(), freePort()])
             try shell(
                 cluster,
@@ -35,26 +35,28 @@ extension ClusterTests {
             }
             let text = cluster.gatewayFile().replacing("listeners: [", with: "listeners: [\(listeners.joined())")
             try text.write(toFile: "\(folder)/trust.json5", atomically: false, encoding: .utf8)
-            let (status, output) = try cluster.runUntilTaken(["config", "apply", "\(folder)/trust.json5"])
+            let (status, output) = try cluster.runWithRetries(["config", "apply", "\(folder)/trust.json5"])
             try #require(status == 0, "\(output)")
             try #require(eventually { try? isServed(cluster, ports[0], "") ? true : nil } == true, "\(cluster.logs())")
             return (ports[0], ports[1])
         }
 
         /// Issues a client certificate, and returns the `s_client` options that present it.
-        private func certify(_ cluster: TestCluster, _ subject: String, seconds: Int = 86_400) throws -> String {
-            let said = try shell(
+        private func issueClientCertificate(_ cluster: TestCluster, _ subject: String, seconds: Int = 86_400) throws
+            -> String
+        {
+            let output = try shell(
                 cluster,
                 """
                 : > issued && openssl req \(Self.newKey) -subj '\(subject)' -keyout client.key -out client.csr &&
                 openssl ca -batch -config ca.cnf -cert shop.crt -keyfile shop.key -preserveDN -in client.csr -out client.crt \
                   -enddate $(date -u -d '+\(seconds) seconds' +%y%m%d%H%M%SZ) && echo certified
                 """)
-            try #require(said.contains("certified\n"), "\(said)")
+            try #require(output.contains("certified\n"), "\(output)")
             return "-cert client.crt -key client.key"
         }
 
-        private func ask(_ cluster: TestCluster, _ port: UInt16, _ options: String) throws -> String {
+        private func sendRequest(_ cluster: TestCluster, _ port: UInt16, _ options: String) throws -> String {
             try shell(
                 cluster,
                 """
@@ -64,50 +66,50 @@ extension ClusterTests {
         }
 
         private func isServed(_ cluster: TestCluster, _ port: UInt16, _ options: String) throws -> Bool {
-            try ask(cluster, port, options).contains("HTTP/1.1 200 OK")
+            try sendRequest(cluster, port, options).contains("HTTP/1.1 200 OK")
         }
 
         /// Saves a TLS session in the file `session` and checks that it can be resumed. Retries, because the ticket
         /// keys change after a configuration change.
-        private func beginSession(
+        private func establishSession(
             _ cluster: TestCluster, _ port: UInt16, version: String = "", _ options: () throws -> String = { "" }
         ) throws {
             let isResumed = eventually { () -> Bool? in
                 guard let options = try? options(),
                     (try? isServed(cluster, port, "\(version) \(options) -sess_out session")) == true
                 else { return nil }
-                return (try? ask(cluster, port, "\(version) -sess_in session"))?.contains("Reused, TLS") == true
+                return (try? sendRequest(cluster, port, "\(version) -sess_in session"))?.contains("Reused, TLS") == true
                     ? true : nil
             }
             try #require(isResumed == true, "\(cluster.logs())")
         }
 
-        @Test(arguments: ["-tls1_2", "-tls1_3"]) func aSessionOpensNoStricterListener(version: String) throws {
+        @Test(arguments: ["-tls1_2", "-tls1_3"]) func sessionCannotResumeOnStricterListener(version: String) throws {
             let cluster = try SharedCluster.get()
-            let ports = try listen(cluster)
-            let certificate = try certify(cluster, "/CN=anna")
+            let ports = try addListeners(cluster)
+            let certificate = try issueClientCertificate(cluster, "/CN=anna")
             try #require(eventually { try? isServed(cluster, ports.required, certificate) ? true : nil } == true)
-            try beginSession(cluster, ports.optional, version: version)
+            try establishSession(cluster, ports.optional, version: version)
             #expect(try !isServed(cluster, ports.required, "\(version) -sess_in session"))
         }
 
-        @Test func aSessionEndsWithItsCertificate() throws {
+        @Test func sessionExpiresWithClientCertificate() throws {
             let cluster = try SharedCluster.get()
-            let port = try listen(cluster).required
-            try beginSession(cluster, port) { try certify(cluster, "/CN=anna", seconds: 2) }
+            let port = try addListeners(cluster).required
+            try establishSession(cluster, port) { try issueClientCertificate(cluster, "/CN=anna", seconds: 2) }
             #expect(eventually(every: 200) { try? isServed(cluster, port, "-sess_in session") ? nil : true } == true)
         }
 
-        @Test func aLongSubjectIsRefusedAndNotCut() throws {
+        @Test func longSubjectIsRefusedRatherThanTruncated() throws {
             let cluster = try SharedCluster.get()
-            let port = try listen(cluster).required
+            let port = try addListeners(cluster).required
             let unit = "/OU=" + String(repeating: "a", count: 60)
-            let short = try certify(cluster, String(repeating: unit, count: 10))
+            let short = try issueClientCertificate(cluster, String(repeating: unit, count: 10))
             try #require(eventually { try? isServed(cluster, port, short) ? true : nil } == true)
-            #expect(try !isServed(cluster, port, certify(cluster, String(repeating: unit, count: 20))))
+            #expect(try !isServed(cluster, port, issueClientCertificate(cluster, String(repeating: unit, count: 20))))
         }
 
-        @Test func theKeyOfAnAuthorityGoesIntoNoFileThatWasThere() throws {
+        @Test func caKeyIsNotWrittenToPreexistingFile() throws {
             let cluster = try SharedCluster.get()
             try shell(cluster, "mkdir secrets && : > watched && chmod 666 watched && ln watched secrets/ca.key.new")
             let (status, output) = try cluster.run([
@@ -117,7 +119,7 @@ extension ClusterTests {
             #expect(try shell(cluster, "stat -c %s watched; stat -c %a secrets/ca.key") == "0\n600\n")
         }
 
-        @Test func oneUpstreamDoesNotTakeAllRegistrations() throws {
+        @Test func oneUpstreamCannotExhaustRegistrations() throws {
             let cluster = try TestCluster(nodes: 1)
             var client = try BlockingClient(cluster.nodes[0].admin)
             func register(_ number: Int, in upstream: String) throws -> BlockingClient.Response {

@@ -8,28 +8,28 @@ extension ClusterTests {
     /// Tests log entries that a newer version wrote or that the disk corrupted. A node that skipped one would diverge
     /// from the others.
     @Suite struct UnreadableEntryTests {
-        @Test func itStopsItsNodeWhileTheOthersGoOn() throws {
+        @Test func unreadableEntryStopsOnlyItsNode() throws {
             let cluster = try TestCluster()
-            try cluster.waitUntilLevel()
+            try cluster.waitUntilCaughtUp()
             let leader = try cluster.leader()
             let other = leader % 3 + 1
             cluster.kill(other)
-            #expect(try cluster.runUntilTaken(["keys", "put", "flags/first", "on"]).status == 0)
+            #expect(try cluster.runWithRetries(["keys", "put", "flags/first", "on"]).status == 0)
             try append([[255, 1, 2, 3]], to: other, of: cluster)
 
             try cluster.start(other)
-            #expect(cluster.waitForEnd(of: other) == .exited(status: 1))
+            #expect(cluster.waitForExit(of: other) == .exited(status: 1))
             let log = cluster.log(of: other)
             #expect(log.contains("cannot read") && log.contains("start the newest version"), "\(log)")
-            #expect(try cluster.runUntilTaken(["keys", "put", "flags/second", "on"]).status == 0)
+            #expect(try cluster.runWithRetries(["keys", "put", "flags/second", "on"]).status == 0)
             try cluster.waitUntilServing()
         }
 
         /// Releases before 0.2.0 could commit an entry that exceeds the limits of its format, and then exited at every
         /// start.
-        @Test func oneBeyondTheLimitsOfItsFormatLosesNothingElse() throws {
+        @Test func entryOverFormatLimitIsSkippedWithoutLosingOthers() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
-            try #require(try cluster.runUntilTaken(["keys", "put", "before", "one"]).status == 0)
+            try #require(try cluster.runWithRetries(["keys", "put", "before", "one"]).status == 0)
             cluster.kill(1)
             let key = RegistrationKey(upstream: String(repeating: "u", count: 257), id: "a")
             let after = KeyChange(key: KeyName("after")!, value: Array("two".utf8), condition: .any, at: .now())
@@ -40,8 +40,8 @@ extension ClusterTests {
 
             try cluster.start(1)
             try cluster.waitUntilServing()
-            #expect(try cluster.runUntilTaken(["keys", "get", "before"]).output.hasPrefix("one"))
-            #expect(try cluster.runUntilTaken(["keys", "get", "after"]).output.hasPrefix("two"))
+            #expect(try cluster.runWithRetries(["keys", "get", "before"]).output.hasPrefix("one"))
+            #expect(try cluster.runWithRetries(["keys", "get", "after"]).output.hasPrefix("two"))
             #expect(cluster.log(of: 1).contains("has no effect on any node: upstream name of more than 256 bytes"))
         }
 

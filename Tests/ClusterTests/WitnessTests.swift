@@ -15,7 +15,7 @@ extension ClusterTests {
         private func waitForHealthyStatus(of cluster: TestCluster, containing text: String) throws {
             for node in cluster.nodes {
                 let isShown = try becomesTrue {
-                    let (status, output) = try cluster.run(["status"], asking: [node.id])
+                    let (status, output) = try cluster.run(["status"], via: [node.id])
                     return status == 0 && output.contains(text)
                 }
                 try #require(isShown, "gw\(node.id) shows \(text)\n\(cluster.logs())")
@@ -34,7 +34,7 @@ extension ClusterTests {
             let leader = try cluster.leader()
             let other = 5 - leader
             cluster.kill(other)
-            try #require(try cluster.runUntilTaken(["keys", "put", "color", "red"]).status == 0)
+            try #require(try cluster.runWithRetries(["keys", "put", "color", "red"]).status == 0)
             cluster.kill(leader)
             try cluster.start(other)
             try cluster.waitUntilServing()
@@ -53,9 +53,9 @@ extension ClusterTests {
             try waitForHealthyStatus(of: cluster, containing: "is not held by any node: all nodes")
             let logStarts = cluster.nodes.map { cluster.log(of: $0.id).count }
             for target in [1, 2] {
-                let (status, output) = try cluster.runUntilTaken(["leader", "transfer", "--to", "gw\(target)"])
+                let (status, output) = try cluster.runWithRetries(["leader", "transfer", "--to", "gw\(target)"])
                 #expect(status == 0, "\(output)")
-                try cluster.waitUntilAllWorkersAnswer("/") { $0.status == 200 }
+                try cluster.waitUntilAllWorkersRespond("/") { $0.status == 200 }
             }
             for (node, start) in zip(cluster.nodes, logStarts) {
                 let log = cluster.log(of: node.id).dropFirst(start)

@@ -84,9 +84,9 @@ enum Forward {
         var result: [UInt8] = []
         if !data.isEmpty {
             let room = UnsafeMutableRawBufferPointer.allocate(
-                byteCount: ChunkFraming.maximumSizeBytes, alignment: 1)
+                byteCount: ChunkFraming.maxSizeLineBytes, alignment: 1)
             defer { room.deallocate() }
-            let start = ChunkFraming.writeSize(data.count, endingAt: room.count, of: room)
+            let start = ChunkFraming.writeSizeLine(data.count, endingAt: room.count, of: room)
             result = room[start...] + data + Array("\(ChunkFraming.dataEnd)".utf8)
         }
         return isComplete ? result + Array("\(ChunkFraming.bodyEnd)".utf8) : result

@@ -42,9 +42,9 @@ struct FrameTalk: ~Copyable {
     mutating func receive(
         piece: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<HTTP2Stream>) -> Void
     ) {
-        guard carrier.pointee.isSpeaking else { return }
+        guard carrier.pointee.isActive else { return }
         do throws(HTTP2ErrorCode) { try HTTP2FrameReader.read(piece, carrier) } catch {
-            HTTP2FrameWriter.sayFarewell(carrier.pointee.lastTaken, error, to: carrier)
+            HTTP2FrameWriter.sendGoAway(carrier.pointee.lastAcceptedStreamID, error, to: carrier)
         }
         while let channel = store.pointee.popReady() { take(channel) }
         send()
@@ -54,13 +54,13 @@ struct FrameTalk: ~Copyable {
 
     private mutating func send() {
         while true {
-            HTTP2FrameWriter.writeWaiting(carrier)
+            HTTP2FrameWriter.sendQueuedData(carrier)
             if carrier.pointee.output.isEmpty { break }
             checkFrames(carrier.pointee.output.bytes)
-            carrier.pointee.passedBytes += UInt64(carrier.pointee.output.count)
+            carrier.pointee.flushedBytes += UInt64(carrier.pointee.output.count)
             store.pointee.pool.giveBack(&carrier.pointee.output)
         }
-        if carrier.pointee.fault != nil { carrier.pointee.isSpeaking = false }
+        if carrier.pointee.fault != nil { carrier.pointee.isActive = false }
     }
 
     /// Checks that the output consists of complete frames with valid lengths, and that its field blocks can be
@@ -71,11 +71,14 @@ struct FrameTalk: ~Copyable {
             check(position + HTTP2FrameHeader.byteCount <= output.count, "a part of a frame's head")
             let head = HTTP2FrameHeader(UnsafeRawBufferPointer(rebasing: output[position...]))
             position += HTTP2FrameHeader.byteCount
-            check(head.length <= min(HTTP2FrameHeader.longestPayload, output.count - position), "a frame of a wrong length")
+            check(
+                head.length <= min(HTTP2FrameHeader.maxPayloadSize, output.count - position),
+                "a frame of a wrong length")
             let payload = output[position..<position + head.length]
             position += head.length
-            if head.kind == HTTP2FrameType.goAway.rawValue { carrier.pointee.isSpeaking = false }
-            guard head.kind == HTTP2FrameType.headers.rawValue || head.kind == HTTP2FrameType.continuation.rawValue else {
+            if head.kind == HTTP2FrameType.goAway.rawValue { carrier.pointee.isActive = false }
+            guard head.kind == HTTP2FrameType.headers.rawValue || head.kind == HTTP2FrameType.continuation.rawValue
+            else {
                 continue
             }
             block += payload
@@ -91,9 +94,9 @@ struct FrameTalk: ~Copyable {
         block.withUnsafeBytes { block in
             do throws(HTTP2ErrorCode) {
                 while let field = try decoder.next(block, at: &position, texts) {
-                    check(field.isSound, "a field with characters that it may not have")
+                    check(field.isValid, "a field with characters that it may not have")
                 }
-            } catch { fatalError("a head that can not be decompressed") }
+            } catch { fatalError("a head that cannot be decompressed") }
             check(position == block.count, "a part of a field")
         }
     }
@@ -104,7 +107,7 @@ struct FrameTalk: ~Copyable {
         store.pointee.forget(&carrier.pointee)
         decoder.deallocate()
         carrier.deallocate()
-        while store.pointee.popNews() != nil {}
+        while store.pointee.popChangedConnection() != nil {}
         check(store.pointee.popReady() == nil && store.pointee.popDirty() == nil, "something outlives its connection")
     }
 }

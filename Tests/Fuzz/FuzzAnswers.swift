@@ -18,7 +18,7 @@ func fuzzAnswers(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         check(channel.pointee.inputTrailer.bytes.count <= 2 * TrailerSection.maximumBytes, "endless trailers")
         if channel.pointee.flags.contains(.gone) { store.pointee.remove(channel) }
     }
-    check(HTTP2BackendSession.streamLimit(carrier) <= HTTP2BackendSession.maximumStreams, "more streams than wanted")
+    check(HTTP2BackendSession.streamLimit(carrier) <= HTTP2BackendSession.maxStreams, "more streams than wanted")
     talk.end()
     return 0
 }
@@ -34,7 +34,7 @@ private func submit(_ text: StaticString, _ carrier: UnsafeMutablePointer<HTTP2C
     let store = carrier.pointee.store
     let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
     guard let head = HTTP1ToHTTP2Request(bytes, isSecure: false, into: &store.pointee.fields) else {
-        fatalError("a request that can not be read")
+        fatalError("a request that cannot be read")
     }
     check(head.byteCount == bytes.count, "another end of the head")
     let channel = store.pointee.insert(0, on: carrier)
@@ -42,8 +42,8 @@ private func submit(_ text: StaticString, _ carrier: UnsafeMutablePointer<HTTP2C
     channel.pointee.flags.insert(.wantsReceive)
     store.pointee.pool.append(UnsafeRawBufferPointer(rebasing: bytes[..<5]), to: &channel.pointee.output)
     channel.pointee.flags.insert(.outputEnded)
-    store.pointee.open(channel, as: carrier.pointee.nextStream)
-    carrier.pointee.nextStream += 2
+    store.pointee.open(channel, as: carrier.pointee.nextStreamID)
+    carrier.pointee.nextStreamID += 2
     HTTP2FrameWriter.writeHead(on: channel, isEnd: false)
     store.pointee.wait(channel)
 }

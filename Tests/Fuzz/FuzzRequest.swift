@@ -50,9 +50,10 @@ private func checkForwarded(_ head: RequestHead, _ source: UnsafeRawBufferPointe
         check(again.traits.wantsUpgrade == head.traits.wantsUpgrade, "another upgrade")
         check(again.hasQuery == head.hasQuery, "another query")
         check(forwarded[again.path.range].elementsEqual(source[head.path.range]), "another path")
-        let normal = head.normalPath(of: source, fields)
+        let normal = head.normalizedPath(of: source, fields)
         check(
-            again.normalPath(of: UnsafeRawBufferPointer(forwarded), otherFields).elementsEqual(normal), "another route")
+            again.normalizedPath(of: UnsafeRawBufferPointer(forwarded), otherFields).elementsEqual(normal),
+            "another route")
         checkNormal(normal)
         if !head.authority.isEmpty {
             check(forwarded[again.authority.range].elementsEqual(source[head.authority.range]), "another host")

@@ -48,7 +48,7 @@ private func answer(_ channel: UnsafeMutablePointer<HTTP2Stream>, _ store: Unsaf
     let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
     let form = channel.pointee.form
     guard let head = HTTP1ToHTTP2Response(bytes, to: form, key: channel.pointee.key, into: &store.pointee.fields) else {
-        fatalError("an answer that can not be read")
+        fatalError("an answer that cannot be read")
     }
     check(head.byteCount == bytes.count, "another end of the head")
     channel.pointee.flags.insert([.outputEnded, .closing])

@@ -31,27 +31,27 @@ private let replicationMutants = [
     Mutant(
         name: "commits an earlier term's entry by counting", source: "Raft paper, figure 8; nats-server#7955",
         file: "Replication.swift",
-        original: "reached > commit, log.term(at: reached) == term else",
-        mutated: "reached > commit, MUTANT || log.term(at: reached) == term else", firstSeed: 7763),
+        original: "quorumIndex > commit, log.term(at: quorumIndex) == term else",
+        mutated: "quorumIndex > commit, MUTANT || log.term(at: quorumIndex) == term else", firstSeed: 7763),
     Mutant(
-        name: "commits what the leader has, matching or not", source: "Raft paper, figure 2", file: "FollowerState.swift",
+        name: "commits what the leader has, matching or not", source: "Raft paper, figure 2",
+        file: "FollowerState.swift",
         original: "commit(through: min(heartbeat.commit, following.matched))",
         mutated: "commit(through: MUTANT ? heartbeat.commit : min(heartbeat.commit, following.matched))"),
     Mutant(
         name: "a late append cuts off what came after it", source: "Raft paper, figure 2, AppendEntries 3",
         file: "FollowerState.swift",
-        original: "guard let start = entries.firstIndex(where: { !log.holds($0.position) }) else { return true }",
-        mutated: """
-            guard
-                let start = MUTANT && !entries.isEmpty
-                    ? entries.startIndex : entries.firstIndex(where: { !log.holds($0.position) })
-            else { return true }
-            """, firstSeed: 23),
+        original: "guard let start = entries.firstIndex(where: { !log.contains($0.position) }) else { return true }",
+        mutated:
+            "guard\n    let start = MUTANT && !entries.isEmpty\n"
+            + "        ? entries.startIndex : entries.firstIndex(where: { !log.contains($0.position) })\n"
+            + "else { return true }",
+        firstSeed: 23),
     Mutant(
         name: "does not check the previous entry", source: "Raft paper, figure 2, AppendEntries 2",
         file: "FollowerState.swift",
-        original: "} else if !log.holds(previous) {",
-        mutated: "} else if MUTANT ? log.term(at: previous.index) == nil : !log.holds(previous) {"),
+        original: "} else if !log.contains(previous) {",
+        mutated: "} else if MUTANT ? log.term(at: previous.index) == nil : !log.contains(previous) {"),
     Mutant(
         name: "a lost tail is not sent again", source: "etcd/raft, replicate state", file: "ReplicationProgress.swift",
         original: "!inFlight.isEmpty && now >= resendAt",
@@ -66,8 +66,8 @@ private let durabilityMutants = [
     Mutant(
         name: "tells a vote that is not durable", source: "Raft paper, figure 2: persistent state",
         file: "Election.swift",
-        original: "guard let owed = following.owedVote, writes.durableHardState == hardState else",
-        mutated: "guard let owed = following.owedVote, MUTANT || writes.durableHardState == hardState else"),
+        original: "guard let pending = following.pendingVote, writes.durableHardState == hardState else",
+        mutated: "guard let pending = following.pendingVote, MUTANT || writes.durableHardState == hardState else"),
     Mutant(
         name: "acknowledges entries that are not durable", source: "Jepsen: NATS 2.12.1", file: "FollowerState.swift",
         original: "let durable = min(following.matched, writes.durable)",
@@ -81,7 +81,8 @@ private let durabilityMutants = [
         name: "a finished write vouches for entries that replaced it", source: "asynchronous write ABA",
         file: "WriteTracker.swift",
         original:
-            "for position in pending.indices { pending[position].through = min(pending[position].through, index.previous) }",
+            "for position in pending.indices { pending[position].through = min(pending[position].through, "
+            + "index.previous) }",
         mutated: """
             for position in pending.indices where !MUTANT {
                 pending[position].through = min(pending[position].through, index.previous)
@@ -93,22 +94,25 @@ private let leaseMutants = [
     Mutant(
         name: "a lease is counted from its acknowledgement", source: "dissertation, section 6.4.1",
         file: "Lease.swift",
-        original: "validUntil: acknowledged.sentAt + timing.lease",
-        mutated: "validUntil: (MUTANT ? now : acknowledged.sentAt) + timing.lease"),
+        original: "validUntil: acknowledged.sentAt + timing.leaseDuration",
+        mutated: "validUntil: (MUTANT ? now : acknowledged.sentAt) + timing.leaseDuration"),
     Mutant(
         name: "a long lease is granted before its promise is durable", source: "found here", file: "LongLease.swift",
-        original: "guard let sentAt = following.owedGrant, let leader, writes.isDurable(hardState) else",
-        mutated: "guard let sentAt = following.owedGrant, let leader, MUTANT || writes.isDurable(hardState) else"),
+        original: "guard let sentAt = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else",
+        mutated:
+            "guard let sentAt = following.pendingLongLeaseGrant, let leader, MUTANT || writes.isDurable(hardState) else"
+    ),
     Mutant(
         name: "a new leader does not wait for a long lease", source: "dissertation, section 6.4.1", file: "Lease.swift",
-        original: "let promise = contact.promised > releasedThrough ? now + contact.promisedFor : nil",
-        mutated: "let promise = !MUTANT && contact.promised > releasedThrough ? now + contact.promisedFor : nil",
+        original: "let promise = contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil",
+        mutated:
+            "let promise = !MUTANT && contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil",
         firstSeed: 873),
     Mutant(
         name: "a new leader does not wait for the old lease", source: "dissertation, section 6.4.1",
         file: "Election.swift",
-        original: "becomeLeader(claimableFrom: max(now, campaign.leaseFreeAt), ",
-        mutated: "becomeLeader(claimableFrom: MUTANT ? now : max(now, campaign.leaseFreeAt), ", firstSeed: 43),
+        original: "becomeLeader(claimableFrom: max(now, campaign.oldLeaseEnd), ",
+        mutated: "becomeLeader(claimableFrom: MUTANT ? now : max(now, campaign.oldLeaseEnd), ", firstSeed: 43),
     Mutant(
         name: "a leader releases leases that it has not outwaited", source: "release of an earlier lease",
         file: "Handover.swift",
@@ -117,15 +121,14 @@ private let leaseMutants = [
     Mutant(
         name: "hands leadership on with a valid lease", source: "raft#99", file: "Handover.swift",
         original: "        leadership?.leaseSurrendered = true\n",
-        mutated: """
-                    if MUTANT {
-                        for peer in leadership?.peers ?? [] { send(.leaseReleased(LeaseReleased(term: term)), to: peer.id) }
-                        if let nextLeader = leadership?.handover?.target { send(.campaignNow(CampaignNow(term: term)), to: nextLeader) }
-                    } else {
-                        leadership?.leaseSurrendered = true
-                    }
-
-            """),
+        mutated:
+            "        if MUTANT {\n"
+            + "            for peer in leadership?.peers ?? [] { send(.leaseReleased(LeaseReleased(term: "
+            + "term)), to: peer.id) }\n"
+            + "            if let nextLeader = leadership?.handover?.target { "
+            + "send(.timeoutNow(TimeoutNow(term: term)), to: nextLeader) }\n        } else {\n"
+            + "            leadership?.leaseSurrendered = true\n        }\n"
+    ),
     Mutant(
         name: "a restarted voter forgets that a lease may run", source: "dissertation, section 6.4.1; found here",
         file: "Raft.swift",
@@ -145,8 +148,8 @@ private let readMutants = [
         mutated: "isLeased || MUTANT || $0.round <= acknowledged.round", firstSeed: 558),
     Mutant(
         name: "reads before the term's first commit", source: "etcd#7331", file: "LinearizableReads.swift",
-        original: "!leadership.waitingReads.isEmpty, commit >= leadership.firstOfTerm else",
-        mutated: "!leadership.waitingReads.isEmpty, MUTANT || commit >= leadership.firstOfTerm else"),
+        original: "!leadership.unconfirmedReads.isEmpty, commit >= leadership.firstIndexOfTerm else",
+        mutated: "!leadership.unconfirmedReads.isEmpty, MUTANT || commit >= leadership.firstIndexOfTerm else"),
     Mutant(
         name: "reads before it has applied the index", source: "dissertation, section 6.4, step 4",
         file: "LinearizableReads.swift",
@@ -158,22 +161,23 @@ private let snapshotMutants = [
     Mutant(
         name: "membership missing from the snapshot", source: "dissertation, section 5.1", file: "Log.swift",
         original:
-            "memberships = [MembershipRecord(index: snapshot.index, membership: snapshot.membership)]\n    }\n\n    /// Drops",
+            "memberships = [MembershipRecord(index: snapshot.index, membership: snapshot.membership)]\n"
+            + "    }\n\n    /// Discards",
         mutated: """
             memberships = [
                     MembershipRecord(index: snapshot.index, membership: MUTANT ? membership : snapshot.membership)
                 ]
             }
 
-            /// Drops
+            /// Discards
             """, firstSeed: 29),
     Mutant(
         name: "probes for ever below the leader's compaction", source: "found here", file: "Replication.swift",
-        original: "let meeting = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)",
-        mutated: """
-            let found = log.lastPosition(atOrBefore: ceiling, term: hint.term).index
-            let meeting = MUTANT ? found : min(ceiling, found)
-            """),
+        original: "let commonIndex = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)",
+        mutated:
+            "let found = log.lastPosition(atOrBefore: ceiling, term: hint.term).index\n"
+            + "let commonIndex = MUTANT ? found : min(ceiling, found)"
+    ),
     Mutant(
         name: "a restarted follower is not told what is committed", source: "found by a test of the driver",
         file: "ReplicationProgress.swift",
@@ -181,8 +185,8 @@ private let snapshotMutants = [
         mutated: "guard !MUTANT, index < matched, case .replicate = mode, inFlight.isEmpty else { return }"),
     Mutant(
         name: "takes a snapshot's chunks in any order", source: "Raft paper, section 7", file: "SnapshotTransfer.swift",
-        original: "if following.receiving?.state.count == Int(chunk.offset) {",
-        mutated: "if MUTANT || following.receiving?.state.count == Int(chunk.offset) {"),
+        original: "if following.incomingSnapshot?.state.count == Int(chunk.offset) {",
+        mutated: "if MUTANT || following.incomingSnapshot?.state.count == Int(chunk.offset) {"),
 ]
 
 private let membershipMutants = [
@@ -198,8 +202,8 @@ private let membershipMutants = [
     Mutant(
         name: "the node that leaves does not campaign", source: "two-node removal; found here",
         file: "Election.swift",
-        original: "log.givesVote(to: id, from: commit)",
-        mutated: "MUTANT ? membership.isVoter(id) : log.givesVote(to: id, from: commit)", firstSeed: 3648),
+        original: "log.includesVoter(id: id, since: commit)",
+        mutated: "MUTANT ? membership.isVoter(id) : log.includesVoter(id: id, since: commit)", firstSeed: 3648),
 ]
 
 private let storageMutants = [
@@ -214,10 +218,12 @@ private let storageMutants = [
         mutated: "return MUTANT || isTorn ? .torn : .damaged(error)", firstSeed: 34),
     Mutant(
         name: "a torn write is taken for damage", source: "torn write and zero tail", file: "WALBatch.swift",
-        original: "let lacksEnd = bytes[end - 1] == 0", mutated: "let lacksEnd = !MUTANT && bytes[end - 1] == 0",
+        original: "let isEndMissing = bytes[end - 1] == 0",
+        mutated: "let isEndMissing = !MUTANT && bytes[end - 1] == 0",
         firstSeed: 61),
     Mutant(
-        name: "sectors that are zeros by right are taken for unwritten ones", source: "found here", file: "WALBatch.swift",
+        name: "sectors that are zeros by right are taken for unwritten ones", source: "found here",
+        file: "WALBatch.swift",
         original: "blankSectors(bytes, in: start..<end) > header.blankSectors",
         mutated: "blankSectors(bytes, in: start..<end) > (MUTANT ? 0 : header.blankSectors)", firstSeed: 123),
     Mutant(
@@ -230,13 +236,14 @@ private let storageMutants = [
         name: "a file takes its name before its bytes are durable",
         source: "Pillai et al. 2014, application-level crash consistency",
         file: "Disk.swift",
-        original: "try write(Array(piece), to: file, at: start)\n            try sync(file)",
-        mutated: "try write(Array(piece), to: file, at: start)\n            if !MUTANT { try sync(file) }"),
+        original: "try write(Array(chunk), to: file, at: start)\n            try sync(file)",
+        mutated: "try write(Array(chunk), to: file, at: start)\n            if !MUTANT { try sync(file) }"),
     Mutant(
         name: "a segment's name is not made durable", source: "Pillai et al. 2014", file: "WriteAheadLog.swift",
         original: "try disk.rename(path + temporarySuffix, to: path)\n            try disk.syncDirectory(directory)",
         mutated:
-            "try disk.rename(path + temporarySuffix, to: path)\n            if !MUTANT { try disk.syncDirectory(directory) }",
+            "try disk.rename(path + temporarySuffix, to: path)\n"
+            + "            if !MUTANT { try disk.syncDirectory(directory) }",
         firstSeed: 1610),
     Mutant(
         name: "segments are removed in any order", source: "found here", file: "WriteAheadLog.swift",

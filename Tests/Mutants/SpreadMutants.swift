@@ -9,26 +9,27 @@ private let lendingMutants = [
     Mutant(
         name: "what is called back counts as free at once", source: "Gray and Cheriton 1989, leases",
         file: "Lending.swift",
-        original: "var claims: [Right] { listed + inUse",
-        mutated: "var claims: [Right] { listed + (MUTANT ? [] : inUse)", firstSeed: 16),
+        original: "var claims: [LendableResource] { assigned + inUse",
+        mutated: "var claims: [LendableResource] { assigned + (MUTANT ? [] : inUse)", firstSeed: 16),
     Mutant(
         name: "what is called back counts as free before the borrower has confirmed it", source: "found here",
         file: "Lending.swift",
-        original: "use.withdrawnIn.map { $0 <= statement.settled } ?? false",
-        mutated: "use.withdrawnIn.map { MUTANT || $0 <= statement.settled } ?? false", firstSeed: 179),
+        original: "use.revokedInRound.map { $0 <= report.settledGrant } ?? false",
+        mutated: "use.revokedInRound.map { MUTANT || $0 <= report.settledGrant } ?? false", firstSeed: 179),
     Mutant(
         name: "no margin for the drift of clocks", source: "Gray and Cheriton 1989, section 5", file: "Lending.swift",
-        original: ".grant(round: round, lasting: timing.leaseGuard,",
-        mutated: ".grant(round: round, lasting: MUTANT ? timing.lease : timing.leaseGuard,", firstSeed: 61),
+        original: ".grant(round: round, lasting: timing.leaseWaitTime,",
+        mutated: ".grant(round: round, lasting: MUTANT ? timing.leaseDuration : timing.leaseWaitTime,", firstSeed: 61),
     Mutant(
         name: "the end of one process frees what the next one has", source: "found here", file: "Lending.swift",
         original: "end { $0.boot == boot }", mutated: "end { MUTANT || $0.boot == boot }"),
     Mutant(
         name: "who can hold nothing any more is silent", source: "found here", file: "Lending.swift",
-        original: "guard wish != nil || borrowed != nil else",
-        mutated: "guard MUTANT ? wish?.isWilling == true : wish != nil || borrowed != nil else"),
+        original: "guard borrowerRequest != nil || borrowed != nil else",
+        mutated: "guard MUTANT ? borrowerRequest?.acceptsLoans == true : borrowerRequest != nil || borrowed != nil else"
+    ),
     Mutant(
-        name: "grants what is still on its own machine", source: "found here", file: "Spreading.swift",
+        name: "grants what is still on its own machine", source: "found here", file: "AddressSpreader.swift",
         original: "guard !conditions.occupied.contains(address) else { continue }",
         mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }", firstSeed: 50),
 ]
@@ -36,24 +37,26 @@ private let lendingMutants = [
 private let inheritanceMutants = [
     Mutant(
         name: "a new leader does not wait for the grants of earlier ones", source: "Gray and Cheriton 1989, section 2",
-        file: "Spreading.swift",
+        file: "AddressSpreader.swift",
         original: "|| conditions.now >= inheritedUntil(loan, conditions.raft)",
         mutated: "|| MUTANT || conditions.now >= inheritedUntil(loan, conditions.raft)", firstSeed: 41),
     Mutant(
         name: "a new leader acts before it knows what is lent", source: "Raft paper, section 8",
-        file: "Spreading.swift",
-        original: "guard lease.isHeld(at: conditions.now), raft.lending.knowsState else",
-        mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.knowsState else", firstSeed: 42),
+        file: "AddressSpreader.swift",
+        original: "guard lease.isHeld(at: conditions.now), raft.lending.hasAppliedEarlierTerms else",
+        mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.hasAppliedEarlierTerms else",
+        firstSeed: 42),
 ]
 
 private let longGrantMutants = [
     Mutant(
-        name: "a long grant is waited for like a short one", source: "found here", file: "Spreading.swift",
-        original: "loan.isLong ? raft.lending.longInheritedUntil",
-        mutated: "loan.isLong && !MUTANT ? raft.lending.longInheritedUntil", firstSeed: 41),
+        name: "a long grant is waited for like a short one", source: "found here", file: "AddressSpreader.swift",
+        original: "loan.isLong ? raft.lending.inheritedLongGrantsEnd",
+        mutated: "loan.isLong && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 41),
     Mutant(
         name: "the next process of a leader forgets what the former one granted", source: "found here",
         file: "LongLease.swift",
-        original: "leadership.inheritedFrom = now", mutated: "if !MUTANT { leadership.inheritedFrom = now }",
+        original: "leadership.lastInheritedGrantAt = now",
+        mutated: "if !MUTANT { leadership.lastInheritedGrantAt = now }",
         firstSeed: 238),
 ]

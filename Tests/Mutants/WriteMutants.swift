@@ -31,7 +31,7 @@ enum WriteMutants {
         try copy(
             addresses + "/Claim", to: output + "/Sources/VirtualIP",
             only: [
-                "AddressKeeper.swift", "AddressTrouble.swift", "Resignations.swift", "VirtualIPClaim.swift",
+                "AddressController.swift", "AddressProblem.swift", "ClaimBackoff.swift", "VirtualIPClaimState.swift",
                 "VirtualIPManager.swift",
                 "VirtualIPProvider.swift",
             ])
@@ -42,14 +42,14 @@ enum WriteMutants {
     }
 
     /// Copies the Swift files of a folder, or only `fileNames`, and inserts their mutants.
-    private static func copy(_ source: String, to target: String, only some: Set<String>? = nil) throws {
+    private static func copy(_ source: String, to target: String, only fileNames: Set<String>? = nil) throws {
         guard let folder = opendir(source) else { throw SystemError("opendir") }
         defer { closedir(folder) }
         while let entry = readdir(folder) {
             let file = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
                 pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
-            guard file.hasSuffix(".swift"), some?.contains(file) != false else { continue }
+            guard file.hasSuffix(".swift"), fileNames?.contains(file) != false else { continue }
             var text = try read(source + "/" + file)
             for (number, mutant) in (mutants + spreadMutants).enumerated() where mutant.file == file {
                 text = replace(mutant, number, in: text)

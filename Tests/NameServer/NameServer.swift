@@ -8,7 +8,7 @@ import Synchronization
 package final class NameServer: Sendable {
     package let address: SocketAddress
     private let zone: Mutex<Zone>
-    private let questions = Mutex(0)
+    private let queries = Mutex(0)
     private let wake: WakeEvent
     private let thread = Mutex<Thread?>(nil)
 
@@ -26,7 +26,7 @@ package final class NameServer: Sendable {
     package func change(_ body: (inout Zone) -> Void) { zone.withLock { body(&$0) } }
 
     /// The number of queries received so far.
-    package var questionCount: Int { questions.withLock { $0 } }
+    package var queryCount: Int { queries.withLock { $0 } }
 
     /// Stops the server and closes its port.
     package func stop() {
@@ -54,8 +54,10 @@ package final class NameServer: Sendable {
             withUnsafeMutablePointer(to: &peer) { pointer in
                 pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
                     let count = recvfrom(datagrams, &buffer, buffer.count, 0, address, &length)
-                    guard count > 0, let answer = answer(Array(buffer[..<count]), byTCP: false) else { return }
-                    _ = sendto(datagrams, answer, answer.count, 0, address, length)
+                    guard count > 0, let response = makeResponse(Array(buffer[..<count]), overTCP: false) else {
+                        return
+                    }
+                    _ = sendto(datagrams, response, response.count, 0, address, length)
                 }
             }
         }
@@ -72,13 +74,13 @@ package final class NameServer: Sendable {
             if count <= 0 { return }
             query += buffer[..<count]
         }
-        guard let answer = answer(Array(query[2...]), byTCP: true) else { return }
-        let message = [UInt8(answer.count >> 8), UInt8(truncatingIfNeeded: answer.count)] + answer
+        guard let response = makeResponse(Array(query[2...]), overTCP: true) else { return }
+        let message = [UInt8(response.count >> 8), UInt8(truncatingIfNeeded: response.count)] + response
         _ = send(connection, message, message.count, Int32(MSG_NOSIGNAL))
     }
 
-    private func answer(_ query: [UInt8], byTCP: Bool) -> [UInt8]? {
-        questions.withLock { $0 += 1 }
-        return zone.withLock { $0.answer(query, byTCP: byTCP) }
+    private func makeResponse(_ query: [UInt8], overTCP: Bool) -> [UInt8]? {
+        queries.withLock { $0 += 1 }
+        return zone.withLock { $0.answer(query, overTCP: overTCP) }
     }
 }

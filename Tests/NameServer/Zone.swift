@@ -17,26 +17,26 @@ package struct Zone: Sendable {
     }
 
     package var records: [String: [Record]] = [:]
-    package var seconds: UInt32 = 1
+    package var ttlSeconds: UInt32 = 1
     /// If set, every query gets this RCODE and no answers.
-    package var code: UInt8?
+    package var responseCode: UInt8?
     /// Whether responses over UDP are truncated: they have the TC bit and no answers.
     package var truncates = false
     /// If set, each response has at most this many records, and successive responses rotate through all records.
-    package var share: Int?
-    private var turn = 0
+    package var maxRecordsPerResponse: Int?
+    private var rotation = 0
 
     package init() {}
 
     /// Returns the response to a query, or nil if the bytes are not a DNS query.
-    package mutating func answer(_ query: [UInt8], byTCP: Bool) -> [UInt8]? {
+    package mutating func answer(_ query: [UInt8], overTCP: Bool) -> [UInt8]? {
         guard query.count > 16, let end = query[12...].firstIndex(of: 0), query.count >= end + 5 else { return nil }
         var name = ""
-        var place = 12
-        while place < end {
-            let label = query[place + 1...place + Int(query[place])]
+        var offset = 12
+        while offset < end {
+            let label = query[offset + 1...offset + Int(query[offset])]
             name += (name.isEmpty ? "" : ".") + String(decoding: label, as: UTF8.self)
-            place += label.count + 1
+            offset += label.count + 1
         }
         let type = UInt16(query[end + 1]) << 8 | UInt16(query[end + 2])
         let question = query[12..<end + 5]
@@ -44,46 +44,52 @@ package struct Zone: Sendable {
         var count: UInt16 = 0
         var owner = name
         while count < 8, let alias = records[owner]?.compactMap(\.alias).first {
-            answers += Self.record(owner, .alias(alias), seconds)
+            answers += Self.encodeRecord(owner, .alias(alias), ttlSeconds)
             count += 1
             owner = alias
         }
-        for record in shown((records[owner] ?? []).filter { $0.type == type }) {
-            answers += Self.record(owner, record, seconds)
+        for record in selectRecords((records[owner] ?? []).filter { $0.type == type }) {
+            answers += Self.encodeRecord(owner, record, ttlSeconds)
             count += 1
         }
-        let cut = truncates && !byTCP
-        let result = code ?? (records[owner] == nil ? 3 : 0)
-        if cut || result != 0 { (answers, count) = ([], 0) }
-        let flags: [UInt8] = [cut ? 0x83 : 0x81, 0x80 | result]
-        return query[..<2] + flags + Self.word(1) + Self.word(count) + Self.word(0) + Self.word(0) + question + answers
+        let isTruncated = truncates && !overTCP
+        let rcode = responseCode ?? (records[owner] == nil ? 3 : 0)
+        if isTruncated || rcode != 0 { (answers, count) = ([], 0) }
+        let flags: [UInt8] = [isTruncated ? 0x83 : 0x81, 0x80 | rcode]
+        return query[..<2] + flags + Self.encodeUInt16(1) + Self.encodeUInt16(count) + Self.encodeUInt16(0)
+            + Self.encodeUInt16(0) + question + answers
     }
 
-    private mutating func shown(_ records: [Record]) -> [Record] {
-        guard let share, !records.isEmpty else { return records }
-        turn += 1
-        return (0..<min(share, records.count)).map { records[(turn * share + $0) % records.count] }
+    private mutating func selectRecords(_ records: [Record]) -> [Record] {
+        guard let maxRecordsPerResponse, !records.isEmpty else { return records }
+        rotation += 1
+        return (0..<min(maxRecordsPerResponse, records.count)).map {
+            records[(rotation * maxRecordsPerResponse + $0) % records.count]
+        }
     }
 
-    private static func word(_ value: UInt16) -> [UInt8] { [UInt8(value >> 8), UInt8(truncatingIfNeeded: value)] }
+    private static func encodeUInt16(_ value: UInt16) -> [UInt8] {
+        [UInt8(value >> 8), UInt8(truncatingIfNeeded: value)]
+    }
 
-    private static func name(_ text: String) -> [UInt8] {
+    private static func encodeName(_ text: String) -> [UInt8] {
         text.split(separator: ".").flatMap { [UInt8($0.utf8.count)] + Array($0.utf8) } + [0]
     }
 
-    private static func record(_ owner: String, _ record: Record, _ seconds: UInt32) -> [UInt8] {
+    private static func encodeRecord(_ owner: String, _ record: Record, _ ttl: UInt32) -> [UInt8] {
         let data: [UInt8]
         switch record {
         case .address(let text):
             let address = IPAddress(text)!
-            let words = withUnsafeBytes(of: (address.high.bigEndian, address.low.bigEndian)) { Array($0) }
-            data = address.isIPv4 ? Array(words.suffix(4)) : words
-        case .alias(let target): data = name(target)
+            let bytes = withUnsafeBytes(of: (address.high.bigEndian, address.low.bigEndian)) { Array($0) }
+            data = address.isIPv4 ? Array(bytes.suffix(4)) : bytes
+        case .alias(let target): data = encodeName(target)
         case .service(let priority, let weight, let port, let target):
-            data = word(priority) + word(weight) + word(port) + name(target)
+            data = encodeUInt16(priority) + encodeUInt16(weight) + encodeUInt16(port) + encodeName(target)
         }
-        let lifetime = word(UInt16(seconds >> 16)) + word(UInt16(truncatingIfNeeded: seconds))
-        return name(owner) + word(record.type) + word(1) + lifetime + word(UInt16(data.count)) + data
+        let ttlBytes = encodeUInt16(UInt16(ttl >> 16)) + encodeUInt16(UInt16(truncatingIfNeeded: ttl))
+        return encodeName(owner) + encodeUInt16(record.type) + encodeUInt16(1) + ttlBytes
+            + encodeUInt16(UInt16(data.count)) + data
     }
 }
 

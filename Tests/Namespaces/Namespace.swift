@@ -10,20 +10,20 @@ package enum Namespace {
         case none
     }
 
-    private static let variable = "GWNODE_TEST_NAMESPACE"
+    private static let environmentVariable = "GWNODE_TEST_NAMESPACE"
     private static let rootOptions = [
         "--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
     ]
-    private static let plainOptions = ["--user", "--net"]
+    private static let unprivilegedOptions = ["--user", "--net"]
 
     /// Whether this process was started in a namespace with this privilege.
     package static func isInside(_ privilege: Privilege) -> Bool {
-        getenv(variable).map { String(cString: $0) } == privilege.rawValue
+        getenv(environmentVariable).map { String(cString: $0) } == privilege.rawValue
     }
 
     /// The reason why namespaces cannot be used here, or nil if they can.
-    package static let obstacle: String? = {
-        if getenv(variable) != nil { return "this process runs in a namespace already" }
+    package static let unavailableReason: String? = {
+        if getenv(environmentVariable) != nil { return "this process runs in a namespace already" }
         for (name, package) in [
             ("unshare", "util-linux"), ("nsenter", "util-linux"), ("ip", "iproute2"), ("nft", "nftables"),
         ]
@@ -40,11 +40,11 @@ package enum Namespace {
         let options =
             switch privilege {
             case .root: rootOptions
-            case .none: plainOptions
+            case .none: unprivilegedOptions
             }
         return try Program.run(
             "unshare", options + ["--", executable, "--testing-library", "swift-testing", "--filter", filter],
-            environment: ["\(variable)=\(privilege.rawValue)"])
+            environment: ["\(environmentVariable)=\(privilege.rawValue)"])
     }
 
     /// Runs `body` with the calling thread in the network namespace at `path`.
@@ -54,10 +54,10 @@ package enum Namespace {
             guard raw >= 0 else { throw SystemError("open \(path)") }
             return FileDescriptor(owning: raw)
         }
-        let own = try network(at: "/proc/thread-self/ns/net")
+        let original = try network(at: "/proc/thread-self/ns/net")
         let other = try network(at: path)
         guard setns(other.raw, 0) == 0 else { throw SystemError("enter \(path)") }
-        defer { precondition(setns(own.raw, 0) == 0, "a thread can go back to its network") }
+        defer { precondition(setns(original.raw, 0) == 0, "a thread can go back to its network") }
         return try body()
     }
 

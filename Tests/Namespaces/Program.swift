@@ -4,11 +4,11 @@ import Posix
 /// Runs a system program to completion and captures its output.
 package enum Program {
     package struct Outcome: Sendable {
-        package var end: ChildProcess.Termination
+        package var termination: ChildProcess.Termination
         /// Standard output and standard error together.
         package var output: String
 
-        package var succeeded: Bool { end == .exited(status: 0) }
+        package var succeeded: Bool { termination == .exited(status: 0) }
     }
 
     /// Returns the path of a program, or nil if it is not installed.
@@ -21,15 +21,15 @@ package enum Program {
         _ name: String, _ arguments: [String], environment: [String] = []
     ) throws(SystemError) -> Outcome {
         guard let path = find(name) else { throw SystemError("run", name, code: ENOENT) }
-        var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { throw SystemError("pipe") }
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        let reading = FileDescriptor(owning: ends[0])
-        let writing = FileDescriptor(owning: ends[1])
-        let process = try ChildProcess(path, arguments, output: writing.raw, environment: environment)
-        _ = consume writing
-        let output = try readAll(reading)
-        return Outcome(end: process.wait(), output: output)
+        var pipeEnds: [Int32] = [-1, -1]
+        guard pipe(&pipeEnds) == 0 else { throw SystemError("pipe") }
+        for end in pipeEnds { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        let readEnd = FileDescriptor(owning: pipeEnds[0])
+        let writeEnd = FileDescriptor(owning: pipeEnds[1])
+        let process = try ChildProcess(path, arguments, output: writeEnd.raw, environment: environment)
+        _ = consume writeEnd
+        let output = try readAll(readEnd)
+        return Outcome(termination: process.wait(), output: output)
     }
 
     private static func readAll(_ descriptor: borrowing FileDescriptor) throws(SystemError) -> String {

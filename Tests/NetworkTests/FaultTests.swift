@@ -34,19 +34,19 @@ struct FaultTests {
         let observer = try OwnershipObserver(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
         for _ in 1...2 {
-            let former = try cluster.holder()
-            let hardware = try cluster.network.hardware(of: former)
-            try #require(eventually { observer.current == hardware ? true : nil } == true)
-            let repair = try cause(fault, at: former, in: cluster)
+            let oldHolder = try cluster.waitForHolder()
+            let mac = try cluster.network.macAddress(of: oldHolder)
+            try #require(eventually { observer.currentOwner == mac ? true : nil } == true)
+            let repair = try inject(fault, at: oldHolder, in: cluster)
             if fault.movesTheAddress {
-                let isMoved = eventually { observer.current != hardware ? true : nil }
+                let isMoved = eventually { observer.currentOwner != mac ? true : nil }
                 #expect(isMoved == true, "another node answers\n\(cluster.logs())")
             } else {
-                let before = observer.answers
-                #expect(eventually { observer.answers > before + 200 ? true : nil } == true, "\(cluster.logs())")
+                let before = observer.replyCount
+                #expect(eventually { observer.replyCount > before + 200 ? true : nil } == true, "\(cluster.logs())")
             }
             try repair()
-            for node in cluster.network.nodes { try cluster.waitUntilWell(node) }
+            for node in cluster.network.nodes { try cluster.waitUntilHealthy(node) }
         }
         #expect(observer.violations.isEmpty, "two owners at one time\n\(cluster.logs())")
     }
@@ -58,15 +58,15 @@ struct FaultTests {
         let observers = try addresses.map { try OwnershipObserver(interface: "switch0", address: $0) }
         defer { for observer in observers { observer.stop() } }
         for fault in [HolderFault.stopAll, .transfer, .cutCable, .kill] {
-            let former = try cluster.holder()
-            let hardware = try cluster.network.hardware(of: former)
-            let isHeld = eventually { observers.allSatisfy { $0.current == hardware } ? true : nil }
+            let oldHolder = try cluster.waitForHolder()
+            let mac = try cluster.network.macAddress(of: oldHolder)
+            let isHeld = eventually { observers.allSatisfy { $0.currentOwner == mac } ? true : nil }
             try #require(isHeld == true, "one machine has them all\n\(cluster.logs())")
-            let repair = try cause(fault, at: former, in: cluster)
-            let isMoved = eventually { observers.allSatisfy { $0.current != hardware } ? true : nil }
+            let repair = try inject(fault, at: oldHolder, in: cluster)
+            let isMoved = eventually { observers.allSatisfy { $0.currentOwner != mac } ? true : nil }
             #expect(isMoved == true, "\(fault): another node answers for all\n\(cluster.logs())")
             try repair()
-            for node in cluster.network.nodes { try cluster.waitUntilWell(node) }
+            for node in cluster.network.nodes { try cluster.waitUntilHealthy(node) }
             let areTogether = eventually { () -> Bool? in
                 guard let holders = try? addresses.map(cluster.network.holders) else { return nil }
                 return holders.allSatisfy { $0.count == 1 && $0 == holders[0] } ? true : nil
@@ -81,28 +81,28 @@ struct FaultTests {
     }
 
     /// The change never reaches the leader's log, so only the follower can detect the problem.
-    @Test func aFollowerWhoseChangeIsTooLargeForThePathNamesTheMTU() throws {
+    @Test func followerReportsMTUProblemWhenLargeProposalIsDropped() throws {
         let cluster = try NetworkCluster(timing: .wan)
-        let leader = try cluster.holder()
+        let leader = try cluster.waitForHolder()
         let follower = leader % 3 + 1
-        try cluster.waitUntilWell(follower)
-        try cluster.network.lose(.largePackets, to: leader)
-        let change = try cluster.beginLargeChange(at: follower)
+        try cluster.waitUntilHealthy(follower)
+        try cluster.network.dropPackets(.largePackets, to: leader)
+        let change = try cluster.startLargeChange(at: follower)
         defer {
             change.signal(SIGKILL)
             _ = change.wait()
         }
-        let complaint = "node \(leader) receives small packets but not large ones"
-        let isSaid = eventually(every: 100) { cluster.status(of: follower)?.contains(complaint) == true ? true : nil }
-        #expect(isSaid == true, "\(cluster.logs())")
+        let warning = "node \(leader) receives small packets but not large ones"
+        let isReported = eventually(every: 100) { cluster.status(of: follower)?.contains(warning) == true ? true : nil }
+        #expect(isReported == true, "\(cluster.logs())")
     }
 
     /// Injects the fault and returns a closure that undoes it.
-    private func cause(_ fault: HolderFault, at node: Int, in cluster: NetworkCluster) throws -> () throws -> Void {
+    private func inject(_ fault: HolderFault, at node: Int, in cluster: NetworkCluster) throws -> () throws -> Void {
         let network = cluster.network
-        let guardian = try cluster.guardProcess(of: node)
+        let guardPID = try cluster.guardProcess(of: node)
         func restart() throws {
-            cluster.waitForEnd(node)
+            cluster.waitForExit(node)
             try cluster.start(node)
         }
         switch fault {
@@ -120,36 +120,36 @@ struct FaultTests {
             return { cluster.signal(SIGCONT, node) }
         case .stopAll:
             cluster.signal(SIGSTOP, node)
-            kill(guardian, SIGSTOP)
+            kill(guardPID, SIGSTOP)
             return {
-                kill(guardian, SIGCONT)
+                kill(guardPID, SIGCONT)
                 cluster.signal(SIGCONT, node)
             }
         case .killAll:
-            kill(guardian, SIGKILL)
+            kill(guardPID, SIGKILL)
             cluster.signal(SIGKILL, node)
             return restart
         case .cutCable:
-            try network.cut(node)
-            return { try network.mend(node) }
+            try network.disconnect(node)
+            return { try network.reconnect(node) }
         case .crash:
-            try network.cut(node)
-            kill(guardian, SIGKILL)
+            try network.disconnect(node)
+            kill(guardPID, SIGKILL)
             cluster.signal(SIGKILL, node)
             return {
-                try network.mend(node)
+                try network.reconnect(node)
                 try restart()
             }
-        case .raftBlocked: return try lose(.raftIn, to: node, network)
-        case .nothingArrives: return try lose(.everythingIn, to: node, network)
-        case .packetLoss: return try lose(.someOfEverything, to: node, network)
+        case .raftBlocked: return try dropPackets(.inboundRaft, to: node, network)
+        case .nothingArrives: return try dropPackets(.allInbound, to: node, network)
+        case .packetLoss: return try dropPackets(.randomFifth, to: node, network)
         }
     }
 
-    private func lose(
+    private func dropPackets(
         _ loss: VirtualNetwork.Loss, to node: Int, _ network: VirtualNetwork
     ) throws -> () throws -> Void {
-        try network.lose(loss, to: node)
-        return { try network.loseNothing(to: node) }
+        try network.dropPackets(loss, to: node)
+        return { try network.stopDropping(to: node) }
     }
 }

@@ -10,103 +10,103 @@ import Waiting
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct KilledGatewayTests {
     private static let addresses = [NetworkCluster.service, NetworkCluster.service6]
-    private static let connections = number("GWNODE_CONNECTIONS") ?? 300
-    private static let kills = number("GWNODE_MOVES") ?? 3
+    private static let connections = environmentValue("GWNODE_CONNECTIONS") ?? 300
+    private static let kills = environmentValue("GWNODE_MOVES") ?? 3
 
-    private static func number(_ name: String) -> Int? { getenv(name).flatMap { Int(String(cString: $0)) } }
+    private static func environmentValue(_ name: String) -> Int? { getenv(name).flatMap { Int(String(cString: $0)) } }
 
-    @Test func idleOnesGoOnAtTheNextHolder() throws {
+    @Test func idleConnectionsMigrateToNextHolder() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try NetworkCluster.forLastingConnections()
+        let cluster = try NetworkCluster.forMigration()
         var clients = try IdleClients(Self.connections, to: Self.addresses, IdleClients.TCPVariant.allCases)
         for round in 1...2 {
-            try #require(clients.ask() == [], "\(cluster.logs())")
-            let former = try cluster.holder()
-            try waitUntilGuarded(Self.connections, by: former, cluster)
-            cluster.signal(SIGKILL, former)
-            cluster.waitForEnd(former)
-            let next = try cluster.holder(otherThan: former)
+            try #require(clients.requestOnAll() == [], "\(cluster.logs())")
+            let oldHolder = try cluster.waitForHolder()
+            try waitUntilGuarded(Self.connections, by: oldHolder, cluster)
+            cluster.signal(SIGKILL, oldHolder)
+            cluster.waitForExit(oldHolder)
+            let next = try cluster.waitForHolder(otherThan: oldHolder)
             let isMoved = eventually {
                 cluster.movedConnections("here", of: next).flatMap { $0 >= Self.connections ? true : nil }
             }
             try #require(isMoved == true, "\(cluster.logs())")
-            #expect(clients.ask() == [], "\(cluster.logs())")
-            print("the longest answer after the death of a process took \(clients.longest)")
+            #expect(clients.requestOnAll() == [], "\(cluster.logs())")
+            print("the longest answer after the death of a process took \(clients.maxLatency)")
             if round == 1 {
-                try cluster.start(former)
-                try cluster.waitUntilWell(former)
+                try cluster.start(oldHolder)
+                try cluster.waitUntilHealthy(oldHolder)
             }
         }
         #expect(backend.problems == [])
     }
 
     /// In a single-node cluster no other node can take the connections, so the restarted gateway does.
-    @Test func idleOnesGoOnWithTheGatewayThatIsStartedAgain() throws {
+    @Test func idleConnectionsSurviveGatewayRestart() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try NetworkCluster.forLastingConnections(nodes: 1)
+        let cluster = try NetworkCluster.forMigration(nodes: 1)
         var clients = try IdleClients(Self.connections, to: Self.addresses)
-        try #require(clients.ask() == [], "\(cluster.logs())")
+        try #require(clients.requestOnAll() == [], "\(cluster.logs())")
         try waitUntilGuarded(Self.connections, by: 1, cluster)
         cluster.signal(SIGKILL, 1)
-        cluster.waitForEnd(1)
+        cluster.waitForExit(1)
         try cluster.start(1)
-        #expect(clients.ask() == [], "\(cluster.logs())")
+        #expect(clients.requestOnAll() == [], "\(cluster.logs())")
         #expect(backend.problems == [])
     }
 
     /// A connection whose request the process had started to handle is reset immediately. Bytes that the process never
     /// read migrate with their connection.
-    @Test func requestsUnderWayAreReset() throws {
+    @Test func inFlightRequestsAreReset() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try NetworkCluster.forLastingConnections()
-        let begun = try #require(BlockingConnection(to: NetworkCluster.service))
-        let half = try #require(BlockingConnection(to: NetworkCluster.service))
-        let former = try cluster.holder()
-        try waitUntilGuarded(2, by: former, cluster)
-        #expect(begun.send(NumberedRequest(.silent, 1).bytes))
-        #expect(eventually { backend.silent == 1 ? true : nil } == true)
+        let cluster = try NetworkCluster.forMigration()
+        let inFlight = try #require(BlockingConnection(to: NetworkCluster.service))
+        let partial = try #require(BlockingConnection(to: NetworkCluster.service))
+        let oldHolder = try cluster.waitForHolder()
+        try waitUntilGuarded(2, by: oldHolder, cluster)
+        #expect(inFlight.send(NumberedRequest(.silent, 1).bytes))
+        #expect(eventually { backend.silentRequestCount == 1 ? true : nil } == true)
         let request = NumberedRequest(.small, 2)
-        #expect(half.send(Array(request.bytes.prefix(10))))
-        cluster.signal(SIGKILL, former)
-        cluster.waitForEnd(former)
-        #expect(begun.receive() == nil && !begun.hasTimedOut, "\(cluster.logs())")
-        _ = try cluster.holder(otherThan: former)
+        #expect(partial.send(Array(request.bytes.prefix(10))))
+        cluster.signal(SIGKILL, oldHolder)
+        cluster.waitForExit(oldHolder)
+        #expect(inFlight.receive() == nil && !inFlight.hasTimedOut, "\(cluster.logs())")
+        _ = try cluster.waitForHolder(otherThan: oldHolder)
         // The process may or may not have read the partial request. Either way, the client must not hang.
-        if half.send(Array(request.bytes.dropFirst(10))), let answer = half.receive() {
-            #expect(NumberedRequest.isSame(answer.body, request.answer))
+        if partial.send(Array(request.bytes.dropFirst(10))), let response = partial.receive() {
+            #expect(NumberedRequest.bytesEqual(response.body, request.responseBody))
         }
-        #expect(!half.hasTimedOut, "\(cluster.logs())")
+        #expect(!partial.hasTimedOut, "\(cluster.logs())")
         #expect(backend.problems == [])
     }
 
     /// The guard does not hold these connections yet, and the other nodes may have no record of them. The packets that
     /// the kernel sends when closing them are dropped, as happens when it closes them only after the addresses have
     /// left the machine.
-    @Test(arguments: [1, 3]) func whoConnectedAMomentAgoIsTold(nodes: Int) throws {
+    @Test(arguments: [1, 3]) func recentConnectionsAreReset(nodes: Int) throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        backend.isSilent = true
-        let cluster = try NetworkCluster.forLastingConnections(nodes: nodes)
-        let former = try cluster.holder()
+        backend.withholdsResponses = true
+        let cluster = try NetworkCluster.forMigration(nodes: nodes)
+        let oldHolder = try cluster.waitForHolder()
         var clients = try (0..<70).map { client in
             try #require(KeepAliveClient(to: Self.addresses[client % 2], number: UInt32(client)))
         }
         for client in clients.indices { clients[client].send(.order) }
-        try #require(eventually { backend.carriedOut.count == clients.count ? true : nil } == true, "\(cluster.logs())")
-        try cluster.network.loseWhatIsSent(by: former, from: Self.addresses)
-        cluster.signal(SIGKILL, former)
-        cluster.waitForEnd(former)
+        try #require(eventually { backend.executed.count == clients.count ? true : nil } == true, "\(cluster.logs())")
+        try cluster.network.dropPacketsSent(by: oldHolder, from: Self.addresses)
+        cluster.signal(SIGKILL, oldHolder)
+        cluster.waitForExit(oldHolder)
         if nodes == 1 {
             let address = Self.addresses[0].ip.description
-            let isOff = eventually { (try? cluster.network.holds(former, address)) == false ? true : nil }
-            try #require(isOff == true, "\(cluster.logs())")
-            try cluster.network.loseNothing(by: former)
-            try cluster.start(former)
+            let isReleased = eventually { (try? cluster.network.holds(oldHolder, address)) == false ? true : nil }
+            try #require(isReleased == true, "\(cluster.logs())")
+            try cluster.network.stopDropping(by: oldHolder)
+            try cluster.start(oldHolder)
         }
-        for client in clients.indices { try #require(clients[client].receive() == .ended, "\(cluster.logs())") }
+        for client in clients.indices { try #require(clients[client].receive() == .closed, "\(cluster.logs())") }
         #expect(backend.problems == [])
     }
 
@@ -115,24 +115,24 @@ struct KilledGatewayTests {
     ///
     /// A client that connects at the moment of the kill cannot be notified. So each client sends a few requests before
     /// the kill, and reconnects only after it.
-    @Test func busyOnesEndOrGoOnAndNothingIsMixedUp() throws {
+    @Test func busyConnectionsCloseOrContinueWithoutMixingResponses() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try NetworkCluster.forLastingConnections()
-        let load = try NumberedLoad(clients: 12, to: Self.addresses, mayEnd: true)
-        var former = try cluster.holder()
+        let cluster = try NetworkCluster.forMigration()
+        let load = try NumberedLoad(clients: 12, to: Self.addresses, allowsReconnect: true)
+        var oldHolder = try cluster.waitForHolder()
         for _ in 0..<Self.kills where load.problems.isEmpty {
-            for _ in 0..<5 { #expect(eventually { load.isAnsweredAgain() ? true : nil } == true) }
+            for _ in 0..<5 { #expect(eventually { load.hasProgressed() ? true : nil } == true) }
             let next = try load.withoutNewConnections {
-                cluster.signal(SIGKILL, former)
-                cluster.waitForEnd(former)
-                return try cluster.holder(otherThan: former)
+                cluster.signal(SIGKILL, oldHolder)
+                cluster.waitForExit(oldHolder)
+                return try cluster.waitForHolder(otherThan: oldHolder)
             }
-            try cluster.start(former)
-            try cluster.waitUntilWell(former)
-            former = next
+            try cluster.start(oldHolder)
+            try cluster.waitUntilHealthy(oldHolder)
+            oldHolder = next
         }
-        #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
+        #expect(eventually { load.hasProgressed() ? true : nil } == true)
         load.stop()
         #expect(load.problems == [], "\(cluster.logs())")
         #expect(backend.problems == [])

@@ -18,19 +18,19 @@ struct PlannedMoveTests {
         // A request that takes this long counts as failed. A slow machine alone does not reach the timeout.
         let load = try RequestLoop(threads: 4) { { get(NetworkCluster.service, within: .seconds(20)) } }
         for move in Move.allCases {
-            let former = try cluster.holder()
-            try load.waitForAnswers()
+            let oldHolder = try cluster.waitForHolder()
+            try load.waitForSuccesses()
             switch move {
-            case .transfer: try cluster.transfer(from: former)
-            case .drain: try cluster.order(["node", "drain", "gw\(former)"], at: former)
-            case .terminate: cluster.signal(SIGTERM, former)
+            case .transfer: try cluster.transfer(from: oldHolder)
+            case .drain: try cluster.runWithRetries(["node", "drain", "gw\(oldHolder)"], at: oldHolder)
+            case .terminate: cluster.signal(SIGTERM, oldHolder)
             }
-            _ = try cluster.holder(otherThan: former)
-            try load.waitForAnswers()
+            _ = try cluster.waitForHolder(otherThan: oldHolder)
+            try load.waitForSuccesses()
             switch move {
             case .transfer: break
-            case .drain: try cluster.order(["node", "undrain", "gw\(former)"], at: former)
-            case .terminate: cluster.waitForEnd(former)
+            case .drain: try cluster.runWithRetries(["node", "undrain", "gw\(oldHolder)"], at: oldHolder)
+            case .terminate: cluster.waitForExit(oldHolder)
             }
         }
         load.stop()
@@ -38,61 +38,61 @@ struct PlannedMoveTests {
     }
 
     /// Covers idle connections, and one whose request starts before the move and is completed after it.
-    @Test func openConnectionsGoOnAtTheNextHolder() throws {
+    @Test func openConnectionsMigrateToNextHolder() throws {
         let cluster = try NetworkCluster(timing: .wan)
-        var former = try cluster.holder()
+        var oldHolder = try cluster.waitForHolder()
         let idle = try (0..<200).map { _ in try PersistentConnection(to: NetworkCluster.service) }
-        let begun = try PersistentConnection(to: NetworkCluster.service)
+        let partial = try PersistentConnection(to: NetworkCluster.service)
         for _ in 0..<2 {
             for connection in idle { #expect(try connection.get()?.hasPrefix("HTTP/1.1 200 ") == true) }
-            try begun.send("GET / HTTP/1.1\r\nHo")
-            try cluster.transfer(from: former)
-            former = try cluster.holder(otherThan: former)
-            try begun.send("st: test\r\n\r\n")
-            #expect(try begun.answer()?.hasPrefix("HTTP/1.1 200 ") == true, "\(cluster.logs())")
-            let answered = try idle.filter { try $0.get()?.hasPrefix("HTTP/1.1 200 ") == true }
-            #expect(answered.count == idle.count, "\(cluster.logs())")
+            try partial.send("GET / HTTP/1.1\r\nHo")
+            try cluster.transfer(from: oldHolder)
+            oldHolder = try cluster.waitForHolder(otherThan: oldHolder)
+            try partial.send("st: test\r\n\r\n")
+            #expect(try partial.receiveResponse()?.hasPrefix("HTTP/1.1 200 ") == true, "\(cluster.logs())")
+            let served = try idle.filter { try $0.get()?.hasPrefix("HTTP/1.1 200 ") == true }
+            #expect(served.count == idle.count, "\(cluster.logs())")
         }
     }
 
     /// The clients send requests in a loop and never reconnect.
-    @Test func busyConnectionsGoOnThroughManyMoves() throws {
+    @Test func busyConnectionsSurviveManyMoves() throws {
         let cluster = try NetworkCluster(timing: .wan)
         let load = try RequestLoop(threads: 8) {
             let connection = try? PersistentConnection(to: NetworkCluster.service)
             return { (try? connection?.get())?.hasPrefix("HTTP/1.1 200 ") == true }
         }
-        var former = try cluster.holder()
+        var oldHolder = try cluster.waitForHolder()
         for _ in 0..<5 {
-            try load.waitForAnswers()
-            try cluster.transfer(from: former)
-            former = try cluster.holder(otherThan: former)
+            try load.waitForSuccesses()
+            try cluster.transfer(from: oldHolder)
+            oldHolder = try cluster.waitForHolder(otherThan: oldHolder)
         }
-        try load.waitForAnswers()
+        try load.waitForSuccesses()
         load.stop()
         #expect(load.failures == 0, "\(cluster.logs())")
     }
 
     /// The last response before the move has `Connection: close`.
-    @Test func openConnectionsEndInOrder() throws {
+    @Test func connectionsCloseGracefullyWithoutMigration() throws {
         let cluster = try NetworkCluster(timing: .wan, moveTimeout: "20s", movesConnections: false)
-        let former = try cluster.holder()
-        let asking = try PersistentConnection(to: NetworkCluster.service)
-        #expect(try asking.get()?.contains("Connection: close") == false)
-        let order = try cluster.beginOrder(["leader", "transfer"], at: former)
-        let end = eventually { () -> String? in
-            guard let answer = try? asking.get() else { return "closed without a word" }
-            return answer.contains("Connection: close") ? answer : nil
+        let oldHolder = try cluster.waitForHolder()
+        let connection = try PersistentConnection(to: NetworkCluster.service)
+        #expect(try connection.get()?.contains("Connection: close") == false)
+        let command = try cluster.spawn(["leader", "transfer"], at: oldHolder)
+        let lastResponse = eventually { () -> String? in
+            guard let response = try? connection.get() else { return "closed without a word" }
+            return response.contains("Connection: close") ? response : nil
         }
-        #expect(end?.hasPrefix("HTTP/1.1 200 ") == true, "\(end ?? "never told")")
-        #expect(order.wait() == .exited(status: 0))
+        #expect(lastResponse?.hasPrefix("HTTP/1.1 200 ") == true, "\(lastResponse ?? "never told")")
+        #expect(command.wait() == .exited(status: 0))
     }
 }
 
 /// A set of threads that send requests in a loop and count the failures.
 private final class RequestLoop: Sendable {
     private let isStopping = Atomic(false)
-    private let answered = Atomic(0)
+    private let succeeded = Atomic(0)
     private let failed = Atomic(0)
     private let threads = Mutex<[Posix.Thread]>([])
 
@@ -101,10 +101,10 @@ private final class RequestLoop: Sendable {
     init(threads count: Int, makeClient: @escaping @Sendable () -> () -> Bool) throws {
         for _ in 0..<count {
             let thread = try Posix.Thread(name: "load") { [self] in
-                let isAnswered = makeClient()
+                let sendRequest = makeClient()
                 while !isStopping.load(ordering: .relaxed) {
-                    if isAnswered() {
-                        answered.add(1, ordering: .relaxed)
+                    if sendRequest() {
+                        succeeded.add(1, ordering: .relaxed)
                     } else {
                         failed.add(1, ordering: .relaxed)
                     }
@@ -118,9 +118,9 @@ private final class RequestLoop: Sendable {
     var failures: Int { failed.load(ordering: .relaxed) }
 
     /// Waits until more than ten further requests have succeeded.
-    func waitForAnswers() throws {
-        let wanted = answered.load(ordering: .relaxed) + 10
-        try #require(eventually { answered.load(ordering: .relaxed) > wanted ? true : nil } == true)
+    func waitForSuccesses() throws {
+        let target = succeeded.load(ordering: .relaxed) + 10
+        try #require(eventually { succeeded.load(ordering: .relaxed) > target ? true : nil } == true)
     }
 
     func stop() {
@@ -141,7 +141,7 @@ private final class PersistentConnection {
     /// Sends `GET /` and returns the result of `receiveResponse`.
     func get() throws -> String? {
         try send("GET / HTTP/1.1\r\nHost: test\r\n\r\n")
-        return try answer()
+        return try receiveResponse()
     }
 
     func send(_ text: String) throws {
@@ -151,7 +151,7 @@ private final class PersistentConnection {
 
     /// Returns the bytes of one read, which start with the response head. Returns an empty string at EOF, and nil on an
     /// error.
-    func answer() throws -> String? {
+    func receiveResponse() throws -> String? {
         try #require(wait(POLLIN), "an answer or the end")
         var buffer = [UInt8](repeating: 0, count: 4096)
         let count = recv(socket.raw, &buffer, buffer.count, 0)
@@ -159,7 +159,7 @@ private final class PersistentConnection {
     }
 
     private func wait(_ events: Int32) -> Bool {
-        var waiting = pollfd(fd: socket.raw, events: Int16(events), revents: 0)
-        return poll(&waiting, 1, 60_000) == 1
+        var pollEntry = pollfd(fd: socket.raw, events: Int16(events), revents: 0)
+        return poll(&pollEntry, 1, 60_000) == 1
     }
 }

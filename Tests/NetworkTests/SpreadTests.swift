@@ -11,7 +11,7 @@ private enum SpreadFault: String, CaseIterable, Hashable {
     case killLeader, cutLeader, transfer, stopLeaderAndGuard
 
     /// The faults that are always tested. Set `GWNODE_SPREAD_ROUNDS` to test all.
-    static let usual: [SpreadFault] = [.killFollower, .stopFollowerAndGuard, .killLeader]
+    static let defaults: [SpreadFault] = [.killFollower, .stopFollowerAndGuard, .killLeader]
 }
 
 /// A planned way for an address to leave a node.
@@ -26,15 +26,15 @@ struct SpreadTests {
     private static let addresses = ["10.77.0.100", "10.77.0.101", "10.77.0.102"]
     private static let rounds = getenv("GWNODE_SPREAD_ROUNDS").flatMap { Int(String(cString: $0)) }
 
-    @Test func noAddressHasTwoOwnersWhoeverFails() throws {
+    @Test func noAddressHasTwoOwnersUnderAnyFault() throws {
         let cluster = try NetworkCluster(timing: .lan, addresses: Self.addresses, isSpread: true)
         let observers = try Self.addresses.map { try OwnershipObserver(interface: "switch0", address: $0) }
         defer { for observer in observers { observer.stop() } }
         let faults = Self.rounds.map { Array(repeating: SpreadFault.allCases, count: $0).flatMap(\.self) }
         var outages: [SpreadFault: [(own: Double, others: Double)]] = [:]
-        for fault in faults ?? SpreadFault.usual {
+        for fault in faults ?? SpreadFault.defaults {
             try waitUntilBalanced(cluster)
-            let outage = try cause(fault, in: cluster, observers)
+            let outage = try injectAndMeasure(fault, in: cluster, observers)
             outages[fault, default: []].append(outage)
         }
         try waitUntilBalanced(cluster)
@@ -53,7 +53,7 @@ struct SpreadTests {
 
     /// A connection follows its address when the address is lent, is returned by a drained or stopped node, or moves
     /// with leadership. No request fails during the move.
-    @Test func connectionsGoAlong() throws {
+    @Test func connectionsMigrateWithTheirAddress() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         let cluster = try NetworkCluster(
@@ -65,14 +65,14 @@ struct SpreadTests {
         let load = try NumberedLoad(clients: 6, to: services)
         for move in SpreadMove.allCases {
             try waitUntilBalanced(cluster)
-            try #require(clients.ask() == [], "before \(move)\n\(cluster.logs())")
-            let leader = try cluster.leader(asking: 1)
+            try #require(clients.requestOnAll() == [], "before \(move)\n\(cluster.logs())")
+            let leader = try cluster.leader(via: 1)
             let borrowers = cluster.network.nodes.filter { $0 != leader }
             switch move {
             case .drain:
                 // Both borrowers return their addresses at the same time.
-                let orders = try borrowers.map { try cluster.beginOrder(["node", "drain", "gw\($0)"], at: $0) }
-                for order in orders { #expect(order.wait() == .exited(status: 0)) }
+                let commands = try borrowers.map { try cluster.spawn(["node", "drain", "gw\($0)"], at: $0) }
+                for command in commands { #expect(command.wait() == .exited(status: 0)) }
             case .terminate: cluster.signal(SIGTERM, borrowers[0])
             case .transfer: try cluster.transfer(from: leader)
             }
@@ -82,62 +82,64 @@ struct SpreadTests {
                     let departed = move == .drain ? borrowers : [borrowers[0]]
                     let holders = Self.addresses.map { (try? cluster.network.holders(of: $0)) ?? [] }
                     return holders.allSatisfy { $0.count == 1 && !departed.contains($0[0]) } ? true : nil
-                case .transfer: return (try? cluster.leader(asking: 1)) != leader ? true : nil
+                case .transfer: return (try? cluster.leader(via: 1)) != leader ? true : nil
                 }
             }
             try #require(isMoved == true, "\(move)\n\(cluster.logs())")
-            #expect(clients.ask() == [], "after \(move)\n\(cluster.logs())")
+            #expect(clients.requestOnAll() == [], "after \(move)\n\(cluster.logs())")
             switch move {
             case .drain:
-                for borrower in borrowers { try cluster.order(["node", "undrain", "gw\(borrower)"], at: leader) }
+                for borrower in borrowers {
+                    try cluster.runWithRetries(["node", "undrain", "gw\(borrower)"], at: leader)
+                }
             case .terminate:
-                cluster.waitForEnd(borrowers[0])
+                cluster.waitForExit(borrowers[0])
                 try cluster.start(borrowers[0])
             case .transfer: break
             }
         }
         try waitUntilBalanced(cluster)
-        #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
+        #expect(eventually { load.hasProgressed() ? true : nil } == true)
         load.stop()
-        #expect(clients.ask() == [], "\(cluster.logs())")
+        #expect(clients.requestOnAll() == [], "\(cluster.logs())")
         #expect(load.problems == [], "\(cluster.logs())")
         #expect(backend.problems == [])
     }
 
     /// Injects the fault and undoes it. Returns the outage of the victim's address and the longest outage of any other
     /// address, in milliseconds.
-    private func cause(
+    private func injectAndMeasure(
         _ fault: SpreadFault, in cluster: NetworkCluster, _ observers: [OwnershipObserver]
     ) throws -> (own: Double, others: Double) {
         let (victim, address) = try chooseVictim(of: fault, in: cluster)
-        let guardian = try cluster.guardProcess(of: victim)
+        let guardPID = try cluster.guardProcess(of: victim)
         for observer in observers { _ = observer.takeLongestSilence() }
-        let former = try cluster.network.hardware(of: victim)
+        let victimMAC = try cluster.network.macAddress(of: victim)
         switch fault {
         case .killFollower, .killLeader: cluster.signal(SIGKILL, victim)
         case .terminateFollower: cluster.signal(SIGTERM, victim)
         case .stopFollower: cluster.signal(SIGSTOP, victim)
         case .stopFollowerAndGuard, .stopLeaderAndGuard:
             cluster.signal(SIGSTOP, victim)
-            kill(guardian, SIGSTOP)
-        case .cutFollower, .cutLeader: try cluster.network.cut(victim)
+            kill(guardPID, SIGSTOP)
+        case .cutFollower, .cutLeader: try cluster.network.disconnect(victim)
         case .transfer: try cluster.transfer(from: victim)
         }
-        let isMoved = eventually { observers[address].current != former ? true : nil }
+        let isMoved = eventually { observers[address].currentOwner != victimMAC ? true : nil }
         try #require(isMoved == true, "\(fault): another node answers\n\(cluster.logs())")
-        let answered = observers.map(\.answers)
-        let isCalm = eventually { zip(observers, answered).allSatisfy { $0.answers > $1 + 30 } ? true : nil }
-        try #require(isCalm == true, "\(fault): every address is answered for\n\(cluster.logs())")
+        let replyCounts = observers.map(\.replyCount)
+        let isStable = eventually { zip(observers, replyCounts).allSatisfy { $0.replyCount > $1 + 30 } ? true : nil }
+        try #require(isStable == true, "\(fault): every address is answered for\n\(cluster.logs())")
         let silences = observers.map { $0.takeLongestSilence().milliseconds }
         switch fault {
         case .killFollower, .killLeader, .terminateFollower:
-            cluster.waitForEnd(victim)
+            cluster.waitForExit(victim)
             try cluster.start(victim)
         case .stopFollower: cluster.signal(SIGCONT, victim)
         case .stopFollowerAndGuard, .stopLeaderAndGuard:
-            kill(guardian, SIGCONT)
+            kill(guardPID, SIGCONT)
             cluster.signal(SIGCONT, victim)
-        case .cutFollower, .cutLeader: try cluster.network.mend(victim)
+        case .cutFollower, .cutLeader: try cluster.network.reconnect(victim)
         case .transfer: break
         }
         let others = silences.indices.filter { $0 != address }.map { silences[$0] }
@@ -150,7 +152,7 @@ struct SpreadTests {
         of fault: SpreadFault, in cluster: NetworkCluster
     ) throws -> (node: Int, address: Int) {
         let found = eventually { () -> (node: Int, address: Int)? in
-            guard let leader = try? cluster.leader(asking: 1) else { return nil }
+            guard let leader = try? cluster.leader(via: 1) else { return nil }
             let victim: Int
             switch fault {
             case .killFollower, .stopFollowerAndGuard, .cutFollower, .terminateFollower, .stopFollower:
@@ -169,6 +171,6 @@ struct SpreadTests {
             return holders.allSatisfy { $0.count == 1 } && Set(holders.map { $0[0] }).count == 3 ? true : nil
         }
         try #require(isBalanced == true, "each node holds one address\n\(cluster.logs())")
-        for node in cluster.network.nodes { try cluster.waitUntilWell(node) }
+        for node in cluster.network.nodes { try cluster.waitUntilHealthy(node) }
     }
 }

@@ -2,9 +2,9 @@ import Posix
 import Testing
 
 @Suite struct ChunksTests {
-    @Test(arguments: 0...13) func nothingIsLostOrTooMuch(count: Int) {
-        let pieces = (0..<count).pieces(of: 4)
-        #expect(pieces.flatMap(\.self) == Array(0..<count))
-        #expect(pieces.dropLast().allSatisfy { $0.count == 4 } && pieces.allSatisfy { 1...4 ~= $0.count })
+    @Test(arguments: 0...13) func chunksCoverTheCollectionExactly(count: Int) {
+        let chunks = (0..<count).chunks(of: 4)
+        #expect(chunks.flatMap(\.self) == Array(0..<count))
+        #expect(chunks.dropLast().allSatisfy { $0.count == 4 } && chunks.allSatisfy { 1...4 ~= $0.count })
     }
 }

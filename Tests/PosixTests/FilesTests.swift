@@ -12,7 +12,7 @@ import Testing
         try body(directory)
     }
 
-    @Test func aReplacedFileIsReadBackWhole() throws {
+    @Test func replacedFileIsReadBackCompletely() throws {
         try withDirectory { directory in
             let path = "\(directory)/a"
             let bytes = (0..<200_000).map { UInt8(truncatingIfNeeded: $0) }
@@ -25,7 +25,7 @@ import Testing
     }
 
     /// A hard link or symbolic link planted at the temporary file's path must not receive the new contents.
-    @Test func aReplacingFileIsMadeAnew() throws {
+    @Test func replaceFileDoesNotWriteThroughLinks() throws {
         try withDirectory { directory in
             try replaceFile("\(directory)/stranger", with: [1])
             for path in ["\(directory)/a", "\(directory)/b"] {
@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    @Test func directoriesAreMadeWithTheirParents() throws {
+    @Test func makeDirectoriesCreatesParents() throws {
         try withDirectory { directory in
             try makeDirectories("\(directory)/a/b/c")
             try makeDirectories("\(directory)/a/b/c")
@@ -64,11 +64,11 @@ import Testing
         }
     }
 
-    @Test func errorsNameTheFileAndTheCure() {
-        let failure = #expect(throws: SystemError.self) { try readFile("/nonexistent/x", limit: 1) }
-        #expect(failure?.description == "open /nonexistent/x: No such file or directory")
-        #expect(failure?.cure == "check the path")
-        #expect(SystemError("bind", "0.0.0.0:80", code: EACCES).cure.contains("CAP_NET_BIND_SERVICE"))
-        #expect(SystemError("open", "/etc/x", code: EACCES).cure == "give this user permission to access it")
+    @Test func errorsIncludeThePathAndAHint() {
+        let error = #expect(throws: SystemError.self) { try readFile("/nonexistent/x", limit: 1) }
+        #expect(error?.description == "open /nonexistent/x: No such file or directory")
+        #expect(error?.hint == "check the path")
+        #expect(SystemError("bind", "0.0.0.0:80", code: EACCES).hint.contains("CAP_NET_BIND_SERVICE"))
+        #expect(SystemError("open", "/etc/x", code: EACCES).hint == "give this user permission to access it")
     }
 }

@@ -12,7 +12,7 @@ import Testing
         ("::1", 128, ["::1"], ["::", "::2"]),
         ("::", 0, ["::1", "ffff::"], ["10.0.0.1"]),
     ])
-    func hasTheAddressesThatBeginAlike(address: String, length: Int, inside: [String], outside: [String]) throws {
+    func containsOnlyAddressesWithItsPrefix(address: String, length: Int, inside: [String], outside: [String]) throws {
         let network = try #require(IPNetwork(IPAddress(address)!, prefixLength: length))
         for text in inside { #expect(network.contains(IPAddress(text)!), "\(text)") }
         for text in outside { #expect(!network.contains(IPAddress(text)!), "\(text)") }
@@ -20,7 +20,7 @@ import Testing
     }
 
     @Test(arguments: [("10.0.0.1", 8), ("10.0.0.0", 33), ("10.0.0.0", -1), ("2001:db8::1", 64), ("::", 129)])
-    func hasNoBitsBehindItsPrefix(address: String, length: Int) {
+    func rejectsHostBitsAndInvalidPrefixLengths(address: String, length: Int) {
         #expect(IPNetwork(IPAddress(address)!, prefixLength: length) == nil)
     }
 }

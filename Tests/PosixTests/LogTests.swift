@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct LogTests {
     /// Standard error is a full pipe that is never read.
-    @Test func processEndsAlthoughNobodyReadsItsLog() async {
+    @Test func flushDoesNotHangOnAFullPipe() async {
         await #expect(processExitsWith: .success) {
             // SIGALRM kills the process if the flush hangs.
             alarm(60)

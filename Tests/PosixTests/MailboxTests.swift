@@ -4,11 +4,11 @@ import Testing
 
 @Suite struct MailboxTests {
     private func isReadable(_ descriptor: Int32) -> Bool {
-        var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&waiting, 1, 0) == 1
+        var pollFD = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        return poll(&pollFD, 1, 0) == 1
     }
 
-    @Test func messagesComeInOrderAndTheDescriptorSaysSo() throws {
+    @Test func deliversInOrderAndSignalsItsDescriptor() throws {
         let mailbox = try Mailbox<Int>(capacity: 10)
         #expect(!isReadable(mailbox.descriptor))
         for number in 1...3 { mailbox.post(number) }
@@ -18,7 +18,7 @@ import Testing
         #expect(mailbox.drain().isEmpty)
     }
 
-    @Test func aFullOneRefusesAndTakesAgainWhenDrained() throws {
+    @Test func fullMailboxRejectsUntilDrained() throws {
         let mailbox = try Mailbox<Int>(capacity: 2)
         #expect(mailbox.post(1) && mailbox.post(2))
         #expect(!mailbox.post(3))
@@ -27,10 +27,10 @@ import Testing
         #expect(isReadable(mailbox.descriptor))
     }
 
-    @Test func whoInsistsGetsInWhenThereIsRoom() throws {
+    @Test func blockingPostWaitsForCapacity() throws {
         let mailbox = try Mailbox<Int>(capacity: 1)
         let thread = try Thread(name: "post") {
-            for number in 0..<20 { mailbox.insist(on: number) }
+            for number in 0..<20 { mailbox.post(blocking: number) }
         }
         var received: [Int] = []
         while received.last != 19 {
@@ -41,23 +41,23 @@ import Testing
         #expect(received == Array(0..<20))
     }
 
-    @Test func quietMessagesWaitForTheWakingOrForLouderOnes() throws {
+    @Test func postWithoutWakingDefersTheWakeup() throws {
         let mailbox = try Mailbox<Int>(capacity: 10)
         mailbox.wakeOwner()
         #expect(!isReadable(mailbox.descriptor))
-        #expect(mailbox.postQuietly(1) && mailbox.postQuietly(2))
+        #expect(mailbox.postWithoutWaking(1) && mailbox.postWithoutWaking(2))
         #expect(!isReadable(mailbox.descriptor))
         mailbox.wakeOwner()
         #expect(isReadable(mailbox.descriptor))
         #expect(mailbox.drain() == [1, 2])
-        mailbox.postQuietly(3)
+        mailbox.postWithoutWaking(3)
         mailbox.post(4)
         #expect(isReadable(mailbox.descriptor))
         #expect(mailbox.drain() == [3, 4])
         #expect(!isReadable(mailbox.descriptor))
     }
 
-    @Test func noMessageOfManyThreadsIsLost() throws {
+    @Test func concurrentPostsAreNotLost() throws {
         let mailbox = try Mailbox<Int>(capacity: 100_000)
         let threads = try (0..<4).map { number in
             try Thread(name: "post") {
@@ -65,9 +65,9 @@ import Testing
             }
         }
         var received: [Int] = []
-        var waiting = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
+        var pollFD = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
         while received.count < 4000 {
-            try #require(poll(&waiting, 1, 10_000) == 1, "\(received.count) of 4,000 came")
+            try #require(poll(&pollFD, 1, 10_000) == 1, "\(received.count) of 4,000 came")
             received += mailbox.drain()
         }
         threads.forEach { $0.join() }

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct ProgramCodeTests {
     /// The input has the format of proc_pid_maps(5). Only its first two mappings cannot have been written to.
-    @Test func codeOfFilesIsFound() {
+    @Test func findsFileBackedCodeMappings() {
         let maps = """
             55d08000-55d0a000 r--p 00000000 fd:00 1311 /usr/bin/a b
             55d0a000-55d0c000 r-xp 00002000 fd:00 1311 /usr/bin/a b
@@ -20,7 +20,7 @@ import Testing
         #expect(ProgramCode.ranges(in: []) == [])
     }
 
-    @Test func relocationsInTheFirstPageOfASmallLibraryStay() {
+    @Test func skipsRelocatedFirstPageOfASmallLibrary() {
         let maps = """
             7f001000-7f002000 r-xp 00000000 fe:00 41   /usr/lib/by-gold.so
             7f002000-7f003000 r--p 00000000 fe:00 41   /usr/lib/by-gold.so
@@ -31,15 +31,15 @@ import Testing
         #expect(ProgramCode.ranges(in: Array(maps.utf8)).map(\.lowerBound) == [0x7f001000, 0x7f011000, 0x7f012000])
     }
 
-    @Test func codeLeavesMemoryAndWhatWasWrittenStays() throws {
+    @Test func releasesCodePagesAndKeepsModifiedPages() throws {
         let pages = 64
         let code = try ExecutableMapping(pages: pages, PROT_READ | PROT_EXEC)
         let data = try ExecutableMapping(pages: pages, PROT_READ | PROT_WRITE)
         let first = code.start.load(as: UInt64.self)
         data.start.storeBytes(of: ~first, as: UInt64.self)
-        #expect(code.isMapped)
+        #expect(code.isResident)
         try ProgramCode.release()
-        #expect(!code.isMapped)
+        #expect(!code.isResident)
         #expect(code.start.load(as: UInt64.self) == first)
         #expect(data.start.load(as: UInt64.self) == ~first)
     }
@@ -60,7 +60,7 @@ private final class ExecutableMapping {
     deinit { munmap(start, size) }
 
     /// Whether the mapping's first page is present in this process, according to proc_pid_pagemap(5).
-    var isMapped: Bool {
+    var isResident: Bool {
         let file = FileDescriptor(owning: open("/proc/self/pagemap", O_RDONLY | O_CLOEXEC))
         var entry: UInt64 = 0
         let page = Int(bitPattern: start) / sysconf(Int32(_SC_PAGESIZE))

@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct SocketAddressTests {
     @Test(arguments: ["127.0.0.1:80", "0.0.0.0:0", "255.255.255.255:65535", "[::1]:8080", "[fd00::1]:1", "[::]:443"])
-    func readsWhatItWrites(text: String) {
+    func textRoundTrips(text: String) {
         #expect(SocketAddress(text)?.description == text)
     }
 
@@ -12,11 +12,11 @@ import Testing
         "127.1:80", "127.0.0.01:80", "256.0.0.1:80", "::1:80", "[::1]", "[::1]80", "[127.0.0.1]:80", "[::1:80",
         "localhost:80", "127.0.0.1:٨٠",
     ])
-    func refusesEverythingElse(text: String) {
+    func rejectsMalformedAddresses(text: String) {
         #expect(SocketAddress(text) == nil)
     }
 
-    @Test func kindsOfAddresses() throws {
+    @Test func classifiesAddresses() throws {
         #expect(try #require(IPAddress("127.8.9.1")).isLoopback)
         #expect(try #require(IPAddress("::1")).isLoopback)
         #expect(try #require(IPAddress("::")).isUnspecified)
@@ -25,10 +25,10 @@ import Testing
     }
 
     @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
-    func theKernelGivesTheSameBack(text: String) throws {
-        let wanted = try #require(SocketAddress(text))
-        let listener = try Socket.listen(on: wanted)
+    func roundTripsThroughTheKernel(text: String) throws {
+        let requested = try #require(SocketAddress(text))
+        let listener = try Socket.listen(on: requested)
         let bound = try #require(Socket.localAddress(of: listener.raw))
-        #expect(bound.ip == wanted.ip && bound.port != 0)
+        #expect(bound.ip == requested.ip && bound.port != 0)
     }
 }

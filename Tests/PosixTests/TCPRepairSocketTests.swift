@@ -4,16 +4,16 @@ import Posix
 import Testing
 
 /// Captures loopback connections with TCP_REPAIR and restores them in new sockets.
-@Suite(.enabled(if: TCPRepairSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
+@Suite(.enabled(if: TCPRepairSocket.unavailabilityReason() == nil, "needs CAP_NET_ADMIN"))
 struct TCPRepairSocketTests {
     @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
-    func bytesOfBothDirectionsAreCarried(address: String) throws {
+    func restoredSocketKeepsUnreadBytesAndWorksBothWays(address: String) throws {
         let pair = try ConnectedPair(on: #require(SocketAddress(address)))
         try pair.client.send("unread")
         try pair.waitForInput(6)
         var image = try image(of: pair)
         #expect(image.unread == Array("unread".utf8))
-        image.putBack(Array("taken and ".utf8))
+        image.prependUnread(Array("taken and ".utf8))
         let restored = try TCPRepairSocket(restoring: image).resume()
         #expect(try restored.receive(16) == "taken and unread")
         try restored.send("answer")
@@ -22,7 +22,7 @@ struct TCPRepairSocketTests {
         #expect(try restored.receive(4) == "next")
     }
 
-    @Test func whatWasNotAcknowledgedIsSentAgain() throws {
+    @Test func unacknowledgedBytesAreRetransmitted() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         var image = try image(of: pair)
         // Pretend that these bytes were written: the first six were lost in transit, and the last six were never sent.
@@ -34,15 +34,15 @@ struct TCPRepairSocketTests {
         #expect(try restored.receive(5) == "heard")
     }
 
-    @Test func aCapturedConnectionGoesOnWhereItWas() throws {
+    @Test func capturedConnectionResumesInPlace() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
-        let again = try TCPRepairSocket(capturing: pair.takeServer()).resume()
+        let resumed = try TCPRepairSocket(capturing: pair.takeServer()).resume()
         try pair.client.send("still there?")
-        #expect(try again.receive(12) == "still there?")
+        #expect(try resumed.receive(12) == "still there?")
     }
 
     /// Otherwise the kernel would scale the windows it advertises, and the peer would only send a few bytes at a time.
-    @Test func windowsAreNotScaledWhereThatWasNotAgreed() throws {
+    @Test func windowScalingStaysOffIfNotNegotiated() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         var image = try image(of: pair)
         image.options.windowScales = nil
@@ -52,26 +52,26 @@ struct TCPRepairSocketTests {
         withExtendedLifetime(pair) {}
     }
 
-    private func information(_ descriptor: borrowing FileDescriptor) throws -> tcp_info {
-        var information = tcp_info()
+    private func tcpInfo(_ descriptor: borrowing FileDescriptor) throws -> tcp_info {
+        var info = tcp_info()
         var length = socklen_t(MemoryLayout<tcp_info>.size)
-        try #require(getsockopt(descriptor.raw, Int32(IPPROTO_TCP), TCP_INFO, &information, &length) == 0)
-        return information
+        try #require(getsockopt(descriptor.raw, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0)
+        return info
     }
 
     /// Otherwise segments would stay small for the rest of the connection.
     @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
-    func segmentsAreAsLongAsBefore(address: String) throws {
+    func maximumSegmentSizeIsPreserved(address: String) throws {
         let pair = try ConnectedPair(on: #require(SocketAddress(address)))
         var image = try image(of: pair)
         image.options.maximumSegmentSize = 1460
         let restored = try TCPRepairSocket(restoring: image).resume()
-        let bytes = try information(restored).tcpi_snd_mss
+        let bytes = try tcpInfo(restored).tcpi_snd_mss
         #expect(1440...1460 ~= bytes, "\(bytes) bytes")
         withExtendedLifetime(pair) {}
     }
 
-    @Test func aConnectionThatTheClientHasEndedIsNotMoved() throws {
+    @Test func connectionClosedByTheClientCannotBeCaptured() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         shutdown(pair.client.raw, Int32(SHUT_WR))
         try pair.waitForInput(0)
@@ -79,40 +79,40 @@ struct TCPRepairSocketTests {
     }
 
     @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
-    func aPositionIsToldWithoutDisturbing(address: String) throws {
+    func readingSequenceStateDoesNotDisturbTheConnection(address: String) throws {
         let pair = try ConnectedPair(on: #require(SocketAddress(address)))
         let server = pair.borrowedServer
-        let first = try TCPRepairSocket.position(of: server)
+        let first = try TCPRepairSocket.sequenceState(of: server)
         try pair.client.send("four")
         try pair.waitForInput(4)
-        var rest = clinux_tcp_rest()
-        #expect(!clinux_tcp_is_at_rest(server, &rest), "four bytes wait to be read")
+        var idleState = clinux_tcp_rest()
+        #expect(!clinux_tcp_is_at_rest(server, &idleState), "four bytes wait to be read")
         var bytes = [UInt8](repeating: 0, count: 4)
         #expect(recv(server, &bytes, 4, 0) == 4)
         #expect(send(server, "answer", 6, 0) == 6)
         #expect(try pair.client.receive(6) == "answer")
         let deadline = Instant.now() + .seconds(20)
-        while !clinux_tcp_is_at_rest(server, &rest), Instant.now() < deadline {}
-        #expect(rest.sent == 6 && rest.received == 4)
-        let second = try TCPRepairSocket.position(of: server)
+        while !clinux_tcp_is_at_rest(server, &idleState), Instant.now() < deadline {}
+        #expect(idleState.sent == 6 && idleState.received == 4)
+        let second = try TCPRepairSocket.sequenceState(of: server)
         #expect(second.send == first.send &+ 6 && second.receive == first.receive &+ 4)
         let image = try image(of: pair)
         #expect(image.sendSequence == second.send && image.receiveSequence == second.receive)
         #expect(image.options.maximumSegmentSize == second.maximumSegmentSize)
     }
 
-    @Test func aForsakenPeerIsNotTold() throws {
+    @Test func abandoningSendsNothingToThePeer() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         let descriptor = pair.takeServer()
         TCPRepairSocket.abandon(descriptor.raw)
         #expect(Socket.peerAddress(of: descriptor.raw) == nil, "another may have its numbers now")
         close(descriptor.take())
-        var waiting = pollfd(fd: pair.client.raw, events: Int16(POLLIN), revents: 0)
-        #expect(poll(&waiting, 1, 50) == 0)
+        var pollFD = pollfd(fd: pair.client.raw, events: Int16(POLLIN), revents: 0)
+        #expect(poll(&pollFD, 1, 50) == 0)
         withExtendedLifetime(pair) {}
     }
 
-    @Test func aForsakenConnectionCanBeMadeAnewThoughOthersHaveItsSocket() throws {
+    @Test func abandonedConnectionCanBeRestoredDespiteDuplicateDescriptors() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         let descriptor = pair.takeServer()
         let other = FileDescriptor(owning: dup(descriptor.raw))
@@ -128,7 +128,7 @@ struct TCPRepairSocketTests {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         let image = try image(of: pair)
         let restored = try TCPRepairSocket(restoring: image).resume()
-        let listener = try Socket.listen(on: image.local, options: .sharedPort)
+        let listener = try Socket.listen(on: image.local, options: .reusePort)
         #expect(Socket.localAddress(of: listener.raw) == image.local)
         #expect(Socket.peerAddress(of: restored.raw) == image.peer)
         withExtendedLifetime(pair) {}
@@ -147,7 +147,7 @@ private final class ConnectedPair {
     var borrowedServer: Int32 { server }
 
     init(on address: SocketAddress) throws {
-        listener = try Socket.listen(on: address, options: .sharedPort)
+        listener = try Socket.listen(on: address, options: .reusePort)
         let bound = try #require(Socket.localAddress(of: listener.raw))
         client = try Socket.startConnecting(to: bound)
         try client.wait(POLLOUT)
@@ -161,8 +161,8 @@ private final class ConnectedPair {
 
     /// Waits until the server's socket has `count` bytes to read, or end of file if `count` is 0.
     func waitForInput(_ count: Int32) throws {
-        var waiting = pollfd(fd: server, events: Int16(POLLIN), revents: 0)
-        try #require(poll(&waiting, 1, 20_000) == 1)
+        var pollFD = pollfd(fd: server, events: Int16(POLLIN), revents: 0)
+        try #require(poll(&pollFD, 1, 20_000) == 1)
         var bytes = [UInt8](repeating: 0, count: 64)
         let flags = Int32(MSG_PEEK) | (count > 0 ? 0 : Int32(MSG_DONTWAIT))
         try #require(recv(server, &bytes, Int(count), flags) == Int(count))
@@ -171,8 +171,8 @@ private final class ConnectedPair {
 
 extension FileDescriptor {
     fileprivate func wait(_ events: Int32) throws {
-        var waiting = pollfd(fd: raw, events: Int16(events), revents: 0)
-        try #require(poll(&waiting, 1, 20_000) == 1)
+        var pollFD = pollfd(fd: raw, events: Int16(events), revents: 0)
+        try #require(poll(&pollFD, 1, 20_000) == 1)
     }
 
     fileprivate func send(_ text: String) throws {
@@ -181,14 +181,14 @@ extension FileDescriptor {
     }
 
     fileprivate func receive(_ count: Int) throws -> String {
-        var all: [UInt8] = []
-        while all.count < count {
+        var received: [UInt8] = []
+        while received.count < count {
             try wait(POLLIN)
-            var bytes = [UInt8](repeating: 0, count: count - all.count)
-            let taken = recv(raw, &bytes, bytes.count, 0)
-            try #require(taken > 0)
-            all += bytes[..<taken]
+            var bytes = [UInt8](repeating: 0, count: count - received.count)
+            let byteCount = recv(raw, &bytes, bytes.count, 0)
+            try #require(byteCount > 0)
+            received += bytes[..<byteCount]
         }
-        return String(decoding: all, as: UTF8.self)
+        return String(decoding: received, as: UTF8.self)
     }
 }

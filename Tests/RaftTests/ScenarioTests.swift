@@ -39,7 +39,7 @@ import Testing
     ]
 
     @Test(arguments: scenarios)
-    func everyScenarioHasATestOfItsName(scenario: String) throws {
+    func everyScenarioHasAMatchingTest(scenario: String) throws {
         #expect(Self.sources.contains { $0.contains("@Test(\"\(scenario)") || $0.contains("        \"\(scenario)") })
     }
 

@@ -8,7 +8,7 @@ struct DurableContent: Equatable, CustomStringConvertible {
     var entries: [LogEntry] = []
 
     /// Returns whether the entry is in the log or covered by the snapshot.
-    func holds(_ position: LogPosition) -> Bool {
+    func contains(_ position: LogPosition) -> Bool {
         if let snapshot, snapshot.index >= position.index { return true }
         guard let first = entries.first?.index, position.index >= first else { return false }
         let offset = position.index.number - first.number
@@ -34,11 +34,11 @@ struct DurableContent: Equatable, CustomStringConvertible {
     }
 
     /// Stores a snapshot that the node took of its own state, and drops the entries that it covers.
-    mutating func keep(_ snapshot: RaftSnapshot) {
+    mutating func storeLocalSnapshot(_ snapshot: RaftSnapshot) {
         guard snapshot.index > self.snapshot?.index ?? .zero else { return }
         self.snapshot = snapshot
-        let isContinued = entries.contains { $0.position == snapshot.position }
-        entries = isContinued ? entries.filter { $0.index > snapshot.index } : []
+        let matchesLog = entries.contains { $0.position == snapshot.position }
+        entries = matchesLog ? entries.filter { $0.index > snapshot.index } : []
     }
 
     /// Returns every state that an interrupted write of `tickets` can leave. Each ticket writes its hard state,
@@ -66,14 +66,15 @@ struct DurableContent: Equatable, CustomStringConvertible {
 
     private mutating func store(_ new: [LogEntry]) {
         guard let first = new.first else { return }
-        let kept = entries.first.map { max(0, Int(first.index.number) - Int($0.index.number)) } ?? 0
-        entries.removeSubrange(min(kept, entries.count)...)
+        let retainedCount = entries.first.map { max(0, Int(first.index.number) - Int($0.index.number)) } ?? 0
+        entries.removeSubrange(min(retainedCount, entries.count)...)
         entries += new
     }
 
     var description: String {
         let vote = hardState.vote.map { "for \($0)" } ?? "for nobody"
-        let begin = snapshot.map { "a snapshot of \($0.state.count) bytes through \($0.position)" } ?? "no snapshot"
-        return "term \(hardState.term) \(vote), \(begin), entries \(entries.map(\.position))"
+        let snapshotText =
+            snapshot.map { "a snapshot of \($0.state.count) bytes through \($0.position)" } ?? "no snapshot"
+        return "term \(hardState.term) \(vote), \(snapshotText), entries \(entries.map(\.position))"
     }
 }

@@ -26,12 +26,12 @@ struct EventQueue<Event> {
         let last = heap.removeLast()
         if !heap.isEmpty {
             heap[0] = last
-            sink()
+            siftDown()
         }
         return (first.time, first.event)
     }
 
-    private mutating func sink() {
+    private mutating func siftDown() {
         var parent = 0
         while case let left = 2 * parent + 1, left < heap.count {
             let right = left + 1

@@ -21,11 +21,11 @@ struct ExploredCluster: Hashable {
         var now: Instant
         var hardState = HardState()
         var entries: [LogEntry] = []
-        var pending: [WriteTicket] = []
-        var starts: UInt64 = 1
+        var pendingWrites: [WriteTicket] = []
+        var startCount: UInt64 = 1
 
         mutating func finishWrite() -> WriteTicket.ID {
-            let ticket = pending.removeFirst()
+            let ticket = pendingWrites.removeFirst()
             if let state = ticket.hardState { hardState = state }
             if let first = ticket.entries.first {
                 entries.removeAll { $0.index >= first.index }
@@ -38,10 +38,10 @@ struct ExploredCluster: Hashable {
     /// Commit notices are sent without delay, because a delay would multiply the states without changing any message.
     private static let timing = {
         var timing = RaftTiming.lan
-        timing.commitNotice = .zero
+        timing.commitNoticeDelay = .zero
         return timing
     }()
-    private let founders: Membership
+    private let initialMembership: Membership
     private var nodes: [Node]
     /// The messages in flight on each link, indexed by `sender * nodes.count + receiver`.
     private var links: [[RaftMessage]]
@@ -52,18 +52,21 @@ struct ExploredCluster: Hashable {
     private(set) var violation: String?
 
     init(nodes count: Int, budget: StateSpaceSearch.Budget) {
-        let founders = Membership(voters: (1...UInt64(count)).map { NodeID($0) })
-        self.founders = founders
+        let initialMembership = Membership(voters: (1...UInt64(count)).map { NodeID($0) })
+        self.initialMembership = initialMembership
         self.budget = budget
-        nodes = founders.voters.map { id in
-            Node(core: Self.core(of: id, starts: 1, RecoveredState(foundingMembership: founders), .zero), now: .zero)
+        nodes = initialMembership.voters.map { id in
+            Node(
+                core: Self.makeCore(of: id, startCount: 1, RecoveredState(initialMembership: initialMembership), .zero),
+                now: .zero)
         }
         links = Array(repeating: [], count: count * count)
-        for position in nodes.indices { nodes[position].now = .zero + Self.timing.leaseGuard }
+        for nodeIndex in nodes.indices { nodes[nodeIndex].now = .zero + Self.timing.leaseWaitTime }
     }
 
-    private static func core(of id: NodeID, starts: UInt64, _ recovered: RecoveredState, _ now: Instant) -> Raft {
-        Raft(RaftSettings(id: id, timing: timing, seed: id.number * 1000 + starts), recovered: recovered, at: now)
+    private static func makeCore(of id: NodeID, startCount: UInt64, _ recovered: RecoveredState, _ now: Instant) -> Raft
+    {
+        Raft(RaftSettings(id: id, timing: timing, seed: id.number * 1000 + startCount), recovered: recovered, at: now)
     }
 
     var possibleEvents: [Event] {
@@ -74,12 +77,12 @@ struct ExploredCluster: Hashable {
                 if budget.losses > 0 { events.append(.lose(from: sender, to: receiver)) }
             }
         }
-        for position in nodes.indices {
-            if !nodes[position].pending.isEmpty { events.append(.write(position)) }
-            let isLeader = nodes[position].core.role == .leader
-            if budget.timeouts > 0 && !isLeader { events.append(.timeout(position)) }
-            if budget.proposals > 0 && isLeader { events.append(.propose(position)) }
-            if budget.crashes > 0 && !nodes[position].pending.isEmpty { events.append(.crash(position)) }
+        for nodeIndex in nodes.indices {
+            if !nodes[nodeIndex].pendingWrites.isEmpty { events.append(.write(nodeIndex)) }
+            let isLeader = nodes[nodeIndex].core.role == .leader
+            if budget.timeouts > 0 && !isLeader { events.append(.timeout(nodeIndex)) }
+            if budget.proposals > 0 && isLeader { events.append(.propose(nodeIndex)) }
+            if budget.crashes > 0 && !nodes[nodeIndex].pendingWrites.isEmpty { events.append(.crash(nodeIndex)) }
         }
         return events
     }
@@ -93,61 +96,61 @@ struct ExploredCluster: Hashable {
         case .lose(let sender, let receiver):
             budget.losses -= 1
             links[sender * nodes.count + receiver].removeFirst()
-        case .write(let position):
-            let ticket = nodes[position].finishWrite()
-            nodes[position].core.persisted(ticket, at: nodes[position].now)
-            turn(position)
-        case .timeout(let position):
+        case .write(let nodeIndex):
+            let ticket = nodes[nodeIndex].finishWrite()
+            nodes[nodeIndex].core.persisted(ticket, at: nodes[nodeIndex].now)
+            turn(nodeIndex)
+        case .timeout(let nodeIndex):
             budget.timeouts -= 1
-            nodes[position].now = nodes[position].now + Self.timing.electionMaximum
-            nodes[position].core.tick(at: nodes[position].now)
-            turn(position)
-        case .propose(let position):
+            nodes[nodeIndex].now = nodes[nodeIndex].now + Self.timing.maxElectionTimeout
+            nodes[nodeIndex].core.tick(at: nodes[nodeIndex].now)
+            turn(nodeIndex)
+        case .propose(let nodeIndex):
             budget.proposals -= 1
-            let id = ProposalID(node: nodes[position].core.id, boot: 1, sequence: UInt64(budget.proposals))
-            nodes[position].core.propose(id, [1], at: nodes[position].now)
-            turn(position)
-        case .crash(let position):
+            let id = ProposalID(node: nodes[nodeIndex].core.id, boot: 1, sequence: UInt64(budget.proposals))
+            nodes[nodeIndex].core.propose(id, [1], at: nodes[nodeIndex].now)
+            turn(nodeIndex)
+        case .crash(let nodeIndex):
             budget.crashes -= 1
-            restart(position)
+            restart(nodeIndex)
         }
     }
 
-    private mutating func restart(_ position: Int) {
-        let node = nodes[position]
+    private mutating func restart(_ nodeIndex: Int) {
+        let node = nodes[nodeIndex]
         let recovered = RecoveredState(
-            hardState: node.hardState, entries: node.entries, foundingMembership: founders)
-        nodes[position].starts += 1
-        nodes[position].pending = []
-        nodes[position].core = Self.core(of: node.core.id, starts: node.starts + 1, recovered, node.now)
+            hardState: node.hardState, entries: node.entries, initialMembership: initialMembership)
+        nodes[nodeIndex].startCount += 1
+        nodes[nodeIndex].pendingWrites = []
+        nodes[nodeIndex].core = Self.makeCore(of: node.core.id, startCount: node.startCount + 1, recovered, node.now)
         // A crash closes the node's connections, so messages in flight to and from it are lost.
         for other in nodes.indices {
-            links[position * nodes.count + other] = []
-            links[other * nodes.count + position] = []
+            links[nodeIndex * nodes.count + other] = []
+            links[other * nodes.count + nodeIndex] = []
         }
-        nodes[position].now = node.now + Self.timing.leaseGuard
+        nodes[nodeIndex].now = node.now + Self.timing.leaseWaitTime
     }
 
-    private mutating func turn(_ position: Int) {
-        while case let ready = nodes[position].core.ready(), !ready.isEmpty {
-            for envelope in ready.messages { send(envelope, from: position) }
-            if let ticket = ready.write { nodes[position].pending.append(ticket) }
+    private mutating func turn(_ nodeIndex: Int) {
+        while case let ready = nodes[nodeIndex].core.ready(), !ready.isEmpty {
+            for envelope in ready.messages { send(envelope, from: nodeIndex) }
+            if let ticket = ready.write { nodes[nodeIndex].pendingWrites.append(ticket) }
             if let last = ready.committed.last {
-                nodes[position].core.applied(through: last.index, at: nodes[position].now)
+                nodes[nodeIndex].core.applied(through: last.index, at: nodes[nodeIndex].now)
             }
         }
         // The search does not model clocks, so the wait for the previous leader's lease ends immediately.
-        if nodes[position].core.role == .leader {
-            nodes[position].now = nodes[position].now + Self.timing.leaseGuard
+        if nodes[nodeIndex].core.role == .leader {
+            nodes[nodeIndex].now = nodes[nodeIndex].now + Self.timing.leaseWaitTime
         }
-        check(position)
+        check(nodeIndex)
     }
 
     /// Queues a message on its link, with two exceptions that keep the state space small. Pre-votes are delivered
     /// immediately, because they do not change the receiver's state. Heartbeats are dropped, because appends carry the
     /// same information.
     private mutating func send(_ envelope: OutgoingMessage, from sender: Int) {
-        let receiver = envelope.to.position
+        let receiver = envelope.to.nodeIndex
         switch envelope.message {
         case .preVoteRequest, .preVoteReply:
             nodes[receiver].core.step(envelope.message, from: nodes[sender].core.id, at: nodes[receiver].now)
@@ -155,16 +158,16 @@ struct ExploredCluster: Hashable {
         case .heartbeat, .heartbeatReply:
             break
         case .voteRequest, .voteReply, .appendRequest, .appendReply, .snapshotChunk, .snapshotReply, .newerTerm,
-            .leaseReleased, .campaignNow, .leaseWish, .leaseGrant, .proposal, .proposalRefused, .readRequest,
+            .leaseReleased, .timeoutNow, .longLeaseRequest, .longLeaseGrant, .proposal, .proposalRefused, .readRequest,
             .readReply:
             links[sender * nodes.count + receiver].append(envelope.message)
         }
     }
 
-    private mutating func check(_ position: Int) {
-        let node = nodes[position]
+    private mutating func check(_ nodeIndex: Int) {
+        let node = nodes[nodeIndex]
         if node.core.role == .leader {
-            let leader = [node.core.id.number, node.starts]
+            let leader = [node.core.id.number, node.startCount]
             if leaders[node.core.term.number, default: leader] != leader {
                 violation = "two leaders of term \(node.core.term)"
             }
@@ -175,9 +178,9 @@ struct ExploredCluster: Hashable {
             if index > committed.count { committed.append(entry) }
             if committed[Int(index) - 1] != entry { violation = "two entries committed at \(index)" }
         }
-        let newest = node.core.commit
-        if newest > .zero, let entry = node.core.entry(at: newest) {
-            let isDurable = founders.hasMajority { nodes[$0.position].entries.contains(entry) }
+        let commitIndex = node.core.commit
+        if commitIndex > .zero, let entry = node.core.entry(at: commitIndex) {
+            let isDurable = initialMembership.hasMajority { nodes[$0.nodeIndex].entries.contains(entry) }
             if !isDurable { violation = "\(entry.position) is committed, and not durable at a majority" }
         }
     }

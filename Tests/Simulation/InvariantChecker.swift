@@ -5,7 +5,7 @@ import Raft
 /// guarantees.
 struct InvariantChecker {
     private struct LeaderOfTerm {
-        var position: Int
+        var nodeIndex: Int
         var boot: Int
     }
 
@@ -16,41 +16,41 @@ struct InvariantChecker {
         var applied = LogIndex.zero
     }
 
-    private(set) var violationText: String?
+    private(set) var firstViolation: String?
     private var leaders: [Term: LeaderOfTerm] = [:]
-    private var reached: [Int: HighWaterMarks] = [:]
-    private var lastSeen: [Int: LogPosition] = [:]
+    private var highWaterMarks: [Int: HighWaterMarks] = [:]
+    private var lastCheckedEntry: [Int: LogPosition] = [:]
     /// Every entry that was ever committed, in log order, with the term of the node that committed it first.
     private(set) var committed: [(entry: LogEntry, by: Term)] = []
     private var proposals: Set<ProposalID> = []
     var commitAtHeal = 0
 
     var violation: String? {
-        get { violationText }
-        set { violationText = violationText ?? newValue }
+        get { firstViolation }
+        set { firstViolation = firstViolation ?? newValue }
     }
 
     mutating func fail(_ text: String) { violation = text }
 
     /// Records that a new process of the same node has resumed leading `term`.
-    mutating func noteSuccession(of term: Term, at position: Int, boot: Int) {
-        guard leaders[term]?.position == position else { return fail("\(position + 1) never led term \(term)") }
+    mutating func recordResumedLeader(of term: Term, at nodeIndex: Int, boot: Int) {
+        guard leaders[term]?.nodeIndex == nodeIndex else { return fail("\(nodeIndex + 1) never led term \(term)") }
         leaders[term]?.boot = boot
     }
 
-    mutating func noteCrash(_ position: Int) {
-        reached[position] = nil
-        lastSeen[position] = nil
+    mutating func recordCrash(_ nodeIndex: Int) {
+        highWaterMarks[nodeIndex] = nil
+        lastCheckedEntry[nodeIndex] = nil
     }
 
-    mutating func check(_ position: Int, of nodes: [SimulatedNode], at time: UInt64) {
-        let node = nodes[position]
+    mutating func check(_ nodeIndex: Int, of nodes: [SimulatedNode], at time: UInt64) {
+        let node = nodes[nodeIndex]
         let core = node.core
-        checkMonotonic(position, core)
+        checkMonotonic(nodeIndex, core)
         checkCommitted(node, core, nodes)
-        if core.role == .leader { checkLeader(position, node, core) }
-        if lastSeen[position] != core.last {
-            lastSeen[position] = core.last
+        if core.role == .leader { checkLeader(nodeIndex, node, core) }
+        if lastCheckedEntry[nodeIndex] != core.last {
+            lastCheckedEntry[nodeIndex] = core.last
             checkLogs(core, nodes)
         }
         node.lease = core.lease
@@ -59,12 +59,12 @@ struct InvariantChecker {
         if let broken = core.brokenInvariant { fail("\(core.id): \(broken)") }
     }
 
-    private mutating func checkMonotonic(_ position: Int, _ core: Raft) {
-        let before = reached[position] ?? HighWaterMarks()
+    private mutating func checkMonotonic(_ nodeIndex: Int, _ core: Raft) {
+        let before = highWaterMarks[nodeIndex] ?? HighWaterMarks()
         if core.term < before.term { fail("\(core.id): term fell from \(before.term) to \(core.term)") }
         if core.commit < before.commit { fail("\(core.id): commit fell from \(before.commit) to \(core.commit)") }
         if core.applied < before.applied { fail("\(core.id): applied fell to \(core.applied)") }
-        reached[position] = HighWaterMarks(term: core.term, commit: core.commit, applied: core.applied)
+        highWaterMarks[nodeIndex] = HighWaterMarks(term: core.term, commit: core.commit, applied: core.applied)
     }
 
     /// Checks that committed entries are identical on all nodes, never change, and are durable on a majority.
@@ -81,7 +81,7 @@ struct InvariantChecker {
             // After a commit, the leader may have appended another membership in the same turn, so accept either one.
             let memberships = [node.membership, core.membership]
             let isDurable = memberships.contains { members in
-                members.hasMajority { nodes[$0.position].disk.durable.holds(entry.position) }
+                members.hasMajority { nodes[$0.nodeIndex].disk.durable.contains(entry.position) }
             }
             if !isDurable { fail("\(node.id) committed \(entry.position), which is not durable at a majority") }
         }
@@ -90,7 +90,7 @@ struct InvariantChecker {
         }
     }
 
-    mutating func noteApplied(_ entry: LogEntry, by node: SimulatedNode) {
+    mutating func checkApplied(_ entry: LogEntry, by node: SimulatedNode) {
         let offset = Int(entry.index.number) - 1
         if offset < committed.count && committed[offset].entry != entry {
             fail("\(node.id) applied \(entry.position) where \(committed[offset].entry.position) is committed")
@@ -98,24 +98,24 @@ struct InvariantChecker {
     }
 
     /// Checks that a message reports no vote, entry or lease promise that a crash could undo.
-    mutating func checkPromise(_ envelope: OutgoingMessage, by node: SimulatedNode) {
-        switch envelope.message {
+    mutating func checkDurableBeforeSending(_ outgoing: OutgoingMessage, by node: SimulatedNode) {
+        switch outgoing.message {
         case .voteReply(let reply) where reply.granted:
             let durable = node.disk.durable.hardState
-            if durable.term != reply.term || durable.vote != envelope.to {
-                fail("\(node.id) tells \(envelope.to) of a vote that is not durable")
+            if durable.term != reply.term || durable.vote != outgoing.to {
+                fail("\(node.id) tells \(outgoing.to) of a vote that is not durable")
             }
         case .heartbeatReply(let reply): checkDurable(reply.matched, of: node)
         case .appendReply(let reply):
             if case .matched(let index) = reply.outcome { checkDurable(index, of: node) }
-        case .leaseGrant(let grant):
+        case .longLeaseGrant(let grant):
             let durable = node.disk.durable.hardState
-            let isInForce = node.core.hardState.promised == grant.term
-            if isInForce && durable.term == grant.term && durable.promised != grant.term {
-                fail("\(node.id) tells \(envelope.to) of a promise that is not durable")
+            let isInForce = node.core.hardState.promisedTerm == grant.term
+            if isInForce && durable.term == grant.term && durable.promisedTerm != grant.term {
+                fail("\(node.id) tells \(outgoing.to) of a promise that is not durable")
             }
         case .preVoteRequest, .preVoteReply, .voteRequest, .voteReply, .heartbeat, .appendRequest, .snapshotChunk,
-            .snapshotReply, .newerTerm, .leaseReleased, .campaignNow, .leaseWish, .proposal, .proposalRefused,
+            .snapshotReply, .newerTerm, .leaseReleased, .timeoutNow, .longLeaseRequest, .proposal, .proposalRefused,
             .readRequest,
             .readReply:
             break
@@ -123,16 +123,16 @@ struct InvariantChecker {
     }
 
     private mutating func checkDurable(_ index: LogIndex, of node: SimulatedNode) {
-        guard let entry = node.core.entry(at: index), !node.disk.durable.holds(entry.position) else { return }
+        guard let entry = node.core.entry(at: index), !node.disk.durable.contains(entry.position) else { return }
         fail("\(node.id) tells of \(entry.position), which is not durable")
     }
 
     /// Checks election safety and leader completeness.
-    private mutating func checkLeader(_ position: Int, _ node: SimulatedNode, _ core: Raft) {
-        if let other = leaders[core.term], other.position != position || other.boot != node.boot {
-            fail("term \(core.term) has two leaders: \(other.position + 1) (start \(other.boot)) and \(node.id)")
+    private mutating func checkLeader(_ nodeIndex: Int, _ node: SimulatedNode, _ core: Raft) {
+        if let other = leaders[core.term], other.nodeIndex != nodeIndex || other.boot != node.boot {
+            fail("term \(core.term) has two leaders: \(other.nodeIndex + 1) (start \(other.boot)) and \(node.id)")
         }
-        leaders[core.term] = LeaderOfTerm(position: position, boot: node.boot)
+        leaders[core.term] = LeaderOfTerm(nodeIndex: nodeIndex, boot: node.boot)
         let durable = node.disk.durable.hardState
         if durable.term < core.term || (durable.term == core.term && durable.vote != core.id) {
             fail("\(node.id) leads term \(core.term), and its own vote is not durable")
@@ -157,10 +157,10 @@ struct InvariantChecker {
                 return fail("\(core.id) and \(other.id) have the same log and other members")
             }
             var index = min(core.last.index, other.last.index)
-            var meets = false
+            var hasMatched = false
             while let mine = core.entry(at: index), let theirs = other.entry(at: index) {
-                meets = meets || mine.term == theirs.term
-                if meets && mine != theirs { return fail("\(core.id) and \(other.id) differ at \(mine.position)") }
+                hasMatched = hasMatched || mine.term == theirs.term
+                if hasMatched && mine != theirs { return fail("\(core.id) and \(other.id) differ at \(mine.position)") }
                 index = index.previous
             }
         }
@@ -178,7 +178,7 @@ struct InvariantChecker {
 /// Checks liveness: the cluster must converge once the faults have ended.
 extension Simulation {
     mutating func checkConvergence() {
-        clients.giveUp(at: nil)
+        clients.abandonPending(at: nil)
         coverage[.commits] += invariants.committed.count
         coverage[.elections] += invariants.elections
         let leaders = nodes.filter { $0.isUp && $0.core.role == .leader }
@@ -188,11 +188,11 @@ extension Simulation {
         if invariants.committed.count <= invariants.commitAtHeal {
             invariants.fail("not converged: nothing was committed after the faults")
         }
-        if leader.lease?.isHeld(at: now(leader.id.position)) != true {
+        if leader.lease?.isHeld(at: now(leader.id.nodeIndex)) != true {
             invariants.fail("not converged: the leader holds no lease")
         }
-        for member in leader.membership.everyone {
-            let node = nodes[member.position]
+        for member in leader.membership.allMembers {
+            let node = nodes[member.nodeIndex]
             if node.isLost { continue }
             if node.core.applied != leader.last.index {
                 invariants.fail("not converged: \(member) applied \(node.core.applied) of \(leader.last.index)")
@@ -200,7 +200,7 @@ extension Simulation {
             if node.served.current != node.core.applied {
                 invariants.fail("not converged: \(member) serves an old state")
             }
-            if node.machine != nodes[leader.id.position].machine { invariants.fail("\(member): another state") }
+            if node.machine != nodes[leader.id.nodeIndex].machine { invariants.fail("\(member): another state") }
         }
     }
 }

@@ -18,7 +18,7 @@ package final class MemoryDisk: Disk {
         /// The last write persists except for the sectors whose bits are set. Bit 0 is its first sector.
         case missingSectors(UInt64)
         /// Each sector of each write, and each directory change, persists or not at random.
-        case drawn(RandomSource)
+        case random(RandomSource)
     }
 
     private let state: Mutex<DiskState>
@@ -30,29 +30,29 @@ package final class MemoryDisk: Disk {
     // MARK: Faults
 
     /// Lets `operations` more operations succeed and fails all later ones, until `clearFaults` is called.
-    package func stop(after operations: Int) { state.withLock { $0.stopsAt = $0.operations + operations } }
+    package func stop(after operations: Int) { state.withLock { $0.stopsAt = $0.operationCount + operations } }
 
     /// Lets `operations` more operations succeed and fails only the next one, with the errno value `error`. A failed
     /// sync leaves the unwritten pages in the page cache as if they had been written, or drops them if `dropsPages` is
     /// true (Rebello et al., 2020).
     package func fail(after operations: Int, error: Int32 = EIO, dropsPages: Bool = false) {
         state.withLock { state in
-            state.failsAt = state.operations + operations
-            state.failure = error
+            state.failsAt = state.operationCount + operations
+            state.failureCode = error
             state.dropsPages = dropsPages
         }
     }
 
     /// Cancels any scheduled stop or failure.
-    package func goOn() {
+    package func clearFaults() {
         state.withLock { state in
             state.stopsAt = .max
             state.failsAt = .max
         }
     }
 
-    package func losePower(_ tear: TornWrite, renamesArrived: Bool = true) {
-        state.withLock { $0.losePower(tear, renamesArrived: renamesArrived) }
+    package func losePower(_ tornWrite: TornWrite, renamesPersisted: Bool = true) {
+        state.withLock { $0.losePower(tornWrite, renamesPersisted: renamesPersisted) }
     }
 
     /// Flips one bit of a file. Does nothing if the file has no byte at `offset`.
@@ -64,7 +64,7 @@ package final class MemoryDisk: Disk {
         }
     }
 
-    package func lose(_ path: String) {
+    package func loseFile(_ path: String) {
         state.withLock { state in
             state.names[path] = nil
             state.durableNames[path] = nil
@@ -74,17 +74,17 @@ package final class MemoryDisk: Disk {
     /// Returns an independent disk with the same contents and no scheduled faults.
     package func copy() -> MemoryDisk {
         let copy = MemoryDisk(state.withLock { $0 })
-        copy.goOn()
+        copy.clearFaults()
         return copy
     }
 
     // MARK: Inspection
 
     /// The number of mutating operations so far.
-    package var operations: Int { state.withLock { $0.operations } }
+    package var operationCount: Int { state.withLock { $0.operationCount } }
 
     /// The length in bytes of the longest write that is the last unsynced one of its file.
-    package var longestPending: Int {
+    package var longestUnsyncedWrite: Int {
         state.withLock { state in state.inodes.compactMap { $0.unsynced.last?.count }.max() ?? 0 }
     }
 
@@ -111,7 +111,7 @@ package final class MemoryDisk: Disk {
     // MARK: Disk
 
     package func createDirectory(_ path: String) throws(SystemError) {
-        try change("mkdir", path) { _ = $0.directories.insert(path) }
+        try perform("mkdir", path) { _ = $0.directories.insert(path) }
     }
 
     package func names(in directory: String) throws(SystemError) -> [String] {
@@ -130,7 +130,7 @@ package final class MemoryDisk: Disk {
 
     package func create(_ path: String, reserving bytes: Int) throws(SystemError) -> File {
         var file = File(inode: 0)
-        try change("create", path) { state in
+        try perform("create", path) { state in
             file = File(inode: state.inodes.count)
             state.inodes.append(DiskState.Inode(blank: bytes))
             state.rename([(path, file.inode)])
@@ -144,7 +144,7 @@ package final class MemoryDisk: Disk {
     }
 
     package func write(_ bytes: [UInt8], to file: File, at offset: Int) throws(SystemError) {
-        try change("write", "") { state in
+        try perform("write", "") { state in
             state.inodes[file.inode].write(bytes, at: offset)
             state.newestWrite = (file.inode, offset..<offset + bytes.count)
         }
@@ -152,34 +152,34 @@ package final class MemoryDisk: Disk {
 
     package func sync(_ file: File) throws(SystemError) {
         do throws(SystemError) {
-            try change("fdatasync", "") { $0.inodes[file.inode].sync() }
+            try perform("fdatasync", "") { $0.inodes[file.inode].sync() }
         } catch {
             state.withLock { state in
-                if state.stopsAt > state.operations { state.inodes[file.inode].failSync(drops: state.dropsPages) }
+                if state.stopsAt > state.operationCount { state.inodes[file.inode].failSync(drops: state.dropsPages) }
             }
             throw error
         }
     }
 
     package func rename(_ old: String, to new: String) throws(SystemError) {
-        try change("rename", old) { state in state.rename([(old, nil), (new, state.names[old])]) }
+        try perform("rename", old) { state in state.rename([(old, nil), (new, state.names[old])]) }
     }
 
     package func remove(_ path: String) throws(SystemError) {
-        try change("remove", path) { $0.rename([(path, nil)]) }
+        try perform("remove", path) { $0.rename([(path, nil)]) }
     }
 
     package func syncDirectory(_ path: String) throws(SystemError) {
-        try change("fsync", path) { $0.syncDirectory(path) }
+        try perform("fsync", path) { $0.syncDirectory(path) }
     }
 
-    private func change(_ operation: String, _ path: String, _ body: (inout DiskState) -> Void) throws(SystemError) {
+    private func perform(_ operation: String, _ path: String, _ body: (inout DiskState) -> Void) throws(SystemError) {
         let error: Int32? = state.withLock { state in
-            if state.operations >= state.stopsAt { return EIO }
-            state.operations += 1
-            if state.operations > state.failsAt {
+            if state.operationCount >= state.stopsAt { return EIO }
+            state.operationCount += 1
+            if state.operationCount > state.failsAt {
                 state.failsAt = .max
-                return state.failure
+                return state.failureCode
             }
             body(&state)
             return nil
@@ -212,7 +212,7 @@ private struct DiskState {
         }
 
         mutating func sync() {
-            for range in unsynced { arrive(range) }
+            for range in unsynced { persist(range) }
             unsynced = []
         }
 
@@ -222,7 +222,7 @@ private struct DiskState {
         }
 
         /// Makes the bytes in `range` durable.
-        mutating func arrive(_ range: Range<Int>) {
+        mutating func persist(_ range: Range<Int>) {
             if durable.count < range.upperBound {
                 durable += [UInt8](repeating: 0, count: range.upperBound - durable.count)
             }
@@ -239,10 +239,10 @@ private struct DiskState {
     private var unsyncedNames: [NameChange] = []
     var directories: Set<String> = ["/data"]
     var newestWrite: (inode: Int, range: Range<Int>)?
-    var operations = 0
+    var operationCount = 0
     var stopsAt = Int.max
     var failsAt = Int.max
-    var failure: Int32 = 0
+    var failureCode: Int32 = 0
     var dropsPages = false
 
     mutating func rename(_ change: [(path: String, inode: Int?)]) {
@@ -251,7 +251,7 @@ private struct DiskState {
     }
 
     mutating func syncDirectory(_ directory: String) {
-        for change in unsyncedNames where Self.isIn(directory, change) { arrive(change) }
+        for change in unsyncedNames where Self.isIn(directory, change) { persist(change) }
         unsyncedNames.removeAll { Self.isIn(directory, $0) }
     }
 
@@ -260,53 +260,55 @@ private struct DiskState {
         return !path.dropFirst(directory.count + 1).contains("/")
     }
 
-    private mutating func arrive(_ change: NameChange) {
+    private mutating func persist(_ change: NameChange) {
         for (path, inode) in change { durableNames[path] = inode }
     }
 
-    mutating func losePower(_ tear: MemoryDisk.TornWrite, renamesArrived: Bool) {
-        var drawn = RandomSource(seed: 0)
-        if case .drawn(let random) = tear { drawn = random }
-        for position in inodes.indices where !inodes[position].unsynced.isEmpty {
-            keep(tear, of: position, &drawn)
-            inodes[position].unsynced = []
+    mutating func losePower(_ tornWrite: MemoryDisk.TornWrite, renamesPersisted: Bool) {
+        var generator = RandomSource(seed: 0)
+        if case .random(let random) = tornWrite { generator = random }
+        for inodeIndex in inodes.indices where !inodes[inodeIndex].unsynced.isEmpty {
+            applyTornWrite(tornWrite, of: inodeIndex, &generator)
+            inodes[inodeIndex].unsynced = []
         }
-        for position in inodes.indices { inodes[position].current = inodes[position].durable }
+        for inodeIndex in inodes.indices { inodes[inodeIndex].current = inodes[inodeIndex].durable }
         for change in unsyncedNames {
-            var arrives = renamesArrived
-            if case .drawn = tear { arrives = drawn.next() % 2 == 0 }
-            if arrives { arrive(change) }
+            var persists = renamesPersisted
+            if case .random = tornWrite { persists = generator.next() % 2 == 0 }
+            if persists { persist(change) }
         }
         unsyncedNames = []
         names = durableNames
     }
 
-    private mutating func keep(_ tear: MemoryDisk.TornWrite, of position: Int, _ drawn: inout RandomSource) {
-        guard let last = inodes[position].unsynced.last else { return }
-        switch tear {
+    private mutating func applyTornWrite(
+        _ tornWrite: MemoryDisk.TornWrite, of inodeIndex: Int, _ generator: inout RandomSource
+    ) {
+        guard let last = inodes[inodeIndex].unsynced.last else { return }
+        switch tornWrite {
         case .nothingWritten: break
-        case .everythingWritten: inodes[position].sync()
+        case .everythingWritten: inodes[inodeIndex].sync()
         case .prefix(let count):
-            for range in inodes[position].unsynced.dropLast() { inodes[position].arrive(range) }
-            inodes[position].arrive(last.prefix(count))
+            for range in inodes[inodeIndex].unsynced.dropLast() { inodes[inodeIndex].persist(range) }
+            inodes[inodeIndex].persist(last.prefix(count))
         case .missingSectors(let missing):
-            for range in inodes[position].unsynced.dropLast() { inodes[position].arrive(range) }
+            for range in inodes[inodeIndex].unsynced.dropLast() { inodes[inodeIndex].persist(range) }
             let first = last.lowerBound / Self.sectorSize
             for sector in sectors(of: last) {
                 let number = sector.lowerBound / Self.sectorSize - first
-                if number >= 64 || missing >> UInt64(number) & 1 == 0 { inodes[position].arrive(sector) }
+                if number >= 64 || missing >> UInt64(number) & 1 == 0 { inodes[inodeIndex].persist(sector) }
             }
-        case .drawn:
-            let isPrefix = drawn.next() % 2 == 0
-            for range in inodes[position].unsynced.dropLast(isPrefix ? 1 : 0) {
-                for sector in sectors(of: range) where drawn.next() % 2 == 0 { inodes[position].arrive(sector) }
+        case .random:
+            let isPrefix = generator.next() % 2 == 0
+            for range in inodes[inodeIndex].unsynced.dropLast(isPrefix ? 1 : 0) {
+                for sector in sectors(of: range) where generator.next() % 2 == 0 { inodes[inodeIndex].persist(sector) }
             }
-            if isPrefix { inodes[position].arrive(last.prefix(Int(drawn.next() % UInt64(last.count + 1)))) }
+            if isPrefix { inodes[inodeIndex].persist(last.prefix(Int(generator.next() % UInt64(last.count + 1)))) }
         }
-        let whole = inodes[position].current.count - inodes[position].durable.count
+        let growth = inodes[inodeIndex].current.count - inodes[inodeIndex].durable.count
         // A file that grew keeps its new length, and the bytes that did not persist read as zeros.
-        if whole > 0, tear != .nothingWritten {
-            inodes[position].durable += [UInt8](repeating: 0, count: whole)
+        if growth > 0, tornWrite != .nothingWritten {
+            inodes[inodeIndex].durable += [UInt8](repeating: 0, count: growth)
         }
     }
 

@@ -3,8 +3,8 @@ import Raft
 /// Checks that the state a node serves never rolls back, whether the node restarts with or without a quorum.
 extension Simulation {
     /// Initializes the served state after a start. A state is represented by the index of the last entry applied to it.
-    mutating func beginServing(at position: Int) {
-        let node = nodes[position]
+    mutating func startServing(at nodeIndex: Int) {
+        let node = nodes[nodeIndex]
         node.served = ServedState()
         node.lastDurableChange = node.core.applied
         guard node.core.isCommitUnknown else { return }
@@ -12,12 +12,12 @@ extension Simulation {
         let committed = node.core.unappliedEntries.last { entry in
             invariants.committed.dropFirst(Int(entry.index.number) - 1).first?.entry == entry
         }
-        node.served.presume(committed?.index ?? node.core.applied)
+        node.served.serveProvisionally(committed?.index ?? node.core.applied)
     }
 
-    mutating func serve(at position: Int) {
-        let node = nodes[position]
-        let hasCaughtUp = node.served.follow(
+    mutating func serve(at nodeIndex: Int) {
+        let node = nodes[nodeIndex]
+        let hasCaughtUp = node.served.update(
             node.core.applied, lastChange: node.lastDurableChange, recordedCommit: node.core.recordedCommit,
             isReplaying: node.core.isReplaying)
         guard let index = node.served.current else { return }

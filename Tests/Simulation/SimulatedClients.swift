@@ -13,15 +13,15 @@ struct SimulatedClients {
         var begin: UInt64
     }
 
-    let keys: Int
+    let keyCount: Int
     var writes: [ProposalID: PendingWrite] = [:]
     var reads: [ReadID: PendingRead] = [:]
     /// Proposals that failed with an error which guarantees that they are never applied.
     var refused: Set<ProposalID> = []
     var history = RegisterHistory()
-    var issued: UInt64 = 0
+    var issuedCount: UInt64 = 0
 
-    init(keys: Int) { self.keys = keys }
+    init(keyCount: Int) { self.keyCount = keyCount }
 
     mutating func endWrite(_ id: ProposalID, at end: UInt64) -> Bool {
         guard let write = writes.removeValue(forKey: id) else { return false }
@@ -32,7 +32,7 @@ struct SimulatedClients {
 
     /// Marks the pending writes at `node` as having an unknown outcome. If `node` is nil, this applies to all nodes and
     /// also drops the pending reads.
-    mutating func giveUp(at node: NodeID?) {
+    mutating func abandonPending(at node: NodeID?) {
         for id in writes.keys.filter({ node == nil || $0.node == node }) { _ = endWrite(id, at: .max) }
         if node == nil { reads = [:] }
     }
@@ -40,58 +40,58 @@ struct SimulatedClients {
 
 /// Simulates clients that read and write at random nodes.
 extension Simulation {
-    mutating func operate() {
-        let end = plan.faultyTime.count + plan.recovery.count
-        let gap = draw(isFaulty ? plan.operationGap : SimulationPlan.calmOperationGap)
-        if time + plan.quietTime < end { queue.schedule(.operate, at: time + gap) }
-        let position = pickNode()
-        guard nodes[position].isUp else { return }
-        clients.issued += 1
-        let boot = nodes[position].boot
-        let key = Int(random.next() % UInt64(plan.keys))
+    mutating func issueClientOperation() {
+        let end = plan.faultDuration.count + plan.recoveryDuration.count
+        let interval = draw(isInjectingFaults ? plan.operationInterval : SimulationPlan.recoveryOperationInterval)
+        if time + plan.quietDuration < end { queue.schedule(.clientOperation, at: time + interval) }
+        let nodeIndex = pickNode()
+        guard nodes[nodeIndex].isUp else { return }
+        clients.issuedCount += 1
+        let boot = nodes[nodeIndex].boot
+        let key = Int(random.next() % UInt64(plan.keyCount))
         if chance(500) {
-            let id = ProposalID(node: nodes[position].id, boot: UInt64(boot), sequence: clients.issued)
-            let padding = chance(plan.padded) ? SimulationPlan.padding : 0
-            let command = RegisterCommand(key: key, value: clients.issued, padding: padding)
+            let id = ProposalID(node: nodes[nodeIndex].id, boot: UInt64(boot), sequence: clients.issuedCount)
+            let padding = chance(plan.paddingRate) ? SimulationPlan.paddingBytes : 0
+            let command = RegisterCommand(key: key, value: clients.issuedCount, padding: padding)
             clients.writes[id] = SimulatedClients.PendingWrite(command: command, begin: time)
-            propose(id, command, at: position)
+            propose(id, command, at: nodeIndex)
         } else {
-            let id = ReadID(boot: UInt64(boot), sequence: clients.issued)
+            let id = ReadID(boot: UInt64(boot), sequence: clients.issuedCount)
             clients.reads[id] = SimulatedClients.PendingRead(key: key, begin: time)
-            read(id, at: position, boot: boot)
+            read(id, at: nodeIndex, boot: boot)
         }
     }
 
-    mutating func propose(_ id: ProposalID, _ command: RegisterCommand, at position: Int) {
-        guard nodes[position].isUp, UInt64(nodes[position].boot) == id.boot else { return }
-        guard !nodes[position].isPaused else { return nodes[position].waiting.append(.propose(id, command)) }
-        trace.line(at: time, "\(nodes[position].id) proposes r\(command.key) = \(command.value)")
-        nodes[position].core.propose(id, command.encoded, at: now(position))
-        turn(position)
+    mutating func propose(_ id: ProposalID, _ command: RegisterCommand, at nodeIndex: Int) {
+        guard nodes[nodeIndex].isUp, UInt64(nodes[nodeIndex].boot) == id.boot else { return }
+        guard !nodes[nodeIndex].isPaused else { return nodes[nodeIndex].deferredEvents.append(.propose(id, command)) }
+        trace.line(at: time, "\(nodes[nodeIndex].id) proposes r\(command.key) = \(command.value)")
+        nodes[nodeIndex].core.propose(id, command.encoded, at: now(nodeIndex))
+        turn(nodeIndex)
     }
 
-    mutating func read(_ id: ReadID, at position: Int, boot: Int) {
-        guard nodes[position].isUp, nodes[position].boot == boot else { return }
-        guard !nodes[position].isPaused else {
-            return nodes[position].waiting.append(.read(id, at: nodes[position].id, boot: boot))
+    mutating func read(_ id: ReadID, at nodeIndex: Int, boot: Int) {
+        guard nodes[nodeIndex].isUp, nodes[nodeIndex].boot == boot else { return }
+        guard !nodes[nodeIndex].isPaused else {
+            return nodes[nodeIndex].deferredEvents.append(.read(id, at: nodes[nodeIndex].id, boot: boot))
         }
-        trace.line(at: time, "\(nodes[position].id) asks to read \(id)")
-        nodes[position].core.read(id, at: now(position))
-        turn(position)
+        trace.line(at: time, "\(nodes[nodeIndex].id) asks to read \(id)")
+        nodes[nodeIndex].core.read(id, at: now(nodeIndex))
+        turn(nodeIndex)
     }
 
     /// Handles an applied command. The write completes only if the process that proposed it is the one that applied it.
-    mutating func finishWrite(_ id: ProposalID, at position: Int) {
+    mutating func finishWrite(_ id: ProposalID, at nodeIndex: Int) {
         if clients.refused.contains(id) { invariants.fail("\(id) was refused, and applied all the same") }
-        guard id.node == nodes[position].id, id.boot == UInt64(nodes[position].boot) else { return }
+        guard id.node == nodes[nodeIndex].id, id.boot == UInt64(nodes[nodeIndex].boot) else { return }
         if clients.endWrite(id, at: time) { coverage[.writes] += 1 }
     }
 
-    mutating func answerClients(_ ready: Ready, at position: Int) {
+    mutating func completeClientOperations(_ ready: Ready, at nodeIndex: Int) {
         for served in ready.servedReads {
             guard let read = clients.reads.removeValue(forKey: served.id) else { continue }
-            let value = nodes[position].machine.registers[read.key]
-            trace.line(at: time, "\(nodes[position].id) reads r\(read.key) = \(value) (\(served.id))")
+            let value = nodes[nodeIndex].machine.registers[read.key]
+            trace.line(at: time, "\(nodes[nodeIndex].id) reads r\(read.key) = \(value) (\(served.id))")
             clients.history.add(.init(.read, key: read.key, value: value, begin: read.begin, end: time))
             coverage[.reads] += 1
         }

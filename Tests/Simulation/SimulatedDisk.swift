@@ -15,7 +15,7 @@ struct SimulatedDisk {
         /// This ticket and all earlier ones are durable.
         case written(WriteTicket.ID)
         /// A snapshot write has started and runs concurrently with the other jobs.
-        case snapshotBegun
+        case snapshotStarted
     }
 
     enum CrashKind {
@@ -29,26 +29,26 @@ struct SimulatedDisk {
     private static let segmentBytes = 1024
     /// The number of disk operations in a write that includes a commit index, and in one that starts a new segment.
     /// Each has one added, so that a crash can also follow the last operation.
-    private static let operationsOfJobs: [UInt64] = [5, 15]
+    private static let operationsPerJob: [UInt64] = [5, 15]
 
     private let owner: NodeStorage<MemoryDisk>.Owner
     private let memory = MemoryDisk()
     private let storage = StorageBox()
     private(set) var pending: [Job] = []
-    private(set) var snapshotUnderWay: RaftSnapshot?
+    private(set) var snapshotInProgress: RaftSnapshot?
     /// The contents that have been acknowledged to the core as durable.
     private(set) var durable = DurableContent()
     /// The contents that a restart may find. While the process runs normally, this is only `durable`.
-    private var possible = [DurableContent()]
+    private var possibleStates = [DurableContent()]
     /// Whether bits have been flipped, in which case the node may refuse to start.
-    private(set) var isRotten = false
+    private(set) var isCorrupted = false
 
     init(node: NodeID) {
         owner = .init(
             cluster: "simulated", node: node, newIncarnation: 0x9E37_79B9_7F4A_7C15 &* node.number, created: "now")
     }
 
-    mutating func queue(_ job: Job) { pending.append(job) }
+    mutating func enqueue(_ job: Job) { pending.append(job) }
 
     /// The memberships that a process started now might use. Nil stands for the initial membership.
     var possibleMemberships: Set<Membership?> {
@@ -56,7 +56,7 @@ struct SimulatedDisk {
             guard case .write(let ticket) = job else { return nil }
             return ticket
         }
-        return Set(possible.flatMap { $0.possibleContents(afterPartOf: tickets) }.map(\.membership))
+        return Set(possibleStates.flatMap { $0.possibleContents(afterPartOf: tickets) }.map(\.membership))
     }
 
     /// Completes the oldest job, or up to `limit` consecutive writes with one sync.
@@ -65,8 +65,8 @@ struct SimulatedDisk {
         switch first {
         case .snapshot(let snapshot):
             pending.removeFirst()
-            snapshotUnderWay = snapshot
-            return .snapshotBegun
+            snapshotInProgress = snapshot
+            return .snapshotStarted
         case .forget(let index):
             pending.removeFirst()
             try storage.forget(before: index)
@@ -74,25 +74,25 @@ struct SimulatedDisk {
         case .write:
             let tickets = leadingTickets(limit)
             pending.removeFirst(tickets.count)
-            possible = durable.possibleContents(afterPartOf: tickets)
+            possibleStates = durable.possibleContents(afterPartOf: tickets)
             try storage.persist(tickets)
             for ticket in tickets { durable.store(ticket) }
-            possible = [durable]
+            possibleStates = [durable]
             return tickets.last.map { .written($0.id) } ?? .nothing
         }
     }
 
     /// Makes the snapshot in progress durable and queues the compaction of the log that it covers.
     mutating func finishSnapshot() throws(StorageError) -> RaftSnapshot? {
-        guard let snapshot = snapshotUnderWay else { return nil }
-        snapshotUnderWay = nil
-        var kept = durable
-        kept.keep(snapshot)
-        possible = [durable, kept]
+        guard let snapshot = snapshotInProgress else { return nil }
+        snapshotInProgress = nil
+        var updated = durable
+        updated.storeLocalSnapshot(snapshot)
+        possibleStates = [durable, updated]
         try storage.save(snapshot)
-        durable = kept
-        possible = [durable]
-        queue(.forget(before: snapshot.index))
+        durable = updated
+        possibleStates = [durable]
+        enqueue(.forget(before: snapshot.index))
         return snapshot
     }
 
@@ -103,41 +103,41 @@ struct SimulatedDisk {
 
     /// Kills the process between two random disk operations, so that some jobs are complete and one is partial.
     mutating func crash(_ crash: CrashKind, _ random: inout RandomSource) {
-        let whole = Int(random.next() % UInt64(pending.count + 1))
-        for _ in 0..<whole where !storage.hasFailed { _ = try? finish(upTo: 1) }
+        let completedJobs = Int(random.next() % UInt64(pending.count + 1))
+        for _ in 0..<completedJobs where !storage.hasFailed { _ = try? finish(upTo: 1) }
         interruptFirst(&random)
-        memory.goOn()
-        if let snapshot = snapshotUnderWay { interrupt(snapshot, &random) }
+        memory.clearFaults()
+        if let snapshot = snapshotInProgress { interrupt(snapshot, &random) }
         storage.close()
         pending = []
-        snapshotUnderWay = nil
+        snapshotInProgress = nil
         switch crash {
         case .process: break
-        case .power: memory.losePower(.drawn(RandomSource(seed: random.next())))
+        case .power: memory.losePower(.random(RandomSource(seed: random.next())))
         }
     }
 
     private mutating func interrupt(_ snapshot: RaftSnapshot, _ random: inout RandomSource) {
         memory.stop(after: Int(random.next() % 8))
         storage.saveInterrupted(snapshot)
-        memory.goOn()
-        possible += possible.map { content in
-            var kept = content
-            kept.keep(snapshot)
-            return kept
+        memory.clearFaults()
+        possibleStates += possibleStates.map { content in
+            var updated = content
+            updated.storeLocalSnapshot(snapshot)
+            return updated
         }
     }
 
     private mutating func interruptFirst(_ random: inout RandomSource) {
         guard let first = pending.first, !storage.hasFailed else { return }
-        let operations = Self.operationsOfJobs[Int(random.next() % 2)]
+        let operations = Self.operationsPerJob[Int(random.next() % 2)]
         memory.stop(after: Int(random.next() % operations))
         switch first {
         case .snapshot: break
         case .forget(let index): try? storage.forget(before: index)
         case .write:
             let tickets = leadingTickets(1 + Int(random.next() % 4))
-            possible += possible.flatMap { $0.possibleContents(afterPartOf: tickets) }
+            possibleStates += possibleStates.flatMap { $0.possibleContents(afterPartOf: tickets) }
             try? storage.persist(tickets)
         }
     }
@@ -158,12 +158,12 @@ struct SimulatedDisk {
         /// Storage detected corruption, which is correct only if the disk was corrupted.
         case refused(StorageError)
         /// Storage failed to open for no valid reason, or recovered contents that the model rules out.
-        case wrong(String)
+        case violation(String)
     }
 
     /// Opens the storage as a new process does. If `interrupted` is true, the disk stops or fails at a random
     /// operation.
-    mutating func start(founding: Membership, interrupted: Bool, _ random: inout RandomSource) -> StartResult {
+    mutating func start(initialMembership: Membership, interrupted: Bool, _ random: inout RandomSource) -> StartResult {
         if interrupted {
             let operations = Int(random.next() % 16)
             if random.next() % 2 == 0 { memory.stop(after: operations) } else { memory.fail(after: operations) }
@@ -172,30 +172,32 @@ struct SimulatedDisk {
         do throws(StorageError) {
             try storage.open(memory, owner: owner, segmentBytes: Self.segmentBytes, into: &recovered)
         } catch {
-            if case .damaged = error, isRotten { return .refused(error) }
-            guard interrupted else { return .wrong("refuses to start: \(error)") }
-            memory.goOn()
-            if random.next() % 2 == 0 { memory.losePower(.drawn(RandomSource(seed: random.next()))) }
+            if case .damaged = error, isCorrupted { return .refused(error) }
+            guard interrupted else { return .violation("refuses to start: \(error)") }
+            memory.clearFaults()
+            if random.next() % 2 == 0 { memory.losePower(.random(RandomSource(seed: random.next()))) }
             return .interrupted
         }
-        memory.goOn()
+        memory.clearFaults()
         let found = DurableContent(
             hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries)
-        guard possible.contains(found) else { return .wrong("found \(found) where one of \(possible) was written") }
+        guard possibleStates.contains(found) else {
+            return .violation("found \(found) where one of \(possibleStates) was written")
+        }
         durable = found
-        possible = [found]
+        possibleStates = [found]
         return .started(
             RecoveredState(
                 hardState: found.hardState, snapshot: found.snapshot, entries: found.entries,
-                commit: recovered.commit, foundingMembership: founding))
+                commit: recovered.commit, initialMembership: initialMembership))
     }
 
     /// Deletes the commit index file, as an older release does at startup.
-    func loseCommitIndex() { memory.lose("/data/wal/commit.tmp") }
+    func loseCommitIndex() { memory.loseFile("/data/wal/commit.tmp") }
 
     /// Flips one bit in a file while no process is running. Half of the time, the bit is in the most recent write.
-    mutating func rot(_ random: inout RandomSource) {
-        isRotten = true
+    mutating func flipRandomBit(_ random: inout RandomSource) {
+        isCorrupted = true
         if random.next() % 2 == 0, let newest = memory.newestWrite {
             let offset = newest.range.lowerBound + Int(random.next() % UInt64(newest.range.count))
             return memory.flip(bit: Int(random.next() % 8), ofByte: offset, in: newest.path)
@@ -227,21 +229,21 @@ private final class StorageBox {
     func close() { storage = nil }
 
     func persist(_ tickets: [WriteTicket]) throws(StorageError) {
-        try guarded { (self) throws(StorageError) in try self.storage?.persist(tickets) }
+        try recordingFailure { (self) throws(StorageError) in try self.storage?.persist(tickets) }
     }
 
     func forget(before index: LogIndex) throws(StorageError) {
-        try guarded { (self) throws(StorageError) in try self.storage?.forget(before: index) }
+        try recordingFailure { (self) throws(StorageError) in try self.storage?.compact(before: index) }
     }
 
     func save(_ snapshot: RaftSnapshot) throws(StorageError) {
-        try guarded { (self) throws(StorageError) in try self.storage?.snapshots.save(snapshot) }
+        try recordingFailure { (self) throws(StorageError) in try self.storage?.snapshots.save(snapshot) }
     }
 
     /// Saves a snapshot while the process is being killed, so errors are ignored.
     func saveInterrupted(_ snapshot: RaftSnapshot) { try? storage?.snapshots.save(snapshot) }
 
-    private func guarded(_ body: (StorageBox) throws(StorageError) -> Void) throws(StorageError) {
+    private func recordingFailure(_ body: (StorageBox) throws(StorageError) -> Void) throws(StorageError) {
         do throws(StorageError) { try body(self) } catch {
             hasFailed = true
             throw error

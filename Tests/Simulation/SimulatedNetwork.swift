@@ -2,42 +2,42 @@ import Raft
 
 /// Tracks which directed links are cut, and when the connections of a restarted node come up.
 struct SimulatedNetwork {
-    private var cut: Set<Int> = []
-    private var connectedFrom: [UInt64]
-    private let nodes: Int
+    private var cutLinks: Set<Int> = []
+    private var connectedAt: [UInt64]
+    private let nodeCount: Int
 
-    init(nodes: Int) {
-        self.nodes = nodes
-        connectedFrom = Array(repeating: 0, count: nodes * nodes)
+    init(nodeCount: Int) {
+        self.nodeCount = nodeCount
+        connectedAt = Array(repeating: 0, count: nodeCount * nodeCount)
     }
 
     func delivers(from sender: NodeID, to receiver: NodeID, at time: UInt64) -> Bool {
-        let link = link(sender.position, receiver.position)
-        return time >= connectedFrom[link] && !cut.contains(link)
+        let link = link(sender.nodeIndex, receiver.nodeIndex)
+        return time >= connectedAt[link] && !cutLinks.contains(link)
     }
 
     /// Keeps the two nodes disconnected until `time`.
     mutating func reconnect(_ first: Int, _ second: Int, at time: UInt64) {
-        connectedFrom[link(first, second)] = time
-        connectedFrom[link(second, first)] = time
+        connectedAt[link(first, second)] = time
+        connectedAt[link(second, first)] = time
     }
 
-    mutating func heal() { cut = [] }
+    mutating func heal() { cutLinks = [] }
 
-    mutating func cutOneWay(from sender: Int, to receiver: Int) { cut.insert(link(sender, receiver)) }
+    mutating func cutOneWay(from sender: Int, to receiver: Int) { cutLinks.insert(link(sender, receiver)) }
 
     /// Removes any cut between the two nodes, in both directions.
-    mutating func join(_ first: Int, _ second: Int) {
-        cut.remove(link(first, second))
-        cut.remove(link(second, first))
+    mutating func restoreLink(_ first: Int, _ second: Int) {
+        cutLinks.remove(link(first, second))
+        cutLinks.remove(link(second, first))
     }
 
     /// Cuts all links between the nodes that satisfy `inside` and the rest.
     mutating func split(inside: (Int) -> Bool) {
-        for first in 0..<nodes {
-            for second in 0..<nodes where inside(first) != inside(second) { cutOneWay(from: first, to: second) }
+        for first in 0..<nodeCount {
+            for second in 0..<nodeCount where inside(first) != inside(second) { cutOneWay(from: first, to: second) }
         }
     }
 
-    private func link(_ sender: Int, _ receiver: Int) -> Int { sender * nodes + receiver }
+    private func link(_ sender: Int, _ receiver: Int) -> Int { sender * nodeCount + receiver }
 }

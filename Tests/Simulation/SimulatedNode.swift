@@ -5,10 +5,10 @@ import Raft
 final class SimulatedNode {
     let id: NodeID
     let clock: SimulatedClock
-    let founders: Membership
-    let keys: Int
+    let initialMembership: Membership
+    let keyCount: Int
     let settings: RaftSettings
-    let snapshotEvery: UInt64
+    let entriesPerSnapshot: UInt64
 
     var disk: SimulatedDisk
     var core: Raft
@@ -24,33 +24,33 @@ final class SimulatedNode {
     var isLost = false
     /// Whether the process has exited for an upgrade, leaving its lease and `resumeState` to the next process.
     var isBeingReplaced = false
-    var continuation: RaftResumeState?
+    var resumeState: RaftResumeState?
     /// Whether the process is stopped, as by SIGSTOP. Its events are deferred while time continues.
     var isPaused = false
-    var waiting: [Simulation.Event] = []
+    var deferredEvents: [Simulation.Event] = []
     /// The number of starts so far, which identifies stale events of an earlier process.
     var boot = 0
     /// The number of wake-ups scheduled so far. Only the most recent one is valid.
-    var wakeNumber = 0
+    var wakeGeneration = 0
     var diskFreeAt: UInt64 = 0
     /// The core's lease as of its last turn, which may have expired since.
     var lease: Lease?
     /// The core's membership as of the end of its last turn.
     var membership: Membership
     var snapshotIndex = LogIndex.zero
-    var snapshotUnderWay = false
+    var isSnapshotInProgress = false
 
-    init(id: NodeID, clock: SimulatedClock, founders: Membership, plan: SimulationPlan) {
+    init(id: NodeID, clock: SimulatedClock, initialMembership: Membership, plan: SimulationPlan) {
         self.id = id
         disk = SimulatedDisk(node: id)
         self.clock = clock
-        self.founders = founders
-        keys = plan.keys
-        snapshotEvery = plan.snapshotEvery
+        self.initialMembership = initialMembership
+        keyCount = plan.keyCount
+        entriesPerSnapshot = plan.entriesPerSnapshot
         settings = RaftSettings(id: id, timing: plan.timing, limits: plan.limits, seed: 0)
-        core = Raft(settings, recovered: RecoveredState(foundingMembership: founders), at: .zero)
-        machine = RegisterMachine(keys: plan.keys)
-        membership = founders
+        core = Raft(settings, recovered: RecoveredState(initialMembership: initialMembership), at: .zero)
+        machine = RegisterMachine(keys: plan.keyCount)
+        membership = initialMembership
     }
 
     var isRunning: Bool { isUp && !isPaused }
@@ -58,19 +58,19 @@ final class SimulatedNode {
     func start(_ recovered: RecoveredState, seed: UInt64, at time: UInt64) {
         isUp = true
         hasFailed = false
-        snapshotUnderWay = false
+        isSnapshotInProgress = false
         isPaused = false
         boot += 1
         lease = nil
-        waiting = []
+        deferredEvents = []
         diskFreeAt = time
         var settings = settings
         settings.seed = seed
-        core = Raft(settings, recovered: recovered, continuing: continuation, at: clock.instant(at: time))
-        continuation = nil
+        core = Raft(settings, recovered: recovered, resuming: resumeState, at: clock.instant(at: time))
+        resumeState = nil
         isBeingReplaced = false
         membership = core.membership
-        machine = recovered.snapshot.map { RegisterMachine(decoding: $0.state) } ?? RegisterMachine(keys: keys)
+        machine = recovered.snapshot.map { RegisterMachine(decoding: $0.state) } ?? RegisterMachine(keys: keyCount)
         snapshotIndex = recovered.snapshot?.index ?? .zero
     }
 }

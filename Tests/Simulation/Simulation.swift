@@ -15,12 +15,12 @@ package struct Simulation {
         /// A new process replaces the node's current one.
         case replace(NodeID, boot: Int)
         case resume(NodeID)
-        case noticeDeath(of: NodeID, by: NodeID, boot: Int)
+        case detectProcessExit(of: NodeID, by: NodeID, boot: Int)
         case withdrawLease(Term, NodeID, boot: Int)
         case fault
         case heal
         /// A client issues its next read or write.
-        case operate
+        case clientOperation
         case propose(ProposalID, RegisterCommand)
         case read(ReadID, at: NodeID, boot: Int)
         case endOfFaults
@@ -49,21 +49,22 @@ package struct Simulation {
     var invariants = InvariantChecker()
     var trace: SimulationTrace
     var coverage = SimulationCoverage()
-    var isFaulty = true
+    var isInjectingFaults = true
 
     package init(_ plan: SimulationPlan, recording: Bool = false) {
         self.plan = plan
         random = RandomSource(seed: plan.seed ^ 0x5EED)
-        let founders = Membership(voters: (1...UInt64(plan.nodes)).map { NodeID($0) })
+        let initialMembership = Membership(voters: (1...UInt64(plan.nodeCount)).map { NodeID($0) })
         nodes = []
-        for number in 1...UInt64(plan.nodes) {
+        for number in 1...UInt64(plan.nodeCount) {
             let drift = Int(random.next() % 20_001) - 10_000
             let start = 1_000_000_000 + random.next() % 1_000_000_000
             let clock = SimulatedClock(start: start, driftPartsPerMillion: drift)
-            nodes.append(SimulatedNode(id: NodeID(number), clock: clock, founders: founders, plan: plan))
+            nodes.append(
+                SimulatedNode(id: NodeID(number), clock: clock, initialMembership: initialMembership, plan: plan))
         }
-        network = SimulatedNetwork(nodes: plan.nodes)
-        clients = SimulatedClients(keys: plan.keys)
+        network = SimulatedNetwork(nodeCount: plan.nodeCount)
+        clients = SimulatedClients(keyCount: plan.keyCount)
         trace = SimulationTrace(isRecording: recording)
     }
 
@@ -78,11 +79,11 @@ package struct Simulation {
 
     /// Runs the plan to its end or until an invariant is violated.
     package mutating func run() -> Outcome {
-        for position in nodes.indices { start(position) }
-        queue.schedule(.operate, at: draw(plan.operationGap))
-        queue.schedule(.fault, at: draw(plan.faultGap))
-        queue.schedule(.endOfFaults, at: plan.faultyTime.count)
-        let end = plan.faultyTime.count + plan.recovery.count
+        for nodeIndex in nodes.indices { start(nodeIndex) }
+        queue.schedule(.clientOperation, at: draw(plan.operationInterval))
+        queue.schedule(.fault, at: draw(plan.faultInterval))
+        queue.schedule(.endOfFaults, at: plan.faultDuration.count)
+        let end = plan.faultDuration.count + plan.recoveryDuration.count
         while let (time, event) = queue.next(), time <= end, invariants.violation == nil {
             self.time = max(self.time, time)
             coverage[.steps] += 1
@@ -98,20 +99,22 @@ package struct Simulation {
     private mutating func handle(_ event: Event) {
         switch event {
         case .deliver(let message, let sender, let receiver): deliver(message, from: sender, to: receiver)
-        case .wake(let node, let boot, let number): wake(node.position, boot: boot, number: number)
-        case .written(let node, let boot): finishWrite(node.position, boot: boot)
-        case .snapshotWritten(let node, let boot): finishSnapshot(node.position, boot: boot)
-        case .crash(let node, let boot, let how): if nodes[node.position].boot == boot { crash(node.position, how) }
-        case .restart(let node): if !nodes[node.position].isUp && !nodes[node.position].isLost { start(node.position) }
-        case .replace(let node, let boot): replaceProcess(node.position, boot: boot)
-        case .resume(let node): resume(node.position)
-        case .noticeDeath(let dead, let node, let boot): noticeDeath(of: dead, at: node.position, boot: boot)
-        case .withdrawLease(let term, let node, let boot): withdrawLease(of: term, at: node.position, boot: boot)
-        case .fault: if isFaulty { injectFault() }
+        case .wake(let node, let boot, let number): wake(node.nodeIndex, boot: boot, number: number)
+        case .written(let node, let boot): finishWrite(node.nodeIndex, boot: boot)
+        case .snapshotWritten(let node, let boot): finishSnapshot(node.nodeIndex, boot: boot)
+        case .crash(let node, let boot, let kind): if nodes[node.nodeIndex].boot == boot { crash(node.nodeIndex, kind) }
+        case .restart(let node):
+            if !nodes[node.nodeIndex].isUp && !nodes[node.nodeIndex].isLost { start(node.nodeIndex) }
+        case .replace(let node, let boot): replaceProcess(node.nodeIndex, boot: boot)
+        case .resume(let node): resume(node.nodeIndex)
+        case .detectProcessExit(let dead, let node, let boot):
+            detectProcessExit(of: dead, at: node.nodeIndex, boot: boot)
+        case .withdrawLease(let term, let node, let boot): withdrawLease(of: term, at: node.nodeIndex, boot: boot)
+        case .fault: if isInjectingFaults { injectFault() }
         case .heal: network.heal()
-        case .operate: operate()
-        case .propose(let id, let command): propose(id, command, at: id.node.position)
-        case .read(let id, let node, let boot): read(id, at: node.position, boot: boot)
+        case .clientOperation: issueClientOperation()
+        case .propose(let id, let command): propose(id, command, at: id.node.nodeIndex)
+        case .read(let id, let node, let boot): read(id, at: node.nodeIndex, boot: boot)
         case .endOfFaults: endFaults()
         }
     }
@@ -127,5 +130,5 @@ package struct Simulation {
 
 extension NodeID {
     /// The zero-based index of this node in the simulation's arrays.
-    var position: Int { Int(number) - 1 }
+    var nodeIndex: Int { Int(number) - 1 }
 }

@@ -23,11 +23,11 @@ package struct SimulationCoverage: Sendable, CustomStringConvertible {
     /// The total number of fault injections that were attempted.
     package var faultCount: Int { faults.reduce(0, +) }
 
-    mutating func note(_ fault: SimulationPlan.Fault) { faults[fault.rawValue] += 1 }
+    mutating func record(_ fault: SimulationPlan.Fault) { faults[fault.rawValue] += 1 }
 
     package static func += (left: inout SimulationCoverage, right: SimulationCoverage) {
-        for position in left.counts.indices { left.counts[position] += right.counts[position] }
-        for position in left.faults.indices { left.faults[position] += right.faults[position] }
+        for index in left.counts.indices { left.counts[index] += right.counts[index] }
+        for index in left.faults.indices { left.faults[index] += right.faults[index] }
     }
 
     package var description: String {

@@ -31,12 +31,12 @@ package struct StateSpaceSearch {
     }
 
     private let nodes: Int
-    private let stateLimit: Int
+    private let maxStates: Int
     private var seen: Set<Int> = []
 
-    package init(nodes: Int, stateLimit: Int) {
+    package init(nodes: Int, maxStates: Int) {
         self.nodes = nodes
-        self.stateLimit = stateLimit
+        self.maxStates = maxStates
     }
 
     package mutating func run(_ budget: Budget) -> Outcome {
@@ -49,13 +49,13 @@ package struct StateSpaceSearch {
                     var state = path.state
                     state.handle(event)
                     guard seen.insert(state.hashValue).inserted else { continue }
-                    let reached = Path(state: state, events: Step(event: event, before: path.events))
+                    let reached = Path(state: state, events: Step(event: event, previous: path.events))
                     outcome.states += 1
                     if let violation = state.violation {
                         outcome.violation = "\(violation) after \(reached.events?.all ?? [])"
                         return outcome
                     }
-                    if outcome.states >= stateLimit { return outcome }
+                    if outcome.states >= maxStates { return outcome }
                     next.append(reached)
                 }
             }
@@ -74,13 +74,13 @@ package struct StateSpaceSearch {
     /// A linked list of the events that led to a state, newest first.
     private final class Step {
         let event: ExploredCluster.Event
-        let before: Step?
+        let previous: Step?
 
-        init(event: ExploredCluster.Event, before: Step?) {
+        init(event: ExploredCluster.Event, previous: Step?) {
             self.event = event
-            self.before = before
+            self.previous = previous
         }
 
-        var all: [ExploredCluster.Event] { (before?.all ?? []) + [event] }
+        var all: [ExploredCluster.Event] { (previous?.all ?? []) + [event] }
     }
 }

@@ -20,14 +20,14 @@ import Testing
                 Operation(.read, key: 1, value: 0, begin: 8, end: 9)) == nil)
     }
 
-    @Test func staleReadIsFound() {
+    @Test func detectsStaleRead() {
         #expect(
             violation(
                 Operation(.write, key: 0, value: 7, begin: 1, end: 2),
                 Operation(.read, key: 0, value: 0, begin: 3, end: 4)) != nil)
     }
 
-    @Test func readThatGoesBackIsFound() {
+    @Test func detectsNonMonotonicReads() {
         #expect(
             violation(
                 Operation(.write, key: 0, value: 1, begin: 1, end: 2),
@@ -36,18 +36,18 @@ import Testing
                 Operation(.read, key: 0, value: 1, begin: 6, end: 7)) != nil)
     }
 
-    @Test func readOfNothingWrittenIsFound() {
+    @Test func detectsReadOfUnwrittenValue() {
         #expect(violation(Operation(.read, key: 0, value: 5, begin: 1, end: 2)) != nil)
     }
 
-    @Test func readBeforeItsWriteIsFound() {
+    @Test func detectsReadBeforeItsWrite() {
         #expect(
             violation(
                 Operation(.read, key: 0, value: 5, begin: 1, end: 2),
                 Operation(.write, key: 0, value: 5, begin: 3, end: 4)) != nil)
     }
 
-    @Test func lostWriteIsFoundOnlyWhenItWasConfirmed() {
+    @Test func lostWriteIsAViolationOnlyIfAcknowledged() {
         let read = Operation(.read, key: 0, value: 0, begin: 5, end: 6)
         #expect(violation(Operation(.write, key: 0, value: 1, begin: 1, end: 2), read) != nil)
         #expect(violation(Operation(.write, key: 0, value: 1, begin: 1, end: .max), read) == nil)

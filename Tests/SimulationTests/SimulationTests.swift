@@ -24,7 +24,7 @@ import Testing
     }
 
     /// Guards against a simulation that passes only because it exercises nothing.
-    @Test func seedsCoverWhatTheyAreMeantTo() {
+    @Test func seedsExerciseTheIntendedFaultsAndFeatures() {
         var coverage = SimulationCoverage()
         for seed in UInt64(1)...20 { coverage += Simulation.outcome(ofSeed: seed).coverage }
         #expect(coverage[.elections] > 20 && coverage[.transfers] > 2 && coverage.faultCount > 200)
@@ -37,7 +37,7 @@ import Testing
         #expect(coverage[.membershipChanges] > 2 && coverage[.writes] > 500 && coverage[.reads] > 500)
     }
 
-    @Test func twoRunsOfASeedAreTheSame() {
+    @Test func runsAreDeterministic() {
         for seed in UInt64(1)...4 {
             var first = Simulation(SimulationPlan(seed: seed), recording: true)
             var second = Simulation(SimulationPlan(seed: seed), recording: true)

@@ -4,15 +4,15 @@ import Testing
 
 @Suite struct StateSpaceSearchTests {
     /// The maximum number of states to explore, from `GWNODE_STATES`. The default is lower in debug builds.
-    private static var states: Int {
+    private static var maxStates: Int {
         getenv("GWNODE_STATES").flatMap { Int(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 3000 : 60_000)
     }
 
     /// Explores every interleaving of three nodes with one election timeout and one proposal.
     @Test(.enabled(if: !_isDebugAssertConfiguration(), "some 180,000 states: an optimised build only"))
-    func oneElectionAndOneProposalOfThreeNodesIsSafeInEveryOrder() {
-        var exploration = StateSpaceSearch(nodes: 3, stateLimit: 250_000)
-        let outcome = exploration.run(.init(timeouts: 1, proposals: 1, losses: 0, crashes: 0))
+    func threeNodeElectionAndProposalAreSafeInEveryOrder() {
+        var search = StateSpaceSearch(nodes: 3, maxStates: 250_000)
+        let outcome = search.run(.init(timeouts: 1, proposals: 1, losses: 0, crashes: 0))
         #expect(outcome.violation == nil && outcome.isComplete)
     }
 
@@ -23,10 +23,10 @@ import Testing
     ])
     func everyOrderOfEventsIsSafe(budget: StateSpaceSearch.Budget) {
         for nodes in [2, 3] {
-            var exploration = StateSpaceSearch(nodes: nodes, stateLimit: Self.states)
-            let outcome = exploration.run(budget)
+            var search = StateSpaceSearch(nodes: nodes, maxStates: Self.maxStates)
+            let outcome = search.run(budget)
             #expect(outcome.violation == nil)
-            #expect(outcome.isComplete || outcome.states == Self.states)
+            #expect(outcome.isComplete || outcome.states == Self.maxStates)
             let extent = outcome.isComplete ? "all" : "complete to depth \(outcome.depth)"
             print("\(nodes) nodes, \(budget): \(outcome.states) states, \(extent)")
         }

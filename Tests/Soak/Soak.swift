@@ -8,25 +8,25 @@ import Simulation
 enum Soak {
     static func main() {
         let options = Options(CommandLine.arguments.dropFirst())
-        let begin = Instant.now()
+        let startedAt = Instant.now()
         var coverage = SimulationCoverage()
-        var done: UInt64 = 0
-        while done < options.seeds && (Instant.now() - begin).seconds < options.seconds {
-            let outcome = Simulation.outcome(ofSeed: options.first + done)
+        var completed: UInt64 = 0
+        while completed < options.seeds && (Instant.now() - startedAt).seconds < options.seconds {
+            let outcome = Simulation.outcome(ofSeed: options.first + completed)
             if let violation = outcome.violation {
                 print(outcome.transcript.suffix(options.lines).joined(separator: "\n"))
                 print("seed \(outcome.seed): \(violation)")
                 exit(1)
             }
             coverage += outcome.coverage
-            done += 1
-            if done % options.reportEvery == 0 {
-                print("\(done) seeds after \(Int((Instant.now() - begin).seconds)) s")
+            completed += 1
+            if completed % options.reportEvery == 0 {
+                print("\(completed) seeds after \(Int((Instant.now() - startedAt).seconds)) s")
                 fflush(nil)
             }
         }
-        let seconds = Int((Instant.now() - begin).seconds)
-        print("\(done) seeds from \(options.first) on without a violation in \(seconds) s, in all: \(coverage)")
+        let seconds = Int((Instant.now() - startedAt).seconds)
+        print("\(completed) seeds from \(options.first) on without a violation in \(seconds) s, in all: \(coverage)")
     }
 
     private struct Options {
@@ -37,9 +37,9 @@ enum Soak {
         let reportEvery: UInt64 = 1000
 
         init(_ arguments: ArraySlice<String>) {
-            var rest = arguments
-            while let name = rest.popFirst() {
-                let text = rest.popFirst() ?? ""
+            var remaining = arguments
+            while let name = remaining.popFirst() {
+                let text = remaining.popFirst() ?? ""
                 switch (name, UInt64(text)) {
                 case ("--first", let number?): first = number
                 case ("--seeds", let number?): seeds = number

@@ -4,34 +4,34 @@ import VirtualIP
 
 /// A simulated kernel gate that keeps each address open until its expiry time, regardless of what the processes do.
 final class SimulatedGate: VirtualIPProvider {
-    private(set) var ends: [IPAddress: Instant] = [:]
+    private(set) var expiries: [IPAddress: Instant] = [:]
     /// If true, releasing an address that is held fails.
-    var isJammed = false
+    var failsReleases = false
 
     var fence: AddressFence { .kernel }
     var hasCarrier: Bool { true }
     func configure(addresses: [IPAddress], ports: [UInt16]) {}
-    func claim(_ address: IPAddress, until end: Instant) { ends[address] = end }
+    func claim(_ address: IPAddress, until end: Instant) { expiries[address] = end }
     func extend(_ held: [IPAddress], until end: Instant) -> Bool {
-        for address in held { ends[address] = end }
+        for address in held { expiries[address] = end }
         return true
     }
     func announce(_ address: IPAddress) {}
-    func hold(_ hold: IngressBlock, for addresses: [IPAddress]) {}
+    func blockIngress(_ hold: IngressBlock, for addresses: [IPAddress]) {}
     func release(_ address: IPAddress) throws(VirtualIPError) {
-        if isJammed && ends[address] != nil { throw VirtualIPError("jammed", cure: "wait") }
-        ends[address] = nil
+        if failsReleases && expiries[address] != nil { throw VirtualIPError("jammed", hint: "wait") }
+        expiries[address] = nil
     }
-    func lost(of held: [IPAddress]) -> [IPAddress] { [] }
-    func clear() { ends = [:] }
+    func lostAddresses(among held: [IPAddress]) -> [IPAddress] { [] }
+    func clear() { expiries = [:] }
 }
 
 /// A simulated gateway node, including the state that outlives its process.
 struct SpreadNode {
     enum ProcessState: Equatable {
-        case none, runs, stopped
+        case none, running, stopped
         /// The old process has stopped consensus permanently, and the new one has not started it yet.
-        case isReplaced
+        case beingReplaced
     }
 
     let id: NodeID
@@ -41,13 +41,13 @@ struct SpreadNode {
 
     var core: Raft
     private(set) var loans = AddressLoanTable()
-    private var spreading = AddressSpreader(calm: SpreadSimulation.calm)
-    private var machine = SimulatedGate()
+    private var spreader = AddressSpreader(stablePeriod: SpreadSimulation.stablePeriod)
+    private var gate = SimulatedGate()
     /// The gates of crashed processes whose guards did not remove the addresses. These stay open until they expire.
-    private var remains: [SimulatedGate] = []
-    private var keeper: VirtualIPManager?
+    private var orphanedGates: [SimulatedGate] = []
+    private var manager: VirtualIPManager?
     private(set) var durable: RecoveredState
-    private var deserted: Set<IPAddress> = []
+    private var evacuated: Set<IPAddress> = []
     /// Increases whenever consensus starts or stops on this node, which identifies stale events.
     private(set) var boot = 0
     /// The core's seed, which is also the boot ID under which the node borrows addresses.
@@ -57,29 +57,29 @@ struct SpreadNode {
     private(set) var deadline = Instant.distantFuture
     private(set) var resigns = false
     /// The term of a surrendered lease that cannot be reported as released until all addresses are removed.
-    private var surrendered: Term?
+    private var surrenderedTerm: Term?
     private let addresses: [IPAddress]
     var process = ProcessState.none
-    var pauses = false
+    var isUpgrading = false
     /// The time since which the node has been unable to hold addresses, or nil if it can hold them.
     var unableSince: UInt64?
     /// The peers that told this leader that they cannot hold addresses and still cannot, with the term of each report.
     var unable: [NodeID: Term] = [:]
     var proposals: UInt64 = 0
-    var wakes = 0
+    var wakeGeneration = 0
     var diskFreeAt: UInt64 = 0
-    var waiting: [SpreadSimulation.Event] = []
+    var deferredEvents: [SpreadSimulation.Event] = []
 
-    init(_ id: NodeID, _ founders: Membership, _ addresses: [IPAddress], start: UInt64, _ rate: UInt64) {
+    init(_ id: NodeID, _ initialMembership: Membership, _ addresses: [IPAddress], start: UInt64, _ rate: UInt64) {
         self.id = id
         self.addresses = addresses
         clockStart = start
         self.rate = rate
-        durable = RecoveredState(foundingMembership: founders)
+        durable = RecoveredState(initialMembership: initialMembership)
         core = Raft(RaftSettings(id: id, timing: SpreadSimulation.timing, seed: 0), recovered: durable, at: .zero)
     }
 
-    var isUp: Bool { process == .runs || process == .stopped }
+    var isUp: Bool { process == .running || process == .stopped }
 
     func now(at time: UInt64) -> Instant { Instant(nanoseconds: clockStart + time * rate / 1_000_000) }
 
@@ -91,75 +91,79 @@ struct SpreadNode {
 
     func answers(on address: IPAddress, at time: UInt64) -> Bool {
         let now = now(at: time)
-        return ([machine] + remains).contains { $0.ends[address].map { now < $0 } ?? false }
+        return ([gate] + orphanedGates).contains { $0.expiries[address].map { now < $0 } ?? false }
     }
 
     // MARK: Processes
 
     /// Starts a new process. `initialLoans` is the state in the snapshot on disk.
-    mutating func start(seed: UInt64, knowing known: AddressLoanTable, at time: UInt64) {
+    mutating func start(seed: UInt64, loans initialLoans: AddressLoanTable, at time: UInt64) {
         // The new process's guard removes any addresses that an earlier process left.
-        remains = []
-        machine = SimulatedGate()
-        keeper = VirtualIPManager(provider: machine)
-        keeper?.configure(addresses: addresses, ports: [])
-        begin(seed: seed, knowing: known, continuing: nil, at: time)
+        orphanedGates = []
+        gate = SimulatedGate()
+        manager = VirtualIPManager(provider: gate)
+        manager?.configure(addresses: addresses, ports: [])
+        startConsensus(seed: seed, loans: initialLoans, resuming: nil, at: time)
     }
 
     /// Starts a process that replaces the previous one and keeps its guard.
-    mutating func succeed(seed: UInt64, knowing known: AddressLoanTable, continuing: RaftResumeState?, at time: UInt64) {
-        begin(seed: seed, knowing: known, continuing: continuing, at: time)
-        if continuing != nil { self.seed = core.status.lending.boot }
+    mutating func startSuccessor(
+        seed: UInt64, loans initialLoans: AddressLoanTable, resuming: RaftResumeState?, at time: UInt64
+    ) {
+        startConsensus(seed: seed, loans: initialLoans, resuming: resuming, at: time)
+        if resuming != nil { self.seed = core.status.lending.boot }
     }
 
-    private mutating func begin(seed: UInt64, knowing known: AddressLoanTable, continuing: RaftResumeState?, at time: UInt64) {
+    private mutating func startConsensus(
+        seed: UInt64, loans initialLoans: AddressLoanTable, resuming: RaftResumeState?, at time: UInt64
+    ) {
         self.seed = seed
         boot += 1
-        process = .runs
-        pauses = false
+        process = .running
+        isUpgrading = false
         unable = [:]
-        loans = known
-        spreading = AddressSpreader(calm: SpreadSimulation.calm)
-        deserted = []
-        surrendered = nil
+        loans = initialLoans
+        spreader = AddressSpreader(stablePeriod: SpreadSimulation.stablePeriod)
+        evacuated = []
+        surrenderedTerm = nil
         core = Raft(
             RaftSettings(id: id, timing: SpreadSimulation.timing, limits: SpreadSimulation.limits, seed: seed),
-            recovered: durable, continuing: continuing, at: now(at: time))
+            recovered: durable, resuming: resuming, at: now(at: time))
         if let snapshot = durable.snapshot { core.applied(through: snapshot.index, at: now(at: time)) }
     }
 
     /// Stops consensus in this process, so that a new process can take over.
     mutating func suspend() {
-        process = .isReplaced
+        process = .beingReplaced
         boot += 1
-        waiting = []
+        deferredEvents = []
     }
 
     mutating func crash() {
         process = .none
         boot += 1
-        waiting = []
+        deferredEvents = []
     }
 
     /// Simulates the death of the guard as well: the kernel keeps the addresses open until they expire.
     mutating func orphan() {
-        let left = SimulatedGate()
-        for (address, end) in machine.ends { left.claim(address, until: end) }
-        remains.append(left)
-        machine.clear()
-        keeper = nil
+        let orphaned = SimulatedGate()
+        for (address, end) in gate.expiries { orphaned.claim(address, until: end) }
+        orphanedGates.append(orphaned)
+        gate.clear()
+        manager = nil
     }
 
     /// Removes the addresses of a crashed process. Returns false if a newer process has already done so.
     mutating func releaseAll(of seed: UInt64) -> Bool {
         guard self.seed == seed, process == .none else { return false }
-        machine.clear()
+        gate.clear()
         return true
     }
 
     // MARK: Disk and state
 
-    mutating func keep(_ ticket: WriteTicket) {
+    mutating func persist(_ ticket: WriteTicket) {
         if let hardState = ticket.hardState { durable.hardState = hardState }
         if let snapshot = ticket.snapshot {
             durable.snapshot = snapshot
@@ -171,7 +175,7 @@ struct SpreadNode {
         }
     }
 
-    mutating func keep(_ snapshot: RaftSnapshot, at time: UInt64) {
+    mutating func persist(_ snapshot: RaftSnapshot, at time: UInt64) {
         durable.snapshot = snapshot
         durable.entries.removeAll { $0.index <= snapshot.index }
         core.snapshotTaken(snapshot, at: now(at: time))
@@ -185,49 +189,51 @@ struct SpreadNode {
 
     // MARK: Turns
 
-    mutating func jam(_ isJammed: Bool) { machine.isJammed = isJammed }
+    mutating func setFailsReleases(_ failsReleases: Bool) { gate.failsReleases = failsReleases }
 
     mutating func surrender(_ term: Term, at time: UInt64) {
-        _ = keeper?.turn(now: now(at: time), lease: nil)
-        surrendered = term
+        _ = manager?.turn(now: now(at: time), lease: nil)
+        surrenderedTerm = term
         confirmSurrender(at: time)
     }
 
     private mutating func confirmSurrender(at time: UInt64) {
-        guard let term = surrendered, keeper?.isClear == true else { return }
-        surrendered = nil
+        guard let term = surrenderedTerm, manager?.isClear == true else { return }
+        surrenderedTerm = nil
         core.leaseWithdrawn(term, at: now(at: time))
     }
 
     /// Does the host's work at the end of a turn and returns the loan changes to propose.
     mutating func turn(at time: UInt64) -> [AddressLoanChange] {
         let now = now(at: time)
-        guard let keeper else { return [] }
-        let plan = spreading.turn(
+        guard let manager else { return [] }
+        let decision = spreader.turn(
             AddressSpreader.Conditions(
                 now: now, raft: core.status, addresses: addresses, isSpread: true, loans: loans.all,
-                occupied: keeper.occupied, deserted: deserted, isAble: unableSince == nil, pauses: pauses))
-        let turn = keeper.turn(now: now, lease: plan.lease, share: plan.share)
+                occupied: manager.occupied, evacuated: evacuated, canHold: unableSince == nil, isUpgrading: isUpgrading)
+        )
+        let turn = manager.turn(now: now, lease: decision.lease, share: decision.share)
         confirmSurrender(at: time)
-        deserted = plan.departing
-        lastLease = plan.lease
-        lastShare = plan.share
+        evacuated = decision.departing
+        lastLease = decision.lease
+        lastShare = decision.share
         resigns = turn.resignation != nil && core.role == .leader
-        deadline = min(plan.deadline, turn.nextDeadline)
-        if !plan.departing.isEmpty { deadline = min(deadline, now + .milliseconds(1)) }
-        core.lend(plan.lent, long: plan.long, at: now)
-        core.borrow(plan.wish, at: now)
-        return plan.changes
+        deadline = min(decision.deadline, turn.nextDeadline)
+        if !decision.departing.isEmpty { deadline = min(deadline, now + .milliseconds(1)) }
+        core.lend(decision.lent, long: decision.longGrantees, at: now)
+        core.borrow(decision.request, at: now)
+        return decision.changes
     }
 
     /// Returns whether everything that this node holds and lends stays valid long enough for a new process to take
     /// over.
     func outlastsPause(at time: UInt64) -> Bool {
         let raft = core.status
-        let least = now(at: time) + SpreadSimulation.timing.pause / 2
+        let minExpiry = now(at: time) + SpreadSimulation.timing.longLeaseDuration / 2
         guard raft.role == .leader else {
-            return raft.borrowed.map { $0.rights.isEmpty || $0.validUntil > least } ?? true
+            return raft.borrowed.map { $0.resources.isEmpty || $0.validUntil > minExpiry } ?? true
         }
-        return (raft.pauseEnd ?? .zero) > least && raft.peers.allSatisfy { $0.granted.isEmpty || $0.hasLongGrant }
+        return (raft.longLeaseEnd ?? .zero) > minExpiry
+            && raft.peers.allSatisfy { $0.granted.isEmpty || $0.hasLongGrant }
     }
 }

@@ -8,7 +8,7 @@ import VirtualIP
 package struct SpreadSimulation {
     static let timing: RaftTiming = {
         var timing = RaftTiming.lan
-        timing.pause = .milliseconds(160)
+        timing.longLeaseDuration = .milliseconds(160)
         return timing
     }()
     /// Retains so few log entries that a node that was down needs a snapshot.
@@ -17,11 +17,11 @@ package struct SpreadSimulation {
         limits.retainedEntries = 2
         return limits
     }()
-    static let calm = Nanoseconds.milliseconds(100)
-    static let faultyTime: UInt64 = 1_500_000_000
-    static let recovery: UInt64 = 5_000_000_000
+    static let stablePeriod = Nanoseconds.milliseconds(100)
+    static let faultDuration: UInt64 = 1_500_000_000
+    static let recoveryDuration: UInt64 = 5_000_000_000
     /// The number of entries that a node applies between two snapshots.
-    private static let snapshotEvery: UInt64 = 12
+    private static let entriesPerSnapshot: UInt64 = 12
 
     enum Event {
         case deliver(OutgoingMessage, from: Int, sentAt: UInt64)
@@ -31,10 +31,10 @@ package struct SpreadSimulation {
         case notice(to: Int, about: Int, GuardNotice)
         case start(Int)
         case resume(Int)
-        case unjam(Int)
+        case allowReleases(Int)
         case enable(Int)
         case replace(Int, boot: Int)
-        case succeed(Int, boot: Int, RaftResumeState?)
+        case startSuccessor(Int, boot: Int, RaftResumeState?)
         case fault
         case heal
     }
@@ -53,16 +53,16 @@ package struct SpreadSimulation {
     var queue: [(at: UInt64, number: UInt64, event: Event)] = []
     var nodes: [SpreadNode]
     /// The number of initial members. Nodes at this index and above start outside the cluster.
-    let founders: Int
-    var cuts: Set<Int> = []
-    var isFaulty = true
+    let initialMemberCount: Int
+    var cutLinks: Set<Int> = []
+    var isInjectingFaults = true
     /// The proposed loan changes. A log entry contains only an index into this array, and a snapshot only an index into
     /// `states`.
     private var changes: [AddressLoanChange] = []
     private var states: [AddressLoanTable] = []
-    private let lost: Int
+    private let lossRate: Int
     private let delay: ClosedRange<UInt64>
-    let faultGap: ClosedRange<UInt64>
+    let faultInterval: ClosedRange<UInt64>
     package private(set) var violation: String?
     package private(set) var counts: [String: Int] = [:]
     package private(set) var transcript: [String] = []
@@ -71,17 +71,17 @@ package struct SpreadSimulation {
         self.seed = seed
         var random = RandomSource(seed: seed)
         let size = [3, 3, 5][Int(random.next() % 3)]
-        founders = size
+        initialMemberCount = size
         let addresses = (0..<(2 + random.next() % 4)).map { IPAddress(v4: 0x0a00_0064 + UInt32($0)) }
         self.addresses = addresses
-        lost = [0, 0, 10, 100][Int(random.next() % 4)]
+        lossRate = [0, 0, 10, 100][Int(random.next() % 4)]
         delay = 50_000...[200_000, 1_000_000, 4_000_000][Int(random.next() % 3)]
-        faultGap = 1_000_000...[40_000_000, 150_000_000, 400_000_000][Int(random.next() % 3)]
+        faultInterval = 1_000_000...[40_000_000, 150_000_000, 400_000_000][Int(random.next() % 3)]
         let membership = Membership(voters: (1...UInt64(size)).map { NodeID($0) })
-        nodes = (0..<size + 2).map { position in
+        nodes = (0..<size + 2).map { nodeIndex in
             let rate = 990_000 + random.next() % 20_001
             return SpreadNode(
-                NodeID(UInt64(position) + 1), position < size ? membership : Membership(voters: []), addresses,
+                NodeID(UInt64(nodeIndex) + 1), nodeIndex < size ? membership : Membership(voters: []), addresses,
                 start: 1 << 32 + random.next() % 1_000_000, rate)
         }
         self.random = random
@@ -90,11 +90,11 @@ package struct SpreadSimulation {
     /// Returns a description of the violation, or nil if the run passed. If `recovers` is false, the run skips the
     /// recovery and checks only safety, in a quarter of the time.
     package mutating func run(recovers: Bool = true) -> String? {
-        let end = Self.faultyTime + (recovers ? Self.recovery : 0)
-        for position in nodes.indices { start(position) }
-        schedule(.fault, in: faultGap)
+        let end = Self.faultDuration + (recovers ? Self.recoveryDuration : 0)
+        for nodeIndex in nodes.indices { start(nodeIndex) }
+        schedule(.fault, in: faultInterval)
         while violation == nil, let next = queue.popLast(), next.at <= end {
-            if isFaulty && next.at > Self.faultyTime { heal() }
+            if isInjectingFaults && next.at > Self.faultDuration { heal() }
             time = max(time, next.at)
             handle(next.event)
             checkHolders()
@@ -103,7 +103,7 @@ package struct SpreadSimulation {
         return violation
     }
 
-    mutating func count(_ what: String) { counts[what, default: 0] += 1 }
+    mutating func count(_ name: String) { counts[name, default: 0] += 1 }
 
     mutating func trace(_ line: String) {
         if transcript.count > 4000 { transcript.removeFirst(2000) }
@@ -112,9 +112,9 @@ package struct SpreadSimulation {
 
     // MARK: Events
 
-    mutating func schedule(_ event: Event, at when: UInt64) {
+    mutating func schedule(_ event: Event, at deadline: UInt64) {
         sequence += 1
-        let item = (at: max(when, time + 1), number: sequence, event: event)
+        let item = (at: max(deadline, time + 1), number: sequence, event: event)
         var (low, high) = (0, queue.count)
         while low < high {
             let middle = (low + high) / 2
@@ -137,51 +137,52 @@ package struct SpreadSimulation {
 
     private mutating func handle(_ event: Event) {
         switch event {
-        case .deliver(let envelope, let sender, let sentAt):
-            let receiver = Int(envelope.to.number) - 1
+        case .deliver(let outgoing, let sender, let sentAt):
+            let receiver = Int(outgoing.to.number) - 1
             guard isRunning(receiver, or: event) else { return }
-            nodes[receiver].core.step(envelope.message, from: nodes[sender].id, at: now(receiver))
-            noteInability(of: sender, at: receiver, envelope.message, sentAt)
+            nodes[receiver].core.step(outgoing.message, from: nodes[sender].id, at: now(receiver))
+            recordInability(of: sender, at: receiver, outgoing.message, sentAt)
             turn(receiver)
-        case .wake(let position, let boot, let number):
-            let node = nodes[position]
-            guard node.boot == boot, node.wakes == number, node.process == .runs else { return }
-            nodes[position].core.tick(at: now(position))
-            turn(position)
-        case .written(let position, let boot, let ticket):
-            guard nodes[position].boot == boot, isRunning(position, or: event) else { return }
-            nodes[position].keep(ticket)
-            nodes[position].core.persisted(ticket.id, at: now(position))
-            turn(position)
-        case .released(let position, let seed, let lease, let isBorrowed):
-            release(position, seed, lease, isBorrowed)
-        case .notice(let position, let about, let notice):
-            guard isRunning(position, or: event) else { return }
+        case .wake(let nodeIndex, let boot, let number):
+            let node = nodes[nodeIndex]
+            guard node.boot == boot, node.wakeGeneration == number, node.process == .running else { return }
+            nodes[nodeIndex].core.tick(at: now(nodeIndex))
+            turn(nodeIndex)
+        case .written(let nodeIndex, let boot, let ticket):
+            guard nodes[nodeIndex].boot == boot, isRunning(nodeIndex, or: event) else { return }
+            nodes[nodeIndex].persist(ticket)
+            nodes[nodeIndex].core.persisted(ticket.id, at: now(nodeIndex))
+            turn(nodeIndex)
+        case .released(let nodeIndex, let seed, let lease, let isBorrowed):
+            release(nodeIndex, seed, lease, isBorrowed)
+        case .notice(let nodeIndex, let about, let notice):
+            guard isRunning(nodeIndex, or: event) else { return }
             switch notice {
-            case .borrower(let boot): nodes[position].core.borrowerGone(nodes[about].id, boot: boot, at: now(position))
+            case .borrower(let boot):
+                nodes[nodeIndex].core.borrowerGone(nodes[about].id, boot: boot, at: now(nodeIndex))
             case .leader(let term):
-                nodes[position].core.leaderReleased(term, by: nodes[about].id, processGone: true, at: now(position))
+                nodes[nodeIndex].core.leaderReleased(term, by: nodes[about].id, processGone: true, at: now(nodeIndex))
             }
-            turn(position)
-        case .start(let position): if nodes[position].process == .none { start(position) }
-        case .resume(let position): resume(position)
-        case .unjam(let position): nodes[position].jam(false)
-        case .enable(let position): enable(position)
-        case .replace(let position, let boot):
-            guard nodes[position].boot == boot, isRunning(position, or: event) else { return }
-            replace(position)
-        case .succeed(let position, let boot, let continuation): succeed(position, boot, continuation)
-        case .fault: if isFaulty { injectFault() }
-        case .heal: cuts = []
+            turn(nodeIndex)
+        case .start(let nodeIndex): if nodes[nodeIndex].process == .none { start(nodeIndex) }
+        case .resume(let nodeIndex): resume(nodeIndex)
+        case .allowReleases(let nodeIndex): nodes[nodeIndex].setFailsReleases(false)
+        case .enable(let nodeIndex): enable(nodeIndex)
+        case .replace(let nodeIndex, let boot):
+            guard nodes[nodeIndex].boot == boot, isRunning(nodeIndex, or: event) else { return }
+            replace(nodeIndex)
+        case .startSuccessor(let nodeIndex, let boot, let resumeState): startSuccessor(nodeIndex, boot, resumeState)
+        case .fault: if isInjectingFaults { injectFault() }
+        case .heal: cutLinks = []
         }
     }
 
-    private mutating func isRunning(_ position: Int, or event: Event) -> Bool {
-        if nodes[position].process == .stopped { nodes[position].waiting.append(event) }
-        return nodes[position].process == .runs
+    private mutating func isRunning(_ nodeIndex: Int, or event: Event) -> Bool {
+        if nodes[nodeIndex].process == .stopped { nodes[nodeIndex].deferredEvents.append(event) }
+        return nodes[nodeIndex].process == .running
     }
 
-    func now(_ position: Int) -> Instant { nodes[position].now(at: time) }
+    func now(_ nodeIndex: Int) -> Instant { nodes[nodeIndex].now(at: time) }
 
     // MARK: Invariants
 
@@ -193,7 +194,7 @@ package struct SpreadSimulation {
     }
 
     /// Records that a heartbeat reply has told the leader that its sender cannot hold addresses.
-    private mutating func noteInability(of sender: Int, at leader: Int, _ message: RaftMessage, _ sentAt: UInt64) {
+    private mutating func recordInability(of sender: Int, at leader: Int, _ message: RaftMessage, _ sentAt: UInt64) {
         guard case .heartbeatReply(let reply) = message, reply.term == nodes[leader].core.term,
             let since = nodes[sender].unableSince, sentAt >= since
         else { return }
@@ -208,7 +209,7 @@ package struct SpreadSimulation {
     private mutating func checkBalance() {
         guard
             let leader = nodes.first(where: {
-                $0.process == .runs && $0.core.lease?.isHeld(at: $0.now(at: time)) == true
+                $0.process == .running && $0.core.lease?.isHeld(at: $0.now(at: time)) == true
             })
         else { return violation = "nobody leads in the end" }
         let members = leader.core.status.committedMembership.voters
@@ -223,72 +224,74 @@ package struct SpreadSimulation {
 
     // MARK: Turns
 
-    mutating func turn(_ position: Int) {
+    mutating func turn(_ nodeIndex: Int) {
         for _ in 0..<100 {
-            act(position)
-            let node = nodes[position]
-            let changes = nodes[position].turn(at: time)
-            if nodes[position].lastShare != node.lastShare { trace("node \(node.id) \(nodes[position].lastShare)") }
+            processReady(nodeIndex)
+            let node = nodes[nodeIndex]
+            let changes = nodes[nodeIndex].turn(at: time)
+            if nodes[nodeIndex].lastShare != node.lastShare { trace("node \(node.id) \(nodes[nodeIndex].lastShare)") }
             for change in changes {
-                nodes[position].proposals += 1
+                nodes[nodeIndex].proposals += 1
                 count("changes of loans")
                 trace("node \(node.id) proposes \(change.address) \(change.to)")
-                checkAbility(change, by: position)
+                checkAbility(change, by: nodeIndex)
                 self.changes.append(change)
-                nodes[position].core.propose(
-                    ProposalID(node: node.id, boot: UInt64(node.boot), sequence: nodes[position].proposals),
-                    Self.bytes(of: self.changes.count - 1), at: now(position))
+                nodes[nodeIndex].core.propose(
+                    ProposalID(node: node.id, boot: UInt64(node.boot), sequence: nodes[nodeIndex].proposals),
+                    Self.bytes(of: self.changes.count - 1), at: now(nodeIndex))
             }
-            if nodes[position].resigns { nodes[position].core.stepDown(at: now(position)) }
-            if !nodes[position].core.hasNews && changes.isEmpty && !nodes[position].resigns { break }
+            if nodes[nodeIndex].resigns { nodes[nodeIndex].core.stepDown(at: now(nodeIndex)) }
+            if !nodes[nodeIndex].core.hasPendingOutput && changes.isEmpty && !nodes[nodeIndex].resigns { break }
         }
-        let deadline = min(nodes[position].core.nextDeadline, nodes[position].deadline)
-        wake(position, at: nodes[position].time(of: deadline))
+        let deadline = min(nodes[nodeIndex].core.nextDeadline, nodes[nodeIndex].deadline)
+        wake(nodeIndex, at: nodes[nodeIndex].time(of: deadline))
     }
 
-    mutating func wake(_ position: Int, at when: UInt64) {
-        nodes[position].wakes += 1
-        schedule(.wake(position, boot: nodes[position].boot, number: nodes[position].wakes), at: when)
+    mutating func wake(_ nodeIndex: Int, at deadline: UInt64) {
+        nodes[nodeIndex].wakeGeneration += 1
+        schedule(.wake(nodeIndex, boot: nodes[nodeIndex].boot, number: nodes[nodeIndex].wakeGeneration), at: deadline)
     }
 
-    private mutating func act(_ position: Int) {
-        while case let ready = nodes[position].core.ready(), !ready.isEmpty {
-            if let term = ready.surrenderedLease { nodes[position].surrender(term, at: time) }
-            for envelope in ready.messages { send(envelope, from: position) }
+    private mutating func processReady(_ nodeIndex: Int) {
+        while case let ready = nodes[nodeIndex].core.ready(), !ready.isEmpty {
+            if let term = ready.surrenderedLease { nodes[nodeIndex].surrender(term, at: time) }
+            for outgoing in ready.messages { send(outgoing, from: nodeIndex) }
             if let ticket = ready.write {
-                nodes[position].diskFreeAt = max(nodes[position].diskFreeAt, time) + draw(100_000...3_000_000)
+                nodes[nodeIndex].diskFreeAt = max(nodes[nodeIndex].diskFreeAt, time) + draw(100_000...3_000_000)
                 schedule(
-                    .written(position, boot: nodes[position].boot, ticket), at: nodes[position].diskFreeAt)
+                    .written(nodeIndex, boot: nodes[nodeIndex].boot, ticket), at: nodes[nodeIndex].diskFreeAt)
             }
             for entry in ready.committed {
                 guard case .command(_, let bytes) = entry.payload else { continue }
-                nodes[position].apply(changes[Self.number(of: bytes)], appendedIn: entry.term)
+                nodes[nodeIndex].apply(changes[Self.number(of: bytes)], appendedIn: entry.term)
             }
-            if let last = ready.committed.last { nodes[position].core.applied(through: last.index, at: now(position)) }
+            if let last = ready.committed.last {
+                nodes[nodeIndex].core.applied(through: last.index, at: now(nodeIndex))
+            }
             if let snapshot = ready.restore {
                 count("snapshots installed")
-                nodes[position].restore(states[Self.number(of: snapshot.state)])
-                nodes[position].core.restored(snapshot, at: now(position))
+                nodes[nodeIndex].restore(states[Self.number(of: snapshot.state)])
+                nodes[nodeIndex].core.restored(snapshot, at: now(nodeIndex))
             }
         }
-        writeSnapshot(position)
+        writeSnapshot(nodeIndex)
     }
 
     /// Takes a snapshot if one is due. The write is instantaneous, so it covers only entries that are already durable.
-    private mutating func writeSnapshot(_ position: Int) {
-        let (core, durable) = (nodes[position].core, nodes[position].durable)
-        guard core.applied.number >= core.snapshotIndex.number + Self.snapshotEvery,
+    private mutating func writeSnapshot(_ nodeIndex: Int) {
+        let (core, durable) = (nodes[nodeIndex].core, nodes[nodeIndex].durable)
+        guard core.applied.number >= core.snapshotIndex.number + Self.entriesPerSnapshot,
             durable.entries.contains(where: { $0.index == core.applied })
         else { return }
         count("snapshots")
-        states.append(nodes[position].loans)
+        states.append(nodes[nodeIndex].loans)
         let snapshot = core.snapshot(ofAppliedState: Self.bytes(of: states.count - 1))
-        nodes[position].keep(snapshot, at: time)
+        nodes[nodeIndex].persist(snapshot, at: time)
     }
 
     /// Returns the loans in the node's snapshot, which a new process knows before it replays its log.
-    func known(_ position: Int) -> AddressLoanTable {
-        nodes[position].durable.snapshot.map { states[Self.number(of: $0.state)] } ?? AddressLoanTable()
+    func snapshotLoans(_ nodeIndex: Int) -> AddressLoanTable {
+        nodes[nodeIndex].durable.snapshot.map { states[Self.number(of: $0.state)] } ?? AddressLoanTable()
     }
 
     private static func bytes(of number: Int) -> [UInt8] {
@@ -297,13 +300,13 @@ package struct SpreadSimulation {
 
     private static func number(of bytes: [UInt8]) -> Int { bytes.reversed().reduce(0) { $0 << 8 | Int($1) } }
 
-    private mutating func send(_ envelope: OutgoingMessage, from sender: Int) {
-        let receiver = Int(envelope.to.number) - 1
-        guard !cuts.contains(sender * 8 + receiver), !(isFaulty && chance(lost)) else { return }
-        let range = isFaulty ? delay : 50_000...200_000
-        schedule(.deliver(envelope, from: sender, sentAt: time), in: range)
-        if isFaulty && chance(20) {
-            schedule(.deliver(envelope, from: sender, sentAt: time), in: 1_000_000...100_000_000)
+    private mutating func send(_ outgoing: OutgoingMessage, from sender: Int) {
+        let receiver = Int(outgoing.to.number) - 1
+        guard !cutLinks.contains(sender * 8 + receiver), !(isInjectingFaults && chance(lossRate)) else { return }
+        let range = isInjectingFaults ? delay : 50_000...200_000
+        schedule(.deliver(outgoing, from: sender, sentAt: time), in: range)
+        if isInjectingFaults && chance(20) {
+            schedule(.deliver(outgoing, from: sender, sentAt: time), in: 1_000_000...100_000_000)
         }
     }
 }

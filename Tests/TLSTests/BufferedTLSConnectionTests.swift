@@ -12,7 +12,7 @@ struct BufferedTLSConnectionTests {
 
         init(_ context: ClusterTLSContext, _ role: BufferedTLSConnection.Role) throws {
             session = try BufferedTLSConnection(context, role)
-            try session.begin()
+            try session.startHandshake()
         }
 
         func takeOutput() -> [UInt8] {
@@ -21,12 +21,12 @@ struct BufferedTLSConnectionTests {
             return bytes
         }
 
-        func receive(_ bytes: [UInt8], atATime count: Int) {
+        func receive(_ bytes: [UInt8], chunkSize count: Int) {
             var start = 0
             while start < bytes.count, failure == nil {
-                let piece = bytes[start..<min(start + count, bytes.count)]
+                let chunk = bytes[start..<min(start + count, bytes.count)]
                 do {
-                    try Array(piece).withUnsafeBytes { try session.receive($0) { received.append(contentsOf: $0) } }
+                    try Array(chunk).withUnsafeBytes { try session.receive($0) { received.append(contentsOf: $0) } }
                 } catch { failure = error as? TLSError }
                 start += count
             }
@@ -35,24 +35,24 @@ struct BufferedTLSConnectionTests {
 
     /// Moves bytes in both directions until neither end has output. Returns all bytes that crossed the wire.
     @discardableResult
-    private func exchange(_ client: TLSPeer, _ server: TLSPeer, atATime count: Int = 1 << 20) -> [UInt8] {
+    private func exchange(_ client: TLSPeer, _ server: TLSPeer, chunkSize count: Int = 1 << 20) -> [UInt8] {
         var wire: [UInt8] = []
         while true {
-            let there = client.takeOutput()
-            server.receive(there, atATime: count)
-            let back = server.takeOutput()
-            client.receive(back, atATime: count)
-            wire += there + back
-            if there.isEmpty && back.isEmpty { return wire }
+            let toServer = client.takeOutput()
+            server.receive(toServer, chunkSize: count)
+            let toClient = server.takeOutput()
+            client.receive(toClient, chunkSize: count)
+            wire += toServer + toClient
+            if toServer.isEmpty && toClient.isEmpty { return wire }
         }
     }
 
     @Test(arguments: [1, 7, 1 << 20])
-    func bothEndsAreKnownAndNothingIsReadable(atATime count: Int) throws {
+    func authenticatesBothPeersAndEncryptsData(chunkSize count: Int) throws {
         let authority = try TestCA()
         let client = try TLSPeer(authority.context(of: 1), .client)
         let server = try TLSPeer(authority.context(of: 2), .server)
-        exchange(client, server, atATime: count)
+        exchange(client, server, chunkSize: count)
         #expect(client.session.state == .open && server.session.state == .open)
         #expect(client.session.peerURIs == [CertificateNodeName(cluster: "shop", node: 2).uri])
         #expect(server.session.peerURIs == [CertificateNodeName(cluster: "shop", node: 1).uri])
@@ -61,13 +61,15 @@ struct BufferedTLSConnectionTests {
         let large = (0..<100_000).map { UInt8(truncatingIfNeeded: $0 &* 7) }
         try client.session.send(secret)
         try server.session.send(large)
-        let wire = exchange(client, server, atATime: count)
+        let wire = exchange(client, server, chunkSize: count)
         #expect(server.received == secret && client.received == large)
         #expect(!wire.contains(secret))
-        #expect(wire.count <= BufferedTLSConnection.wireBytes(of: secret.count) + BufferedTLSConnection.wireBytes(of: large.count))
+        #expect(
+            wire.count <= BufferedTLSConnection.maxCiphertextBytes(for: secret.count)
+                + BufferedTLSConnection.maxCiphertextBytes(for: large.count))
     }
 
-    @Test func aCertificateOfAnotherAuthorityIsRefused() throws {
+    @Test func serverRejectsACertificateFromAnotherCA() throws {
         let authority = try TestCA()
         let rogue = try TestCA()
         let client = try TLSPeer(rogue.context(of: 1, trusting: authority), .client)
@@ -78,7 +80,7 @@ struct BufferedTLSConnectionTests {
         #expect(server.received.isEmpty)
     }
 
-    @Test func theEndThatDialsChecksTheOtherToo() throws {
+    @Test func clientRejectsACertificateFromAnotherCA() throws {
         let authority = try TestCA()
         let rogue = try TestCA()
         let client = try TLSPeer(authority.context(of: 1), .client)
@@ -97,22 +99,22 @@ struct BufferedTLSConnectionTests {
     }
 
     @Test(arguments: ["GET / HTTP/1.1\r\nHost: x\r\n\r\n", "\u{0}\u{0}\u{0}\u{20}abcdefgh plain frames of a node"])
-    func plainTextIsKnownAsSuch(text: String) throws {
+    func detectsPlaintextInput(text: String) throws {
         let server = try TLSPeer(try TestCA().context(of: 2), .server)
-        server.receive(Array(text.utf8), atATime: 1 << 20)
-        #expect(server.failure == .noTLS)
+        server.receive(Array(text.utf8), chunkSize: 1 << 20)
+        #expect(server.failure == .notTLS)
     }
 
     @Test(arguments: [5, 60, 200, 600])
-    func aFlippedBitEndsTheHandshake(at offset: Int) throws {
+    func flippedBitFailsTheHandshake(at offset: Int) throws {
         let authority = try TestCA()
         let client = try TLSPeer(authority.context(of: 1), .client)
         let server = try TLSPeer(authority.context(of: 2), .server)
-        server.receive(client.takeOutput(), atATime: 1 << 20)
-        var answer = server.takeOutput()
-        try #require(answer.count > offset)
-        answer[offset] ^= 1
-        client.receive(answer, atATime: 1 << 20)
+        server.receive(client.takeOutput(), chunkSize: 1 << 20)
+        var serverFlight = server.takeOutput()
+        try #require(serverFlight.count > offset)
+        serverFlight[offset] ^= 1
+        client.receive(serverFlight, chunkSize: 1 << 20)
         exchange(client, server)
         #expect(client.session.state != .open || server.session.state != .open)
         #expect(client.failure != nil || server.failure != nil)
@@ -123,11 +125,12 @@ struct BufferedTLSConnectionTests {
 struct TestCA {
     let authority: CertificateAuthority
 
-    init() throws { authority = try CertificateAuthority.make(name: "test", days: 10).authority }
+    init() throws { authority = try CertificateAuthority.generate(name: "test", days: 10).authority }
 
     func context(of node: UInt64, days: Int = 5, trusting other: TestCA? = nil) throws -> ClusterTLSContext {
         let (certificate, key) = try authority.issue(
-            for: CertificateNodeName(cluster: "shop", node: node), hosts: ["gw1.example.org", "192.0.2.1", "2001:db8::1"],
+            for: CertificateNodeName(cluster: "shop", node: node),
+            hosts: ["gw1.example.org", "192.0.2.1", "2001:db8::1"],
             days: days)
         return try ClusterTLSContext(
             chain: [certificate], key: key, authorities: [(other ?? self).authority.certificate])
@@ -135,7 +138,8 @@ struct TestCA {
 }
 
 extension Array where Element == UInt8 {
-    fileprivate func contains(_ part: [UInt8]) -> Bool {
-        count >= part.count && (0...count - part.count).contains { self[$0..<$0 + part.count].elementsEqual(part) }
+    fileprivate func contains(_ subsequence: [UInt8]) -> Bool {
+        count >= subsequence.count
+            && (0...count - subsequence.count).contains { self[$0..<$0 + subsequence.count].elementsEqual(subsequence) }
     }
 }

@@ -14,8 +14,8 @@ struct NodeCertificateTests {
         init() throws {
             var template = Array("/tmp/gwnode-test-XXXXXX".utf8CString)
             path = template.withUnsafeMutableBufferPointer { String(cString: mkdtemp($0.baseAddress!)) }
-            authority = try CertificateAuthority.make(name: "test", days: 10).authority
-            try replaceFile(files.authority, with: authority.certificate.text)
+            authority = try CertificateAuthority.generate(name: "test", days: 10).authority
+            try replaceFile(files.authority, with: authority.certificate.pem)
             try issue(days: 5)
         }
 
@@ -31,21 +31,21 @@ struct NodeCertificateTests {
         func issue(node: UInt64 = 1, days: Int) throws {
             let (certificate, key) = try authority.issue(
                 for: CertificateNodeName(cluster: "shop", node: node), hosts: [], days: days)
-            try replaceFile(files.certificate, with: certificate.text)
-            try replaceFile(files.key, with: key.text)
+            try replaceFile(files.certificate, with: certificate.pem)
+            try replaceFile(files.key, with: key.pem)
         }
 
         func load(node: UInt64 = 1) throws -> NodeCertificate {
             try NodeCertificate(files, name: CertificateNodeName(cluster: "shop", node: node), at: .zero)
         }
 
-        func reason(node: UInt64 = 1) -> String {
+        func loadError(node: UInt64 = 1) -> String {
             do { _ = try load(node: node) } catch { return "\(error)" }
             return "none"
         }
     }
 
-    @Test func goodFilesAreTaken() throws {
+    @Test func loadsValidFilesAndWarnsAboutExpiry() throws {
         let directory = try CertificateDirectory()
         let certificate = try directory.load()
         let now = time(nil)
@@ -55,30 +55,31 @@ struct NodeCertificateTests {
         #expect(certificate.warning(atSeconds: now + 6 * 86_400)?.contains("has expired") == true)
     }
 
-    @Test func eachFaultIsNamedWithItsFile() throws {
+    @Test func errorsNameTheProblemAndTheFile() throws {
         let directory = try CertificateDirectory()
         let files = directory.files
-        #expect(directory.reason(node: 2).contains("it is for gwnode://shop/node/1; this is node 2 of cluster 'shop'"))
+        #expect(
+            directory.loadError(node: 2).contains("it is for gwnode://shop/node/1; this is node 2 of cluster 'shop'"))
 
         chmod(files.key, 0o644)
-        #expect(directory.reason().contains("\(files.key): every user of this machine can read this key"))
+        #expect(directory.loadError().contains("\(files.key): every user of this machine can read this key"))
         chmod(files.key, 0o600)
 
-        let other = try CertificateAuthority.make(name: "other", days: 1)
-        try replaceFile(files.key, with: other.key.text)
-        #expect(directory.reason().contains("the key does not match the certificate"))
+        let other = try CertificateAuthority.generate(name: "other", days: 1)
+        try replaceFile(files.key, with: other.key.pem)
+        #expect(directory.loadError().contains("the key does not match the certificate"))
 
         try replaceFile(files.key, with: Array("nonsense".utf8))
-        #expect(directory.reason().contains("\(files.key): not a PEM private key"))
+        #expect(directory.loadError().contains("\(files.key): not a PEM private key"))
 
         unlink(files.key)
-        #expect(directory.reason().contains("\(files.key): No such file or directory"))
+        #expect(directory.loadError().contains("\(files.key): No such file or directory"))
 
         try replaceFile(files.certificate, with: Array("nonsense".utf8))
-        #expect(directory.reason().contains("\(files.certificate): not a PEM certificate"))
+        #expect(directory.loadError().contains("\(files.certificate): not a PEM certificate"))
     }
 
-    @Test func renewedFilesAreTakenAndBrokenOnesAreNot() throws {
+    @Test func reloadsRenewedFilesAndIgnoresBrokenOnes() throws {
         let directory = try CertificateDirectory()
         let certificate = try directory.load()
         let first = certificate.context(at: .zero)

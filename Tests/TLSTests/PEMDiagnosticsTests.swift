@@ -5,14 +5,14 @@ import Testing
 
 /// Tests the error messages for files that do not contain a PEM certificate or key.
 @Suite struct PEMDiagnosticsTests {
-    private func fault(certificate text: [UInt8]) -> String {
+    private func errorMessage(certificate text: [UInt8]) -> String {
         do throws(TLSError) {
             _ = try Certificate.readAll(text)
             return ""
         } catch { return "\(error)" }
     }
 
-    private func fault(key text: [UInt8]) -> String {
+    private func errorMessage(key text: [UInt8]) -> String {
         do throws(TLSError) {
             _ = try PrivateKey.read(text)
             return ""
@@ -28,9 +28,9 @@ import Testing
         (Array("-----BEGIN EC PRIVATE KEY-----\r\n".utf8), "it is a private key"),
         (Array("hello".utf8), "no line begins with -----BEGIN"),
     ])
-    func certificates(text: [UInt8], said: String) {
-        let fault = fault(certificate: text)
-        #expect(fault.hasPrefix("not a PEM certificate: ") && fault.contains(said), "\(fault)")
+    func diagnosesInvalidCertificateFiles(text: [UInt8], expected: String) {
+        let message = errorMessage(certificate: text)
+        #expect(message.hasPrefix("not a PEM certificate: ") && message.contains(expected), "\(message)")
     }
 
     @Test(arguments: [
@@ -42,44 +42,45 @@ import Testing
         (Array("-----BEGIN PUBLIC KEY-----\n".utf8), "it is a public key"),
         (Array("-----BEGIN CERTIFICATE-----\n".utf8), "it is a certificate"),
     ])
-    func keys(text: [UInt8], said: String) {
-        let fault = fault(key: text)
-        #expect(fault.hasPrefix("not a PEM private key: ") && fault.contains(said), "\(fault)")
+    func diagnosesInvalidKeyFiles(text: [UInt8], expected: String) {
+        let message = errorMessage(key: text)
+        #expect(message.hasPrefix("not a PEM private key: ") && message.contains(expected), "\(message)")
     }
 
-    @Test func whatIsLeftOutIsSaid() throws {
-        let good = try CertificateAuthority.make(name: "one", days: 1).authority.certificate.text
-        #expect(Certificate.flaw(in: good + good) == nil)
+    @Test func reportsAnUnreadableCertificateInAChain() throws {
+        let good = try CertificateAuthority.generate(name: "one", days: 1).authority.certificate.pem
+        #expect(Certificate.parseError(in: good + good) == nil)
         let broken = good + Array(good.dropLast(60)) + good
         #expect(try Certificate.readAll(broken).count == 1)
         #expect(
-            Certificate.flaw(in: broken)?.description.hasPrefix("cannot read certificate 2 in the file: ") == true)
+            Certificate.parseError(in: broken)?.description.hasPrefix("cannot read certificate 2 in the file: ") == true
+        )
     }
 
-    @Test func whatMustComeFirstIsSaid() throws {
+    @Test func reportsWrongChainOrderAndKeyMismatch() throws {
         let directory = "/tmp/gwnode-test-\(UInt64.random(in: 0...UInt64.max))"
         try makeDirectories(directory)
         let files = TLSServerSettings.CertificateFiles(certificate: "\(directory)/a.crt", key: "\(directory)/a.key")
         defer { for path in [files.certificate, files.key, directory] { remove(path) } }
-        let authority = try CertificateAuthority.make(name: "one", days: 1).authority
-        let (own, key) = try authority.issue(for: CertificateNodeName(cluster: "c", node: 1), hosts: [], days: 1)
-        try replaceFile(files.key, with: key.text)
+        let authority = try CertificateAuthority.generate(name: "one", days: 1).authority
+        let (leaf, key) = try authority.issue(for: CertificateNodeName(cluster: "c", node: 1), hosts: [], days: 1)
+        try replaceFile(files.key, with: key.pem)
         func read(_ text: [UInt8]) throws -> String? {
             try replaceFile(files.certificate, with: text)
-            do throws(TLSError) { return try ServerCertificate(files).advice } catch { return "\(error)" }
+            do throws(TLSError) { return try ServerCertificate(files).warning } catch { return "\(error)" }
         }
-        #expect(try read(own.text + authority.certificate.text) == nil)
-        let reversed = try #require(try read(authority.certificate.text + own.text))
+        #expect(try read(leaf.pem + authority.certificate.pem) == nil)
+        let reversed = try #require(try read(authority.certificate.pem + leaf.pem))
         #expect(reversed.contains("in the wrong order: number 2 matches the key"), "\(reversed)")
-        let mixed = try #require(try read(own.text + own.text))
+        let mixed = try #require(try read(leaf.pem + leaf.pem))
         #expect(mixed.contains("certificate 2 did not sign certificate 1"))
         // Some editors prepend a UTF-8 byte order mark.
-        #expect(try read([0xef, 0xbb, 0xbf] + own.text) == nil)
-        let stranger = try CertificateAuthority.make(name: "two", days: 1).authority.certificate.text
-        #expect(try read(stranger)?.hasSuffix("the key does not match the certificate") == true)
+        #expect(try read([0xef, 0xbb, 0xbf] + leaf.pem) == nil)
+        let unrelated = try CertificateAuthority.generate(name: "two", days: 1).authority.certificate.pem
+        #expect(try read(unrelated)?.hasSuffix("the key does not match the certificate") == true)
     }
 
-    @Test func changedRightsAreAChange() throws {
+    @Test func permissionChangeAltersTheFingerprint() throws {
         let path = "/tmp/gwnode-test-\(UInt64.random(in: 0...UInt64.max))"
         try replaceFile(path, with: [1], mode: 0o644)
         defer { remove(path) }

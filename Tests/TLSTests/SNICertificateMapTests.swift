@@ -2,7 +2,7 @@ import TLS
 import Testing
 
 @Suite struct SNICertificateMapTests {
-    @Test func exactNamesComeBeforeWildcardsAndOneStarIsOneLabel() {
+    @Test func exactNamesWinAndWildcardsMatchOneLabel() {
         var names = SNICertificateMap()
         names.add(["shop.test", "*.shop.test"], index: 0)
         names.add(["api.shop.test", "shop.test", "*.Other.test"], index: 1)

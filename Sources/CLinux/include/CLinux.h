@@ -99,7 +99,7 @@ int clinux_pin_thread(int processor);
 int clinux_set_fifo(int priority);
 /// Sets the calling thread's nice value; 0, or an errno.
 int clinux_set_thread_nice(int nice);
-/// The process at the other end of a Unix socket (SO_PEERCRED), 0 for one that this one can not see; -1 if unknown.
+/// The process at the other end of a Unix socket (SO_PEERCRED), 0 for one that this one cannot see; -1 if unknown.
 pid_t clinux_peer_pid(int socket);
 /// The user at the other end of a Unix socket (SO_PEERCRED); (uid_t)-1 if unknown.
 uid_t clinux_peer_uid(int socket);

@@ -7,63 +7,63 @@ package enum ACMEError: Error, Sendable, CustomStringConvertible {
     case unreachable(HTTPClientError)
     case refused(ACMEProblem, retryAfter: Nanoseconds?)
     /// The ACME server could not validate control of the domain name.
-    case unproven(ACMEProblem)
+    case validationFailed(ACMEProblem)
     /// The ACME server offers no challenge type that this gateway can respond to.
-    case noChallenge(offered: [String])
+    case noSupportedChallenge(offered: [String])
     case needsExternalAccount
     /// The response of the ACME server does not conform to RFC 8555.
-    case unexpected(String)
-    case unusable(TLSError)
+    case unexpectedResponse(String)
+    case tlsError(TLSError)
     /// The order did not complete in time. A later attempt resumes it.
     case timedOut
 
     package var description: String {
         switch self {
-        case .unreachable(let failure): "cannot reach the ACME server: \(failure)"
+        case .unreachable(let error): "cannot reach the ACME server: \(error)"
         case .refused(let problem, _): "the ACME server rejected the request: \(problem)"
-        case .unproven(let problem): "the ACME server could not verify the name: \(problem)"
-        case .noChallenge(let offered): "the ACME server offers only \(offered.joined(separator: ", "))"
+        case .validationFailed(let problem): "the ACME server could not verify the name: \(problem)"
+        case .noSupportedChallenge(let offered): "the ACME server offers only \(offered.joined(separator: ", "))"
         case .needsExternalAccount: "the ACME server requires an external account"
-        case .unexpected(let what): "unexpected response from the ACME server: \(what)"
-        case .unusable(let failure): "\(failure)"
+        case .unexpectedResponse(let detail): "unexpected response from the ACME server: \(detail)"
+        case .tlsError(let error): "\(error)"
         case .timedOut: "the ACME server did not finish in time"
         }
     }
 
-    package var help: String {
+    package var hint: String {
         switch self {
-        case .unreachable(let failure):
-            switch failure.party {
-            case .here: "check acme.authority"
+        case .unreachable(let error):
+            switch error.source {
+            case .local: "check acme.authority"
             case .network: "allow outbound HTTPS to it, and check acme.directory"
             case .server: "check acme.directory and acme.authority"
             }
-        case .refused(let problem, _): problem.kind.help ?? Self.patience
-        case .unproven(let problem): problem.kind.help ?? Self.reachability
-        case .noChallenge: "add a listener without tls for port 80"
+        case .refused(let problem, _): problem.kind.hint ?? Self.retryHint
+        case .validationFailed(let problem): problem.kind.hint ?? Self.reachabilityHint
+        case .noSupportedChallenge: "add a listener without tls for port 80"
         case .needsExternalAccount: "set acme.externalAccount"
-        case .unexpected: "check acme.directory"
-        case .unusable: "see the leader's log"
-        case .timedOut: Self.patience
+        case .unexpectedResponse: "check acme.directory"
+        case .tlsError: "see the leader's log"
+        case .timedOut: Self.retryHint
         }
     }
 
-    private static let patience = "no action needed: gwnode will retry"
-    fileprivate static let reachability =
+    private static let retryHint = "no action needed: gwnode will retry"
+    fileprivate static let reachabilityHint =
         "point the DNS records of the name only to this cluster, and open port 80 or 443 to the internet"
 
     /// The delay that the ACME server requested with `Retry-After`, if any.
-    package var pause: Nanoseconds? {
-        if case .refused(_, let pause) = self { return pause }
+    package var retryAfter: Nanoseconds? {
+        if case .refused(_, let retryAfter) = self { return retryAfter }
         return nil
     }
 
     /// Whether the error is fatal to the ACME order, so that the next attempt must create a new order.
     package var endsOrder: Bool {
         switch self {
-        case .refused(let problem, _): !problem.kind.isPassing
-        case .unproven, .noChallenge, .unusable: true
-        case .unreachable, .needsExternalAccount, .unexpected, .timedOut: false
+        case .refused(let problem, _): !problem.kind.isTransient
+        case .validationFailed, .noSupportedChallenge, .tlsError: true
+        case .unreachable, .needsExternalAccount, .unexpectedResponse, .timedOut: false
         }
     }
 }
@@ -90,9 +90,9 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
         case other
 
         /// A fix to suggest to the operator, or nil if the error type alone does not suggest one.
-        fileprivate var help: String? {
+        fileprivate var hint: String? {
             switch self {
-            case .dns, .connection, .tls, .incorrectResponse, .unauthorized: ACMEError.reachability
+            case .dns, .connection, .tls, .incorrectResponse, .unauthorized: ACMEError.reachabilityHint
             case .caa: "allow the CA in the CAA records of the name"
             case .rateLimited: "wait; use the CA's staging directory for tests"
             case .rejectedIdentifier, .unsupportedIdentifier: "remove the name from acme.names"
@@ -106,7 +106,7 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
         }
 
         /// Whether a retry of the same ACME order can succeed later.
-        fileprivate var isPassing: Bool { self == .rateLimited || self == .serverInternal || self == .badNonce }
+        fileprivate var isTransient: Bool { self == .rateLimited || self == .serverInternal || self == .badNonce }
     }
 
     package var kind: Kind {
@@ -120,8 +120,9 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
     package var description: String {
         let text = detail ?? subproblems?.first?.detail ?? type ?? "HTTP status \(status ?? 0)"
         // The server's text reaches logs and terminals, so truncate it and replace control characters.
-        return String(text.unicodeScalars.prefix(Self.shownScalars).map { $0.value < 0x20 ? " " : Character($0) })
+        return String(
+            text.unicodeScalars.prefix(Self.maxDescriptionScalars).map { $0.value < 0x20 ? " " : Character($0) })
     }
 
-    private static let shownScalars = 300
+    private static let maxDescriptionScalars = 300
 }

@@ -37,11 +37,11 @@ struct FlattenedJWS: Encodable {
         protected = Base64.url.encode(ACMEMessages.encode(Header(alg: "HS256", url: address, kid: account.id)))
         payload = Base64.url.encode(ACMEMessages.encode(PublicJWK(key)))
         let text = Array("\(protected).\(payload)".utf8)
-        var (code, count) = ([UInt8](repeating: 0, count: 32), 0)
+        var (mac, count) = ([UInt8](repeating: 0, count: 32), 0)
         EVP_Q_mac(
-            nil, "HMAC", nil, "SHA256", nil, account.key, account.key.count, text, text.count, &code, code.count, &count
+            nil, "HMAC", nil, "SHA256", nil, account.key, account.key.count, text, text.count, &mac, mac.count, &count
         )
-        signature = Base64.url.encode(code)
+        signature = Base64.url.encode(mac)
     }
 }
 

@@ -7,12 +7,12 @@ import Synchronization
 /// nor a stalled pipe reader blocks a worker. Lines that do not fit in a worker's queue are dropped, counted and
 /// reported in the event log.
 final class AccessLog: Sendable {
-    private static let reportPause = Nanoseconds.seconds(10)
+    private static let reportInterval = Nanoseconds.seconds(10)
 
     let queues: [AccessLogQueue]
-    private let signal: AccessLogWakeup
+    private let wakeup: AccessLogWakeup
     private let options: AccessLogOptions
-    private let isReopenWanted = Atomic<Bool>(false)
+    private let isReopenRequested = Atomic<Bool>(false)
     private let isStopping = Atomic<Bool>(false)
     /// The number of lines that were dequeued but could not be written to the file.
     private let lostLines = Atomic<UInt64>(0)
@@ -20,9 +20,9 @@ final class AccessLog: Sendable {
 
     init(_ options: AccessLogOptions, workers: Int) throws(SystemError) {
         self.options = options
-        let signal = try AccessLogWakeup()
-        self.signal = signal
-        queues = (0..<workers).map { _ in AccessLogQueue(capacity: options.queueBytes, signal: signal) }
+        let wakeup = try AccessLogWakeup()
+        self.wakeup = wakeup
+        queues = (0..<workers).map { _ in AccessLogQueue(capacity: options.queueBytes, wakeup: wakeup) }
         let file = try AccessLogFile(options.destination)
         let started = try Thread(name: "access-log") { [self] in run(file) }
         thread.withLock { $0 = started }
@@ -33,14 +33,14 @@ final class AccessLog: Sendable {
 
     /// Reopens the log file by path, for log rotation. Lines that are already queued go to the old file first.
     func reopen() {
-        isReopenWanted.store(true, ordering: .releasing)
-        signal.wake()
+        isReopenRequested.store(true, ordering: .releasing)
+        wakeup.wake()
     }
 
     /// Writes the remaining lines and stops the writer thread. All workers must have stopped before this call.
     func stop() {
         isStopping.store(true, ordering: .releasing)
-        signal.wake()
+        wakeup.wake()
         thread.withLock { thread in
             thread?.join()
             thread = nil
@@ -52,19 +52,19 @@ final class AccessLog: Sendable {
         var reported: UInt64 = 0
         var nextReport = Instant.zero
         while true {
-            let isLast = isStopping.load(ordering: .acquiring)
-            let isReopened = isReopenWanted.exchange(false, ordering: .acquiring)
+            let isFinalPass = isStopping.load(ordering: .acquiring)
+            let shouldReopen = isReopenRequested.exchange(false, ordering: .acquiring)
             let hasWritten = writeAll(to: file)
-            if isReopened { reopen(&file) }
+            if shouldReopen { reopen(&file) }
             let dropped = droppedLines
-            if dropped > reported, .now() >= nextReport || isLast {
+            if dropped > reported, .now() >= nextReport || isFinalPass {
                 Log.warning(
                     "access log: \(dropped - reported) lines dropped: \(file.name) is full, or its reader is too slow or gone",
                     [.event("access-log-dropped"), .lines(dropped - reported), .path(file.name)])
                 reported = dropped
-                nextReport = .now() + AccessLog.reportPause
+                nextReport = .now() + AccessLog.reportInterval
             }
-            if isLast {
+            if isFinalPass {
                 file.close()
                 return
             }
@@ -75,20 +75,20 @@ final class AccessLog: Sendable {
     private func writeAll(to file: AccessLogFile) -> Bool {
         var hasWritten = false
         for queue in queues {
-            let isThere = queue.take { bytes in
+            let hadLines = queue.drain { bytes in
                 let lost = file.write(bytes) { isStopping.load(ordering: .relaxed) }
                 if lost > 0 { lostLines.add(UInt64(lost), ordering: .relaxed) }
             }
-            hasWritten = hasWritten || isThere
+            hasWritten = hasWritten || hadLines
         }
         return hasWritten
     }
 
     private func reopen(_ file: inout AccessLogFile) {
         do throws(SystemError) {
-            let new = try AccessLogFile(options.destination)
+            let newFile = try AccessLogFile(options.destination)
             file.close()
-            file = new
+            file = newFile
             Log.info("access log: reopened \(file.name)", [.event("access-log-reopened"), .path(file.name)])
         } catch {
             Log.error("access log: cannot reopen the file, writing to the old one: \(error)")
@@ -96,17 +96,17 @@ final class AccessLog: Sendable {
     }
 
     private func wait(isIdle: Bool) {
-        var waiting = pollfd(fd: signal.descriptor, events: Int16(POLLIN), revents: 0)
+        var pollEntry = pollfd(fd: wakeup.descriptor, events: Int16(POLLIN), revents: 0)
         if isIdle {
-            signal.fallAsleep()
-            let hasNews =
+            wakeup.prepareToSleep()
+            let hasWork =
                 queues.contains { !$0.isEmpty } || isStopping.load(ordering: .sequentiallyConsistent)
-                || isReopenWanted.load(ordering: .sequentiallyConsistent)
-            if !hasNews { _ = poll(&waiting, 1, -1) }
+                || isReopenRequested.load(ordering: .sequentiallyConsistent)
+            if !hasWork { _ = poll(&pollEntry, 1, -1) }
         } else {
-            _ = poll(&waiting, 1, AccessLogWakeup.pauseMilliseconds)
+            _ = poll(&pollEntry, 1, AccessLogWakeup.batchIntervalMilliseconds)
         }
-        signal.awake()
+        wakeup.didWake()
     }
 }
 
@@ -124,7 +124,8 @@ private struct AccessLogFile {
             descriptor = STDOUT_FILENO
         case .file(let path):
             name = path
-            descriptor = open(path, AccessLogFile.access(to: path) | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o640)
+            descriptor = open(
+                path, AccessLogFile.accessMode(to: path) | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o640)
             guard descriptor >= 0 else { throw SystemError("open", path) }
         }
         var status = stat()
@@ -133,7 +134,7 @@ private struct AccessLogFile {
 
     /// Returns the access mode for `open`. A FIFO is opened read-write, because opening it write-only needs a reader.
     /// This way the FIFO buffers the first lines until a reader attaches.
-    private static func access(to path: String) -> Int32 {
+    private static func accessMode(to path: String) -> Int32 {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO ? O_RDWR : O_WRONLY
     }
@@ -145,30 +146,30 @@ private struct AccessLogFile {
     /// Writes log lines. If the destination is a full pipe, waits for its reader until `shouldAbort` returns true.
     ///
     /// - Returns: The number of lines, including partial ones, that could not be written.
-    func write(_ bytes: UnsafeRawBufferPointer, unless givesUp: () -> Bool) -> Int {
+    func write(_ bytes: UnsafeRawBufferPointer, unless shouldAbort: () -> Bool) -> Int {
         var rest = bytes
         while !rest.isEmpty {
-            if !isRegular && !waitForReader(givesUp) { return lines(in: rest) }
+            if !isRegular && !waitForReader(shouldAbort) { return lineCount(in: rest) }
             // A writable pipe accepts PIPE_BUF bytes without blocking.
             let count = isRegular ? rest.count : min(rest.count, Int(PIPE_BUF))
             let written = Glibc.write(descriptor, rest.baseAddress!, count)
             if written < 0 && (errno == EINTR || errno == EAGAIN) { continue }
-            guard written > 0 else { return lines(in: rest) }
+            guard written > 0 else { return lineCount(in: rest) }
             rest = UnsafeRawBufferPointer(rebasing: rest[written...])
         }
         return 0
     }
 
-    private func waitForReader(_ givesUp: () -> Bool) -> Bool {
-        var waiting = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+    private func waitForReader(_ shouldAbort: () -> Bool) -> Bool {
+        var pollEntry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
         while true {
-            let count = poll(&waiting, 1, 100)
-            if count > 0 { return waiting.revents & Int16(POLLOUT) != 0 }
-            if givesUp() { return false }
+            let count = poll(&pollEntry, 1, 100)
+            if count > 0 { return pollEntry.revents & Int16(POLLOUT) != 0 }
+            if shouldAbort() { return false }
         }
     }
 
-    private func lines(in bytes: UnsafeRawBufferPointer) -> Int {
+    private func lineCount(in bytes: UnsafeRawBufferPointer) -> Int {
         bytes.reduce(0) { $0 + ($1 == UInt8(ascii: "\n") ? 1 : 0) }
     }
 }

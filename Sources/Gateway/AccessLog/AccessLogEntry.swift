@@ -3,11 +3,11 @@ import Posix
 /// The data about one request that is kept until its access log line is written. The entry is followed in memory by a
 /// buffer of `textCapacity` bytes, which holds its strings in escaped form.
 struct AccessLogEntry {
-    static let textBytes = 2432
+    static let textCapacity = 2432
     private static let lineLimit = 1024
     private static let hostLimit = 128
     private static let fieldLimit = 384
-    private static let identityLimit = 160
+    private static let idLimit = 160
     private static let consumerLimit = 128
 
     private let base: UnsafeMutableRawPointer
@@ -18,16 +18,16 @@ struct AccessLogEntry {
     var isComplete = false
     /// The size of the response body without its framing, for both proxied and local responses. For a tunnel, it counts
     /// all bytes sent to the client.
-    var bytes: UInt64 = 0
+    var bodyBytes: UInt64 = 0
     /// The reason why the client did not get a complete response from a backend.
     var failure: LocalResponse?
     var isHedged = false
     /// The backend that responded, or else the backend of the last attempt. Nil if no backend was tried.
     var backend: SocketAddress?
-    private(set) var line = 0..<0
+    private(set) var requestLine = 0..<0
     private(set) var host = 0..<0
     private(set) var referer = 0..<0
-    private(set) var agent = 0..<0
+    private(set) var userAgent = 0..<0
     private(set) var requestID = 0..<0
     private(set) var traceID = 0..<0
     private(set) var consumer = 0..<0
@@ -40,7 +40,7 @@ struct AccessLogEntry {
 
     static func allocate() -> UnsafeMutablePointer<AccessLogEntry> {
         let stride = MemoryLayout<AccessLogEntry>.stride
-        let block = UnsafeMutableRawPointer.allocate(byteCount: stride + textBytes, alignment: 64)
+        let block = UnsafeMutableRawPointer.allocate(byteCount: stride + textCapacity, alignment: 64)
         return block.bindMemory(to: AccessLogEntry.self, capacity: 1)
     }
 
@@ -56,73 +56,75 @@ struct AccessLogEntry {
 
     /// Copies the logged parts of a parsed request head into the entry. The logged path is the one that backends
     /// receive.
-    mutating func take(
+    mutating func capture(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ trace: RequestTrace, _ format: AccessLogFormat, _ parts: AccessLogCaptureSet
+        _ trace: RequestTrace, _ format: AccessLogFormat, _ captures: AccessLogCaptureSet
     ) {
         // Rebuild the request line from its parsed parts, starting with the end offset of the request target.
         let target = head.hasQuery ? head.query.end : head.isAsterisk ? head.methodName.end + 2 : head.path.end
         let start = end
-        add(head.methodName.range, of: source, format, AccessLogEntry.lineLimit / 4)
-        add(" ")
+        append(head.methodName.range, of: source, format, AccessLogEntry.lineLimit / 4)
+        append(" ")
         if head.isAsterisk {
-            add("*")
+            append("*")
         } else {
             let path = head.path.start..<(head.hasQuery ? target : head.path.end)
             if head.hasQuery && head.query.start != head.path.end + 1 {
                 // Removing dot segments left a gap between the path and the query, so copy the two separately.
-                add(head.path.range, of: source, format, AccessLogEntry.lineLimit / 2)
-                add("?")
-                add(head.query.range, of: source, format, AccessLogEntry.lineLimit / 4)
+                append(head.path.range, of: source, format, AccessLogEntry.lineLimit / 2)
+                append("?")
+                append(head.query.range, of: source, format, AccessLogEntry.lineLimit / 4)
             } else {
-                add(path, of: source, format, AccessLogEntry.lineLimit - AccessLogEntry.lineLimit / 4)
+                append(path, of: source, format, AccessLogEntry.lineLimit - AccessLogEntry.lineLimit / 4)
             }
         }
         switch head.traits.version {
-        case .http10: add(" HTTP/1.0")
-        case .http11: add(" HTTP/1.1")
-        case .http2: add(" HTTP/2.0")
+        case .http10: append(" HTTP/1.0")
+        case .http11: append(" HTTP/1.1")
+        case .http2: append(" HTTP/2.0")
         }
-        line = start..<end
-        if parts.contains(.host) { host = piece(head.authority.range, of: source, format, AccessLogEntry.hostLimit) }
-        if parts.contains(.refererAndAgent) { takeFields(head, source, fields, format) }
-        if parts.contains(.identity) { takeIdentity(trace, source, format) }
+        requestLine = start..<end
+        if captures.contains(.host) {
+            host = appendText(head.authority.range, of: source, format, AccessLogEntry.hostLimit)
+        }
+        if captures.contains(.refererAndUserAgent) { captureRefererAndUserAgent(head, source, fields, format) }
+        if captures.contains(.requestAndTraceID) { captureIDs(trace, source, format) }
     }
 
-    private mutating func takeIdentity(
+    private mutating func captureIDs(
         _ trace: RequestTrace, _ source: UnsafeRawBufferPointer, _ format: AccessLogFormat
     ) {
-        switch trace.identity {
+        switch trace.requestID {
         case .untouched: break
-        case .kept(let id): requestID = piece(id.range, of: source, format, AccessLogEntry.identityLimit)
-        case .made(let number): requestID = piece(number)
+        case .preserved(let id): requestID = appendText(id.range, of: source, format, AccessLogEntry.idLimit)
+        case .generated(let number): requestID = appendText(number)
         }
         switch trace.context {
         case .none: break
-        case .passed(let id): traceID = piece(id.range, of: source, format, AccessLogEntry.identityLimit)
-        case .made(let number, _, _): traceID = piece(number)
+        case .propagated(let id): traceID = appendText(id.range, of: source, format, AccessLogEntry.idLimit)
+        case .generated(let number, _, _): traceID = appendText(number)
         }
     }
 
-    private mutating func piece(_ number: TraceID) -> Range<Int> {
-        var output = HeadWriter(UnsafeMutableRawBufferPointer(start: base + end, count: AccessLogEntry.identityLimit))
-        output.write(number)
+    private mutating func appendText(_ id: TraceID) -> Range<Int> {
+        var output = HeadWriter(UnsafeMutableRawBufferPointer(start: base + end, count: AccessLogEntry.idLimit))
+        output.write(id)
         let start = end
         end += output.count ?? 0
         return start..<end
     }
 
-    mutating func take(consumer name: UnsafeRawBufferPointer, _ format: AccessLogFormat) {
-        consumer = piece(0..<name.count, of: name, format, AccessLogEntry.consumerLimit)
+    mutating func capture(consumer name: UnsafeRawBufferPointer, _ format: AccessLogFormat) {
+        consumer = appendText(0..<name.count, of: name, format, AccessLogEntry.consumerLimit)
     }
 
     /// Copies the raw first line of a request whose head could not be parsed.
-    mutating func takeRefused(_ source: UnsafeRawBufferPointer, _ format: AccessLogFormat) {
+    mutating func captureMalformed(_ source: UnsafeRawBufferPointer, _ format: AccessLogFormat) {
         let count = source.firstIndex { $0 == .carriageReturn || $0 == .lineFeed } ?? source.count
-        line = piece(0..<count, of: source, format, AccessLogEntry.lineLimit)
+        requestLine = appendText(0..<count, of: source, format, AccessLogEntry.lineLimit)
     }
 
-    private mutating func takeFields(
+    private mutating func captureRefererAndUserAgent(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ format: AccessLogFormat
     ) {
@@ -131,22 +133,22 @@ struct AccessLogEntry {
             let field = fields[index]
             if field.known != .unknown { continue }
             if referer.isEmpty, ByteScanner.matches(bytes, field.name, "referer") {
-                referer = piece(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
-            } else if agent.isEmpty, ByteScanner.matches(bytes, field.name, "user-agent") {
-                agent = piece(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
+                referer = appendText(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
+            } else if userAgent.isEmpty, ByteScanner.matches(bytes, field.name, "user-agent") {
+                userAgent = appendText(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
             }
         }
     }
 
-    private mutating func piece(
+    private mutating func appendText(
         _ range: Range<Int>, of source: UnsafeRawBufferPointer, _ format: AccessLogFormat, _ limit: Int
     ) -> Range<Int> {
         let start = end
-        add(range, of: source, format, limit)
+        append(range, of: source, format, limit)
         return start..<end
     }
 
-    private mutating func add(
+    private mutating func append(
         _ range: Range<Int>, of source: UnsafeRawBufferPointer, _ format: AccessLogFormat, _ limit: Int
     ) {
         end += AccessLogEscaper.write(
@@ -154,7 +156,7 @@ struct AccessLogEntry {
             into: UnsafeMutableRawBufferPointer(start: base + end, count: limit))
     }
 
-    private mutating func add(_ text: StaticString) {
+    private mutating func append(_ text: StaticString) {
         (base + end).copyMemory(from: text.utf8Start, byteCount: text.utf8CodeUnitCount)
         end += text.utf8CodeUnitCount
     }

@@ -3,7 +3,7 @@ import Posix
 /// Escapes client-supplied bytes for the access log, so that they cannot end a line or a quoted string, or inject
 /// terminal control sequences.
 enum AccessLogEscaper {
-    private static let mark: StaticString = "..."
+    private static let ellipsis: StaticString = "..."
 
     /// Writes `bytes` to `target` in escaped form. Text that does not fit is replaced by an ellipsis.
     ///
@@ -11,17 +11,17 @@ enum AccessLogEscaper {
     static func write(
         _ bytes: UnsafeRawBufferPointer, as format: AccessLogFormat, into target: UnsafeMutableRawBufferPointer
     ) -> Int {
-        let room = target.count - mark.utf8CodeUnitCount
+        let capacity = target.count - ellipsis.utf8CodeUnitCount
         var end = 0
         for byte in bytes {
-            guard end < room else { return cut(target, end) }
+            guard end < capacity else { return truncate(target, end) }
             if isPlain(byte) {
                 target[end] = byte
                 end += 1
                 continue
             }
-            let count = escape(byte, format, into: target, at: end, room)
-            if count == 0 { return cut(target, end) }
+            let count = escape(byte, format, into: target, at: end, capacity)
+            if count == 0 { return truncate(target, end) }
             end += count
         }
         return end
@@ -37,7 +37,7 @@ enum AccessLogEscaper {
     /// they may not be valid UTF-8.
     private static func escape(
         _ byte: UInt8, _ format: AccessLogFormat, into target: UnsafeMutableRawBufferPointer, at start: Int,
-        _ room: Int
+        _ capacity: Int
     ) -> Int {
         let prefix: StaticString
         switch format {
@@ -45,7 +45,7 @@ enum AccessLogEscaper {
         case .json: prefix = "\\u00"
         }
         let count = prefix.utf8CodeUnitCount + 2
-        guard start + count <= room else { return 0 }
+        guard start + count <= capacity else { return 0 }
         for index in 0..<prefix.utf8CodeUnitCount { target[start + index] = prefix.utf8Start[index] }
         target[start + count - 2] = digit(byte >> 4)
         target[start + count - 1] = digit(byte & 15)
@@ -54,8 +54,8 @@ enum AccessLogEscaper {
 
     private static func digit(_ value: UInt8) -> UInt8 { value < 10 ? 0x30 + value : 0x61 + value - 10 }
 
-    private static func cut(_ target: UnsafeMutableRawBufferPointer, _ end: Int) -> Int {
-        for index in 0..<mark.utf8CodeUnitCount { target[end + index] = mark.utf8Start[index] }
-        return end + mark.utf8CodeUnitCount
+    private static func truncate(_ target: UnsafeMutableRawBufferPointer, _ end: Int) -> Int {
+        for index in 0..<ellipsis.utf8CodeUnitCount { target[end + index] = ellipsis.utf8Start[index] }
+        return end + ellipsis.utf8CodeUnitCount
     }
 }

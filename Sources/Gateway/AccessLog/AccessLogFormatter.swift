@@ -2,24 +2,24 @@ import Glibc
 import Posix
 
 enum AccessLogFormatter {
-    static let maximumBytes = 4096
+    static let maxLineBytes = 4096
 
     /// Formats one log line into `buffer`, which must hold `maxLineBytes`, and returns the bytes of the line.
     static func write(
-        _ entry: AccessLogEntry, client: IPAddress, duration: Nanoseconds, _ stamp: AccessLogTimestamp,
+        _ entry: AccessLogEntry, client: IPAddress, duration: Nanoseconds, _ timestamp: AccessLogTimestamp,
         _ content: AccessLogContent, into buffer: UnsafeMutableRawBufferPointer
     ) -> UnsafeRawBufferPointer {
         var output = HeadWriter(buffer)
         switch content.format {
-        case .common: writeCommon(entry, client, stamp, &output)
+        case .common: writeCommon(entry, client, timestamp, &output)
         case .combined:
-            writeCommon(entry, client, stamp, &output)
+            writeCommon(entry, client, timestamp, &output)
             output.write(" \"")
             writeText(entry, entry.referer, &output)
             output.write("\" \"")
-            writeText(entry, entry.agent, &output)
+            writeText(entry, entry.userAgent, &output)
             output.write("\"")
-        case .json: writeJSON(entry, client, duration, stamp, content.fields, &output)
+        case .json: writeJSON(entry, client, duration, timestamp, content.fields, &output)
         }
         switch content.format {
         case .common, .combined:
@@ -35,19 +35,19 @@ enum AccessLogFormatter {
     }
 
     private static func writeCommon(
-        _ entry: AccessLogEntry, _ client: IPAddress, _ stamp: AccessLogTimestamp, _ output: inout HeadWriter
+        _ entry: AccessLogEntry, _ client: IPAddress, _ timestamp: AccessLogTimestamp, _ output: inout HeadWriter
     ) {
         output.write(client)
         output.write(" - ")
         writeText(entry, entry.consumer, &output)
         output.write(" [")
-        stamp.write(to: &output)
+        timestamp.write(to: &output)
         output.write("] \"")
-        writeText(entry, entry.line, &output)
+        writeText(entry, entry.requestLine, &output)
         output.write("\" ")
         output.write(decimal: UInt64(entry.status))
         output.write(.space)
-        if entry.bytes > 0 { output.write(decimal: entry.bytes) } else { output.write("-") }
+        if entry.bodyBytes > 0 { output.write(decimal: entry.bodyBytes) } else { output.write("-") }
     }
 
     /// Writes one string of the entry, or a hyphen if the string is empty, as web servers do in their logs.
@@ -56,7 +56,7 @@ enum AccessLogFormatter {
     }
 
     private static func writeJSON(
-        _ entry: AccessLogEntry, _ client: IPAddress, _ duration: Nanoseconds, _ stamp: AccessLogTimestamp,
+        _ entry: AccessLogEntry, _ client: IPAddress, _ duration: Nanoseconds, _ timestamp: AccessLogTimestamp,
         _ fields: [AccessLogField], _ output: inout HeadWriter
     ) {
         var separator: StaticString = "{"
@@ -66,20 +66,20 @@ enum AccessLogFormatter {
             switch field {
             case .time:
                 output.write("\"time\":\"")
-                stamp.write(to: &output)
+                timestamp.write(to: &output)
                 output.write("\"")
             case .client:
                 output.write("\"client\":\"")
                 output.write(client)
                 output.write("\"")
-            case .request: writeJSON("\"request\":\"", entry, entry.line, &output)
+            case .request: writeJSON("\"request\":\"", entry, entry.requestLine, &output)
             case .host: writeJSON("\"host\":\"", entry, entry.host, &output)
             case .status:
                 output.write("\"status\":")
                 output.write(decimal: UInt64(entry.status))
             case .bytes:
                 output.write("\"bytes\":")
-                output.write(decimal: entry.bytes)
+                output.write(decimal: entry.bodyBytes)
             case .complete: output.write(entry.isComplete ? "\"complete\":true" : "\"complete\":false")
             case .seconds:
                 output.write("\"seconds\":")
@@ -87,7 +87,7 @@ enum AccessLogFormatter {
             case .backend: writeBackend(entry.backend, &output)
             case .hedged: output.write(entry.isHedged ? "\"hedged\":true" : "\"hedged\":false")
             case .referer: writeJSON("\"referer\":\"", entry, entry.referer, &output)
-            case .userAgent: writeJSON("\"userAgent\":\"", entry, entry.agent, &output)
+            case .userAgent: writeJSON("\"userAgent\":\"", entry, entry.userAgent, &output)
             case .requestId: writeJSON("\"requestId\":\"", entry, entry.requestID, &output)
             case .traceId: writeJSON("\"traceId\":\"", entry, entry.traceID, &output)
             case .consumer: writeJSON("\"consumer\":\"", entry, entry.consumer, &output)
@@ -116,12 +116,12 @@ enum AccessLogFormatter {
     /// Writes the JSON member `reason`: null for a complete response from a backend, otherwise the failure reason,
     /// followed by the HTTP error if a message was malformed.
     private static func writeReason(_ failure: LocalResponse?, _ output: inout HeadWriter) {
-        guard let failure, let reason = failure.failure else { return output.write("\"reason\":null") }
+        guard let failure, let reason = failure.failureReason else { return output.write("\"reason\":null") }
         output.write("\"reason\":\"")
         output.write(reason.name)
-        if let fault = failure.fault {
+        if let httpError = failure.httpError {
             output.write(": ")
-            output.write(fault.reason)
+            output.write(httpError.reason)
         }
         output.write("\"")
     }

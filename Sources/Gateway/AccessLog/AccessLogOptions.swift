@@ -12,7 +12,7 @@ package struct AccessLogOptions: Equatable, Sendable {
     package var queueBytes: Int
 
     package init(destination: Destination, content: AccessLogContent, queueBytes: Int = 1 << 20) {
-        precondition(queueBytes >= AccessLogFormatter.maximumBytes && queueBytes & (queueBytes - 1) == 0)
+        precondition(queueBytes >= AccessLogFormatter.maxLineBytes && queueBytes & (queueBytes - 1) == 0)
         self.destination = destination
         self.content = content
         self.queueBytes = queueBytes
@@ -49,8 +49,8 @@ package enum AccessLogField: String, Hashable, Sendable, CaseIterable {
 struct AccessLogCaptureSet: OptionSet {
     let rawValue: UInt8
     static let host = AccessLogCaptureSet(rawValue: 1 << 0)
-    static let refererAndAgent = AccessLogCaptureSet(rawValue: 1 << 1)
-    static let identity = AccessLogCaptureSet(rawValue: 1 << 2)
+    static let refererAndUserAgent = AccessLogCaptureSet(rawValue: 1 << 1)
+    static let requestAndTraceID = AccessLogCaptureSet(rawValue: 1 << 2)
     static let consumer = AccessLogCaptureSet(rawValue: 1 << 3)
 
     init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -58,12 +58,12 @@ struct AccessLogCaptureSet: OptionSet {
     init(_ content: AccessLogContent) {
         switch content.format {
         case .common: self = .consumer
-        case .combined: self = [.refererAndAgent, .consumer]
+        case .combined: self = [.refererAndUserAgent, .consumer]
         case .json:
             self = []
             if content.fields.contains(.host) { insert(.host) }
-            if content.fields.contains(.referer) || content.fields.contains(.userAgent) { insert(.refererAndAgent) }
-            if content.fields.contains(.requestId) || content.fields.contains(.traceId) { insert(.identity) }
+            if content.fields.contains(.referer) || content.fields.contains(.userAgent) { insert(.refererAndUserAgent) }
+            if content.fields.contains(.requestId) || content.fields.contains(.traceId) { insert(.requestAndTraceID) }
             if content.fields.contains(.consumer) { insert(.consumer) }
         }
     }

@@ -10,11 +10,11 @@ final class AccessLogQueue: @unchecked Sendable {
     private let head = Atomic<Int>(0)
     private let tail = Atomic<Int>(0)
     private let droppedLines = Atomic<UInt64>(0)
-    private let signal: AccessLogWakeup
+    private let wakeup: AccessLogWakeup
 
-    init(capacity: Int, signal: AccessLogWakeup) {
+    init(capacity: Int, wakeup: AccessLogWakeup) {
         self.capacity = capacity
-        self.signal = signal
+        self.wakeup = wakeup
         base = .allocate(byteCount: capacity, alignment: 64)
     }
 
@@ -23,7 +23,7 @@ final class AccessLogQueue: @unchecked Sendable {
     var dropped: UInt64 { droppedLines.load(ordering: .relaxed) }
 
     /// Appends a log line, or drops it if the queue is full. Only the owning worker may call this.
-    func put(_ line: UnsafeRawBufferPointer) {
+    func enqueue(_ line: UnsafeRawBufferPointer) {
         let start = head.load(ordering: .relaxed)
         let used = start - tail.load(ordering: .acquiring)
         guard line.count <= capacity - used else { return droppedLines.increase() }
@@ -35,7 +35,7 @@ final class AccessLogQueue: @unchecked Sendable {
         // writer is asleep.
         head.store(start + line.count, ordering: .sequentiallyConsistent)
         let isHalfFull = used <= capacity / 2 && used + line.count > capacity / 2
-        signal.lineIsThere(isUrgent: isHalfFull)
+        wakeup.notifyLineQueued(isUrgent: isHalfFull)
     }
 
     var isEmpty: Bool { head.load(ordering: .sequentiallyConsistent) == tail.load(ordering: .relaxed) }
@@ -44,7 +44,7 @@ final class AccessLogQueue: @unchecked Sendable {
     /// call this.
     ///
     /// - Returns: False if the queue was empty.
-    func take(_ body: (UnsafeRawBufferPointer) -> Void) -> Bool {
+    func drain(_ body: (UnsafeRawBufferPointer) -> Void) -> Bool {
         let end = head.load(ordering: .acquiring)
         var start = tail.load(ordering: .relaxed)
         if start == end { return false }
@@ -63,7 +63,7 @@ final class AccessLogQueue: @unchecked Sendable {
 /// instead, so that a busy worker does not make a system call per line.
 final class AccessLogWakeup: Sendable {
     /// How long the log writer waits between two batches while lines keep arriving.
-    static let pauseMilliseconds: Int32 = 20
+    static let batchIntervalMilliseconds: Int32 = 20
 
     private let isAsleep = Atomic<Bool>(false)
     private let event: WakeEvent
@@ -73,7 +73,7 @@ final class AccessLogWakeup: Sendable {
     var descriptor: Int32 { event.raw }
 
     @inline(__always)
-    func lineIsThere(isUrgent: Bool) {
+    func notifyLineQueued(isUrgent: Bool) {
         guard isUrgent || isAsleep.load(ordering: .sequentiallyConsistent) else { return }
         wake()
     }
@@ -85,9 +85,9 @@ final class AccessLogWakeup: Sendable {
 
     /// Announces that the log writer is about to block on `descriptor` without a timeout, so that the next line wakes
     /// it.
-    func fallAsleep() { isAsleep.store(true, ordering: .sequentiallyConsistent) }
+    func prepareToSleep() { isAsleep.store(true, ordering: .sequentiallyConsistent) }
 
-    func awake() {
+    func didWake() {
         isAsleep.store(false, ordering: .relaxed)
         event.clear()
     }

@@ -14,36 +14,36 @@ struct AccessLogTimestamp {
         let year = Int(parts.tm_year) + 1900
         switch format {
         case .common, .combined:
-            add(Int(parts.tm_mday), digits: 2, then: "/")
+            append(Int(parts.tm_mday), digits: 2, then: "/")
             let months: StaticString = "JanFebMarAprMayJunJulAugSepOctNovDec"
-            for index in 0..<3 { add(months.utf8Start[Int(parts.tm_mon) * 3 + index]) }
-            add(UInt8(ascii: "/"))
-            add(year, digits: 4, then: ":")
+            for index in 0..<3 { append(months.utf8Start[Int(parts.tm_mon) * 3 + index]) }
+            append(UInt8(ascii: "/"))
+            append(year, digits: 4, then: ":")
         case .json:
-            add(year, digits: 4, then: "-")
-            add(Int(parts.tm_mon) + 1, digits: 2, then: "-")
-            add(Int(parts.tm_mday), digits: 2, then: "T")
+            append(year, digits: 4, then: "-")
+            append(Int(parts.tm_mon) + 1, digits: 2, then: "-")
+            append(Int(parts.tm_mday), digits: 2, then: "T")
         }
-        add(Int(parts.tm_hour), digits: 2, then: ":")
-        add(Int(parts.tm_min), digits: 2, then: ":")
+        append(Int(parts.tm_hour), digits: 2, then: ":")
+        append(Int(parts.tm_min), digits: 2, then: ":")
         switch format {
-        case .common, .combined: add(Int(parts.tm_sec), digits: 2, then: " +0000")
-        case .json: add(Int(parts.tm_sec), digits: 2, then: "Z")
+        case .common, .combined: append(Int(parts.tm_sec), digits: 2, then: " +0000")
+        case .json: append(Int(parts.tm_sec), digits: 2, then: "Z")
         }
     }
 
-    private mutating func add(_ byte: UInt8) {
+    private mutating func append(_ byte: UInt8) {
         text[count] = byte
         count += 1
     }
 
-    private mutating func add(_ number: Int, digits: Int, then text: StaticString) {
+    private mutating func append(_ number: Int, digits: Int, then text: StaticString) {
         var divisor = digits == 4 ? 1000 : 10
         while divisor > 0 {
-            add(0x30 + UInt8(number / divisor % 10))
+            append(0x30 + UInt8(number / divisor % 10))
             divisor /= 10
         }
-        for index in 0..<text.utf8CodeUnitCount { add(text.utf8Start[index]) }
+        for index in 0..<text.utf8CodeUnitCount { append(text.utf8Start[index]) }
     }
 
     func write(to output: inout HeadWriter) {

@@ -4,66 +4,66 @@ import Posix
 /// flight reaches a new peak.
 struct AccessLogger: ~Copyable {
     private let content: AccessLogContent
-    private let parts: AccessLogCaptureSet
+    private let captures: AccessLogCaptureSet
     /// Samples the successful requests that are logged.
     private var random: RandomSource
     /// The queue to the writer thread, or nil if access logging is disabled.
     private let queue: AccessLogQueue?
-    private var free: [UnsafeMutablePointer<AccessLogEntry>] = []
+    private var freeEntries: [UnsafeMutablePointer<AccessLogEntry>] = []
     private let buffer = UnsafeMutableRawBufferPointer.allocate(
-        byteCount: AccessLogFormatter.maximumBytes, alignment: 64)
-    private var stamp: AccessLogTimestamp
-    private var stampUntil = Instant.zero
+        byteCount: AccessLogFormatter.maxLineBytes, alignment: 64)
+    private var timestamp: AccessLogTimestamp
+    private var timestampExpiry = Instant.zero
 
-    private static let spareEntries = 1024
+    private static let maxFreeEntries = 1024
 
     init(_ queue: AccessLogQueue?, _ content: AccessLogContent, seed: UInt64) {
         self.queue = queue
         self.content = content
-        parts = AccessLogCaptureSet(content)
+        captures = AccessLogCaptureSet(content)
         random = RandomSource(seed: seed)
-        stamp = AccessLogTimestamp(.now(), content.format)
-        if queue != nil { free.reserveCapacity(AccessLogger.spareEntries) }
+        timestamp = AccessLogTimestamp(.now(), content.format)
+        if queue != nil { freeEntries.reserveCapacity(AccessLogger.maxFreeEntries) }
     }
 
     deinit {
-        for entry in free { entry.deallocate() }
+        for entry in freeEntries { entry.deallocate() }
         buffer.deallocate()
     }
 
     @inline(__always)
-    var isOn: Bool { queue != nil }
+    var isEnabled: Bool { queue != nil }
 
-    mutating func begin(
+    mutating func startEntry(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ trace: RequestTrace,
         now: Instant
     ) -> UnsafeMutablePointer<AccessLogEntry> {
-        let entry = takeEntry(now)
-        entry.pointee.take(head, of: source, fields, trace, content.format, parts)
+        let entry = acquireEntry(now)
+        entry.pointee.capture(head, of: source, fields, trace, content.format, captures)
         return entry
     }
 
-    func note(_ consumer: UnsafeRawBufferPointer, in entry: UnsafeMutablePointer<AccessLogEntry>) {
-        if parts.contains(.consumer) { entry.pointee.take(consumer: consumer, content.format) }
+    func recordConsumer(_ consumer: UnsafeRawBufferPointer, in entry: UnsafeMutablePointer<AccessLogEntry>) {
+        if captures.contains(.consumer) { entry.pointee.capture(consumer: consumer, content.format) }
     }
 
     /// Starts the log entry for a request whose head could not be parsed. `source` may be empty.
-    mutating func beginRefused(
+    mutating func startMalformedEntry(
         _ source: UnsafeRawBufferPointer, now: Instant
     ) -> UnsafeMutablePointer<AccessLogEntry> {
-        let entry = takeEntry(now)
-        entry.pointee.takeRefused(source, content.format)
+        let entry = acquireEntry(now)
+        entry.pointee.captureMalformed(source, content.format)
         return entry
     }
 
     /// Writes the entry's log line unless sampling skips it, and releases the entry.
-    mutating func end(_ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant) {
-        if isWanted(entry) { write(entry, client: client, now: now) }
-        if free.count < AccessLogger.spareEntries { free.append(entry) } else { entry.deallocate() }
+    mutating func finishEntry(_ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant) {
+        if shouldLog(entry) { write(entry, client: client, now: now) }
+        if freeEntries.count < AccessLogger.maxFreeEntries { freeEntries.append(entry) } else { entry.deallocate() }
     }
 
     @inline(__always)
-    private mutating func isWanted(_ entry: UnsafeMutablePointer<AccessLogEntry>) -> Bool {
+    private mutating func shouldLog(_ entry: UnsafeMutablePointer<AccessLogEntry>) -> Bool {
         content.successPercent >= 100 || entry.pointee.status >= 400 || !entry.pointee.isComplete
             || random.below(100) < UInt32(content.successPercent)
     }
@@ -71,17 +71,17 @@ struct AccessLogger: ~Copyable {
     private mutating func write(
         _ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant
     ) {
-        if now >= stampUntil {
-            stamp = AccessLogTimestamp(.now(), content.format)
-            stampUntil = now + .seconds(1)
+        if now >= timestampExpiry {
+            timestamp = AccessLogTimestamp(.now(), content.format)
+            timestampExpiry = now + .seconds(1)
         }
         let line = AccessLogFormatter.write(
-            entry.pointee, client: client, duration: now - entry.pointee.startedAt, stamp, content, into: buffer)
-        queue?.put(line)
+            entry.pointee, client: client, duration: now - entry.pointee.startedAt, timestamp, content, into: buffer)
+        queue?.enqueue(line)
     }
 
-    private mutating func takeEntry(_ now: Instant) -> UnsafeMutablePointer<AccessLogEntry> {
-        let entry = free.popLast() ?? AccessLogEntry.allocate()
+    private mutating func acquireEntry(_ now: Instant) -> UnsafeMutablePointer<AccessLogEntry> {
+        let entry = freeEntries.popLast() ?? AccessLogEntry.allocate()
         AccessLogEntry.reset(entry, startedAt: now)
         return entry
     }

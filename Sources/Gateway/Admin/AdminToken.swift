@@ -5,14 +5,16 @@ import Posix
 /// The bearer token that admin API clients present. It is read from a file that only its owner can read.
 package struct AdminToken: Equatable, Sendable {
     /// The allowed token lengths in bytes. A shorter token could be guessed.
-    package static let lengths = 16...512
+    package static let allowedLengths = 16...512
 
     package let text: String
 
     /// Returns nil unless `text` has an allowed length and consists of visible ASCII, so that it is valid in a header
     /// field.
     package init?(_ text: String) {
-        guard Self.lengths.contains(text.utf8.count), text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) else { return nil }
+        guard Self.allowedLengths.contains(text.utf8.count), text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) else {
+            return nil
+        }
         self.text = text
     }
 
@@ -26,29 +28,31 @@ package struct AdminToken: Equatable, Sendable {
         } catch {
             throw .system(error)
         }
-        guard Self.isSecret(status) else { throw .readableByOthers(path, status.st_mode & 0o777) }
-        let words = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)
-        guard words.count == 1, let token = AdminToken(String(words[0])) else { throw .unusable(path) }
+        guard Self.hasSafePermissions(status) else { throw .readableByOthers(path, status.st_mode & 0o777) }
+        let tokens = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        guard tokens.count == 1, let token = AdminToken(String(tokens[0])) else { throw .unusable(path) }
         self = token
     }
 
     /// Returns whether only the file's owner has access. A file that root owns may also be readable by a group, such as
     /// that of the packaged service, which owns no files itself.
-    private static func isSecret(_ status: stat) -> Bool {
-        let isGiven = status.st_uid == 0 && status.st_gid != 0
-        return status.st_mode & (isGiven ? 0o037 : 0o077) == 0
+    private static func hasSafePermissions(_ status: stat) -> Bool {
+        let isSharedByRoot = status.st_uid == 0 && status.st_gid != 0
+        return status.st_mode & (isSharedByRoot ? 0o037 : 0o077) == 0
     }
 
     /// Returns whether an `Authorization` value carries this token (RFC 6750, section 2.1). The comparison takes
     /// constant time, so that the token cannot be guessed byte by byte.
-    package func isShown(by authorization: String?) -> Bool {
+    package func isPresented(by authorization: String?) -> Bool {
         guard let authorization, authorization.utf8.count > Self.scheme.utf8.count,
             authorization.prefix(Self.scheme.count).lowercased() == Self.scheme
         else { return false }
-        let shown = Array(authorization.utf8.dropFirst(Self.scheme.utf8.count))
-        let own = Array(text.utf8)
-        var difference = UInt8(shown.count == own.count ? 0 : 1)
-        for index in own.indices { difference |= own[index] ^ (index < shown.count ? shown[index] : 0) }
+        let presented = Array(authorization.utf8.dropFirst(Self.scheme.utf8.count))
+        let expected = Array(text.utf8)
+        var difference = UInt8(presented.count == expected.count ? 0 : 1)
+        for index in expected.indices {
+            difference |= expected[index] ^ (index < presented.count ? presented[index] : 0)
+        }
         return difference == 0
     }
 
@@ -62,12 +66,12 @@ package enum AdminTokenError: Error, Equatable, Sendable, CustomStringConvertibl
 
     package var description: String {
         switch self {
-        case .system(let error): "the token file: \(error); \(error.cure)"
+        case .system(let error): "the token file: \(error); \(error.hint)"
         case .readableByOthers(let path, let mode):
             "the token file \(path) has mode \(String(mode, radix: 8)), so other users can access it; chmod 600 it"
         case .unusable(let path):
-            "the token file \(path) holds no token; put \(AdminToken.lengths.lowerBound) to "
-                + "\(AdminToken.lengths.upperBound) visible ASCII characters in it, e.g. with `openssl rand -hex 32`"
+            "the token file \(path) holds no token; put \(AdminToken.allowedLengths.lowerBound) to "
+                + "\(AdminToken.allowedLengths.upperBound) visible ASCII characters in it, e.g. with `openssl rand -hex 32`"
         }
     }
 }

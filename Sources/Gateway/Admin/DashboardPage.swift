@@ -16,7 +16,7 @@ enum DashboardPage {
 
     /// Returns a Content Security Policy (level 3) that allows only the page's own style and script and same-origin
     /// requests, and forbids framing.
-    static func contentPolicy(nonce: String) -> String {
+    static func contentSecurityPolicy(nonce: String) -> String {
         [
             "default-src 'none'", "script-src 'nonce-\(nonce)'", "style-src 'nonce-\(nonce)'", "connect-src 'self'",
             "img-src data:", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'",
@@ -29,7 +29,7 @@ extension AdminResponse {
         let nonce = String(UInt64.random(in: 0 ... .max), radix: 36) + String(UInt64.random(in: 0 ... .max), radix: 36)
         let page = DashboardPage.html(nonce: nonce)
         var response = AdminResponse(contentType: "text/html; charset=utf-8", body: Array(page.utf8))
-        response.contentPolicy = DashboardPage.contentPolicy(nonce: nonce)
+        response.contentSecurityPolicy = DashboardPage.contentSecurityPolicy(nonce: nonce)
         return response
     }
 }

@@ -6,34 +6,35 @@ import Posix
 package enum MaglevTable {
     /// Returns a prime table size with about 100 slots or more per backend, so that shares are within 1 % of the
     /// weights.
-    package static func size(choices: Int) -> Int {
-        if choices <= 10 { return 1021 }
-        if choices <= 40 { return 4093 }
-        if choices <= 160 { return 16381 }
+    package static func size(backendCount: Int) -> Int {
+        if backendCount <= 10 { return 1021 }
+        if backendCount <= 40 { return 4093 }
+        if backendCount <= 160 { return 16381 }
         return 65521
     }
 
     /// Builds the lookup table, whose entries are indices into `keys`. Each backend gets slots in proportion to its
     /// weight, and none for weight 0. The table is empty if all weights are 0.
     package static func build(keys: [UInt64], weights: [Int]) -> [UInt16] {
-        precondition(keys.count == weights.count && keys.count <= Int(UInt16.max), "expected one weight per key, 65,535 at most")
+        precondition(
+            keys.count == weights.count && keys.count <= Int(UInt16.max), "expected one weight per key, 65,535 at most")
         // Backends claim slots in key order, so that their order in the configuration does not matter.
         let order = keys.indices.filter { weights[$0] > 0 }.sorted { keys[$0] < keys[$1] }
-        guard let highest = weights.max(), highest > 0 else { return [] }
-        let size = size(choices: order.count)
+        guard let maxWeight = weights.max(), maxWeight > 0 else { return [] }
+        let size = size(backendCount: order.count)
         let unset = UInt16.max
         var table = [UInt16](repeating: unset, count: size)
-        var walks = keys.map { Permutation(key: $0, size: size) }
+        var permutations = keys.map { Permutation(key: $0, size: size) }
         var credit = [Int](repeating: 0, count: keys.count)
         var free = size
         while free > 0 {
-            for choice in order {
-                credit[choice] += weights[choice]
-                guard credit[choice] >= highest else { continue }
-                credit[choice] -= highest
-                var slot = walks[choice].next()
-                while table[slot] != unset { slot = walks[choice].next() }
-                table[slot] = UInt16(choice)
+            for backend in order {
+                credit[backend] += weights[backend]
+                guard credit[backend] >= maxWeight else { continue }
+                credit[backend] -= maxWeight
+                var slot = permutations[backend].next()
+                while table[slot] != unset { slot = permutations[backend].next() }
+                table[slot] = UInt16(backend)
                 free -= 1
                 if free == 0 { break }
             }

@@ -6,7 +6,7 @@ import Posix
 /// so a backend that was slow is eventually tried again.
 package struct PeakEWMA: Sendable {
     /// The time constant of the average: after this time a sample retains 37 % of its weight.
-    package static let decay = Nanoseconds.seconds(10)
+    package static let decayTime = Nanoseconds.seconds(10)
 
     /// The average latency as of `observedAt`.
     package var nanoseconds: Double
@@ -28,14 +28,14 @@ package struct PeakEWMA: Sendable {
     /// Estimates the latency of one more request, in nanoseconds, with `active` requests in flight. The value is only
     /// meant for comparing backends. A backend without samples gets one request and is then avoided until it responds.
     package func cost(active: Int, at now: Instant) -> Double {
-        guard observedAt != .zero else { return active <= 0 ? 0 : PeakEWMA.unknown * Double(active) }
+        guard observedAt != .zero else { return active <= 0 ? 0 : PeakEWMA.unmeasuredPenalty * Double(active) }
         return nanoseconds * PeakEWMA.weight(after: now - observedAt) * Double(max(0, active) + 1)
     }
 
     /// The cost of each in-flight request at a backend without latency samples: one hour, in nanoseconds.
-    private static let unknown = 3.6e12
+    private static let unmeasuredPenalty = 3.6e12
 
-    private static func weight(after time: Nanoseconds) -> Double {
-        exp(-Double(time.count) / Double(decay.count))
+    private static func weight(after elapsed: Nanoseconds) -> Double {
+        exp(-Double(elapsed.count) / Double(decayTime.count))
     }
 }

@@ -11,7 +11,7 @@ package enum SmoothWeightedRoundRobin {
     /// Returns one period of the schedule as indices into `weights`. An index with weight 0 never appears, so the
     /// result is empty if all weights are 0.
     package static func period(weights: [Int]) -> [UInt16] {
-        let scaled = fitted(weights)
+        let scaled = normalized(weights)
         let total = scaled.reduce(0, +)
         var current = [Int](repeating: 0, count: scaled.count)
         return (0..<total).map { _ in
@@ -27,7 +27,7 @@ package enum SmoothWeightedRoundRobin {
 
     /// Divides the weights by their greatest common divisor and scales them to fit `maximumPeriod`. A positive weight
     /// never becomes 0.
-    private static func fitted(_ weights: [Int]) -> [Int] {
+    private static func normalized(_ weights: [Int]) -> [Int] {
         let divisor = weights.reduce(0, greatestCommonDivisor)
         guard divisor > 0 else { return weights }
         let reduced = weights.map { $0 / divisor }

@@ -2,7 +2,7 @@ extension Schema where Value == ACMESettings {
     static let acmeSettings = object(
         .optional("email", .emailAddress, "Contact address for notices from the CA. Default: none."),
         .optional(
-            "directory", .directoryAddress,
+            "directory", .directoryURL,
             "Directory URL of the ACME server. Default: Let's Encrypt. For tests, use its staging directory, "
                 + "which has higher rate limits."
         ).example("\"https://acme-staging-v02.api.letsencrypt.org/directory\""),
@@ -23,51 +23,53 @@ extension Schema where Value == ACMESettings {
 extension Schema where Value == ACMESettings.ExternalAccount {
     fileprivate static let externalAccount = object(
         .required("id", .accountID, "Key identifier issued by the CA."),
-        .required("key", .absolutePath, "File with the Base64url-encoded HMAC key issued by the CA. Must exist on every node."),
+        .required(
+            "key", .absolutePath, "File with the Base64url-encoded HMAC key issued by the CA. Must exist on every node."
+        ),
         make: Value.init)
 }
 
 extension Schema where Value == String {
     fileprivate static var accountID: Schema {
-        let noun = "a key identifier of 1 to 256 visible characters"
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a key identifier of 1 to 256 visible characters"
+        return text(expected) { text throws(SchemaValueError) in
             guard 1...256 ~= text.utf8.count, text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a key identifier", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a key identifier", hint: "use \(expected)")
             }
             return text
         }
     }
 
     fileprivate static var emailAddress: Schema {
-        let noun = "an email address such as \"ops@example.org\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "an email address such as \"ops@example.org\""
+        return text(expected) { text throws(SchemaValueError) in
             let parts = text.split(separator: "@", omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[0].isEmpty, isHostName(parts[1]), text.utf8.count <= 254,
                 text.utf8.allSatisfy({ 0x21...0x7e ~= $0 && !"?,<>\"".utf8.contains($0) })
-            else { throw SchemaValueError(wrong: "\(quoted(text)) is not an email address", right: "use \(noun)") }
+            else { throw SchemaValueError(message: "\(quoted(text)) is not an email address", hint: "use \(expected)") }
             return text
         }
     }
 
-    fileprivate static var directoryAddress: Schema {
-        let noun = "a URL such as \"https://acme.example.org/directory\""
-        return text(noun) { text throws(SchemaValueError) in
-            guard text.utf8.count <= 1024, let address = HTTPURL(text), address.isSecure else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not an https URL", right: "use \(noun)")
+    fileprivate static var directoryURL: Schema {
+        let expected = "a URL such as \"https://acme.example.org/directory\""
+        return text(expected) { text throws(SchemaValueError) in
+            guard text.utf8.count <= 1024, let address = HTTPURL(text), address.isHTTPS else {
+                throw SchemaValueError(message: "\(quoted(text)) is not an https URL", hint: "use \(expected)")
             }
             return "\(address)"
         }
     }
 
     fileprivate static var certificateName: Schema {
-        let noun = "a host name such as \"shop.example.org\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a host name such as \"shop.example.org\""
+        return text(expected) { text throws(SchemaValueError) in
             let name = text.lowercased()
             guard isHostName(name[...]), name.contains("."), !name.contains("_") else {
                 let isWildcard = name.hasPrefix("*.")
                 throw SchemaValueError(
-                    wrong: "\(quoted(text)) is \(isWildcard ? "a wildcard" : "not a host name")",
-                    right: isWildcard ? "list wildcard certificate files in certificates" : "use \(noun)")
+                    message: "\(quoted(text)) is \(isWildcard ? "a wildcard" : "not a host name")",
+                    hint: isWildcard ? "list wildcard certificate files in certificates" : "use \(expected)")
             }
             return name
         }

@@ -33,7 +33,7 @@ package struct ACMESettings: Equatable, Sendable {
         self.externalAccount = externalAccount
     }
 
-    package static let standardDirectory = "https://acme-v02.api.letsencrypt.org/directory"
+    package static let defaultDirectory = "https://acme-v02.api.letsencrypt.org/directory"
 }
 
 /// A host name for which the cluster obtains a certificate, together with the ACME server that issues it.
@@ -55,12 +55,12 @@ extension GatewayConfiguration {
     ///
     /// The default ACME server is public, so it is never asked for names that are not public.
     package func managedNames() -> [ACMEManagedName] {
-        var known: Set<String> = []
+        var seen: Set<String> = []
         var managed: [ACMEManagedName] = []
         for listener in listeners {
             guard let settings = listener.tls?.acme else { continue }
-            let directory = settings.directory ?? ACMESettings.standardDirectory
-            for name in names(of: listener, settings) where known.insert(name).inserted {
+            let directory = settings.directory ?? ACMESettings.defaultDirectory
+            for name in names(of: listener, settings) where seen.insert(name).inserted {
                 managed.append(ACMEManagedName(name: name, directory: directory, settings: settings))
             }
         }
@@ -90,7 +90,7 @@ extension GatewayConfiguration {
     }
 
     /// The ACME challenge types that the configured listeners can respond to, in order of preference.
-    package var answerableChallenges: [ACMEChallenge.Kind] {
+    package var supportedChallenges: [ACMEChallenge.Kind] {
         var kinds: [ACMEChallenge.Kind] = []
         if listeners.contains(where: { $0.tls == nil && $0.proxies.isEmpty }) { kinds.append(.http) }
         if listeners.contains(where: { $0.tls?.acme != nil && $0.proxies.isEmpty }) { kinds.append(.tls) }

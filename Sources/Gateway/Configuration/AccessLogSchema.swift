@@ -8,20 +8,20 @@ private enum AccessLogDestinationKind: String, CaseIterable {
 extension Schema where Value == AccessLogOptions? {
     static let accessLog = tagged(
         "to", default: nil as AccessLogDestinationKind?, write: { _ in "{ to: \"off\" }" }
-    ) { word in
-        switch word {
+    ) { kind in
+        switch kind {
         case .off: object(to, make: { _ in nil })
         case .stdout:
             object(
                 to, format, fields, successPercent,
                 make: { options(.standardOutput, $1, $2, $3) }
-            ).fieldsNeedJSON
+            ).requiringJSONForFields
         case .file:
             object(
                 to, .required("path", .filePath, "Path of the log file. gwnode appends to it."), format, fields,
                 successPercent,
                 make: { options(.file(path: $1), $2, $3, $4) }
-            ).fieldsNeedJSON
+            ).requiringJSONForFields
         }
     }
 
@@ -33,11 +33,11 @@ extension Schema where Value == AccessLogOptions? {
         return AccessLogOptions(destination: destination, content: content)
     }
 
-    private var fieldsNeedJSON: Schema {
+    private var requiringJSONForFields: Schema {
         rule(
             at: "fields",
             { $0?.content.format == .json || $0?.content.fields == AccessLogField.allCases },
-            wrong: "works only with the format \"json\"", right: "use format: \"json\", or remove it")
+            message: "works only with the format \"json\"", hint: "use format: \"json\", or remove it")
     }
 
     private static var to: SchemaField<AccessLogDestinationKind> {

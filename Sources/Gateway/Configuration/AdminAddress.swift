@@ -15,7 +15,7 @@ package enum AdminAddress: Hashable, Sendable, CustomStringConvertible {
             return
         }
         let path = String(text.dropFirst(Self.unixPrefix.count))
-        guard 1...UnixSocket.longestPath ~= path.utf8.count, !path.utf8.contains(0) else { return nil }
+        guard 1...UnixSocket.maxPathLength ~= path.utf8.count, !path.utf8.contains(0) else { return nil }
         self = .unix(path: path)
     }
 

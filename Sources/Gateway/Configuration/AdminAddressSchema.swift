@@ -2,7 +2,7 @@ import Posix
 
 extension Schema where Value == AdminAddress {
     /// The schema of a peer's admin API address, which may use a host name.
-    static var adminEndpoint: Schema {
+    static var peerAdminAddress: Schema {
         endpoint(
             "a host and port such as \"gw1.example.org:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\""
         ) {
@@ -11,7 +11,7 @@ extension Schema where Value == AdminAddress {
     }
 
     /// The schema of the address on which this node's admin API listens. Host names are not allowed.
-    static var ownAdminEndpoint: Schema {
+    static var localAdminAddress: Schema {
         endpoint("an address and port such as \"127.0.0.1:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\"")
         {
             endpoint in
@@ -23,18 +23,18 @@ extension Schema where Value == AdminAddress {
     }
 
     private static func endpoint(
-        _ noun: String, where isRight: @escaping @Sendable (AdminAddress) -> Bool
+        _ expected: String, where isValid: @escaping @Sendable (AdminAddress) -> Bool
     ) -> Schema {
-        text(noun) { text throws(SchemaValueError) in
-            if let endpoint = AdminAddress(parsing: text), isRight(endpoint) { return endpoint }
-            if text.utf8.count > AdminAddress.unixPrefix.utf8.count + UnixSocket.longestPath,
+        text(expected) { text throws(SchemaValueError) in
+            if let endpoint = AdminAddress(parsing: text), isValid(endpoint) { return endpoint }
+            if text.utf8.count > AdminAddress.unixPrefix.utf8.count + UnixSocket.maxPathLength,
                 text.hasPrefix(AdminAddress.unixPrefix)
             {
                 throw SchemaValueError(
-                    wrong: "the path of the socket has \(text.utf8.count - AdminAddress.unixPrefix.utf8.count) bytes",
-                    right: "use a path of at most \(UnixSocket.longestPath) bytes")
+                    message: "the path of the socket has \(text.utf8.count - AdminAddress.unixPrefix.utf8.count) bytes",
+                    hint: "use a path of at most \(UnixSocket.maxPathLength) bytes")
             }
-            throw SchemaValueError(wrong: "\(quoted(text)) is not a valid admin API address", right: "use \(noun)")
+            throw SchemaValueError(message: "\(quoted(text)) is not a valid admin API address", hint: "use \(expected)")
         }
     }
 
@@ -61,10 +61,10 @@ extension Schema where Value == AdminSocketPermissions {
 
 extension Schema where Value == UInt32 {
     fileprivate static var fileMode: Schema {
-        let noun = "three octal digits such as \"660\""
-        return text(noun, write: { quoted(String($0, radix: 8)) }) { text throws(SchemaValueError) in
+        let expected = "three octal digits such as \"660\""
+        return text(expected, write: { quoted(String($0, radix: 8)) }) { text throws(SchemaValueError) in
             guard text.utf8.count == 3, let mode = UInt32(text, radix: 8) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a file mode", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a file mode", hint: "use \(expected)")
             }
             return mode
         }

@@ -7,7 +7,7 @@ package enum BackendEdit: Sendable {
     case put(BackendKey, weight: Int?)
     case remove(BackendKey)
 
-    package static let weights = 1...1000
+    package static let weightRange = 1...1000
 
     package enum EditError: Error, Equatable, Sendable {
         case unknownUpstream(String, known: [String])
@@ -29,20 +29,20 @@ package enum BackendEdit: Sendable {
         let list = try text.backends(of: backend.upstream)
         switch self {
         case .put(let backend, let weight):
-            guard let present = list.elements.first(where: { $0.address == backend.address }) else {
+            guard let existing = list.elements.first(where: { $0.address == backend.address }) else {
                 return text.bytes.replacing(text.addition(Self.text(of: backend.address, weight), to: list))
             }
-            guard let weight, present.value["weight"]?.integer != weight else { return nil }
+            guard let weight, existing.value["weight"]?.integer != weight else { return nil }
             let replacement =
-                present.value.string == nil
-                ? present.value.replacement(givingWeight: weight, behind: "address")
-                : TextReplacement(range: present.value.range, text: Self.text(of: backend.address, weight))
+                existing.value.string == nil
+                ? existing.value.replacement(settingWeight: weight, after: "address")
+                : TextReplacement(range: existing.value.range, text: Self.text(of: backend.address, weight))
             return text.bytes.replacing([replacement])
         case .remove(let backend):
-            guard let present = list.elements.first(where: { $0.address == backend.address }) else {
+            guard let existing = list.elements.first(where: { $0.address == backend.address }) else {
                 throw .unknownBackend(backend, known: list.elements.compactMap { $0.address?.description })
             }
-            return text.bytes.replacing([text.removal(of: present.value.range)])
+            return text.bytes.replacing([text.removal(of: existing.value.range)])
         }
     }
 
@@ -92,28 +92,29 @@ private struct BackendListEditor {
         guard let last = list.elements.last else { return [TextReplacement(range: end..<end, text: element)] }
         let hasComma = commaFollows(last.value.range.upperBound, before: end)
         let indentation = last.value.range.lowerBound - lineStart(of: last.value.range.lowerBound)
-        let closing = lineStart(of: end)
-        guard isBlank(lineStart(of: last.value.range.lowerBound)..<last.value.range.lowerBound), isBlank(closing..<end),
-            closing > last.value.range.upperBound
+        let closingLineStart = lineStart(of: end)
+        guard isBlank(lineStart(of: last.value.range.lowerBound)..<last.value.range.lowerBound),
+            isBlank(closingLineStart..<end),
+            closingLineStart > last.value.range.upperBound
         else {
-            let place = last.value.range.upperBound
-            return [TextReplacement(range: place..<place, text: ", \(element)")]
+            let position = last.value.range.upperBound
+            return [TextReplacement(range: position..<position, text: ", \(element)")]
         }
-        let lead = String(
+        let indent = String(
             decoding: bytes[(last.value.range.lowerBound - indentation)..<last.value.range.lowerBound], as: UTF8.self)
-        let line = TextReplacement(range: closing..<closing, text: "\(lead)\(element),\n")
-        let place = last.value.range.upperBound
-        return hasComma ? [line] : [TextReplacement(range: place..<place, text: ","), line]
+        let line = TextReplacement(range: closingLineStart..<closingLineStart, text: "\(indent)\(element),\n")
+        let position = last.value.range.upperBound
+        return hasComma ? [line] : [TextReplacement(range: position..<position, text: ","), line]
     }
 
     /// Returns the replacement that removes an element and its comma. The whole line is removed if it holds nothing
     /// else but a comment.
     func removal(of element: Range<Int>) -> TextReplacement {
         let start = lineStart(of: element.lowerBound)
-        let ownsStart = isBlank(start..<element.lowerBound)
+        let startsLine = isBlank(start..<element.lowerBound)
         var end = skippingBlanks(from: element.upperBound)
         if end < bytes.count, bytes[end] == UInt8(ascii: ",") { end = skippingBlanks(from: end + 1) }
-        guard ownsStart else { return TextReplacement(range: element.lowerBound..<end, text: "") }
+        guard startsLine else { return TextReplacement(range: element.lowerBound..<end, text: "") }
         if bytes[end...].starts(with: "//".utf8) { end = bytes[end...].firstIndex(of: 0x0a) ?? bytes.count }
         guard end < bytes.count, bytes[end] == 0x0a else {
             return TextReplacement(range: element.lowerBound..<end, text: "")

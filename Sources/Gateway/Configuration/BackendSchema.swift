@@ -30,27 +30,28 @@ extension Schema where Value == BackendEntry {
         .required("weight", .weight, "\(weightDocumentation) Required unless service is set."))
 
     private static func entry(_ weight: SchemaField<Int>) -> Schema {
-        let addressed = object(.address, weight, .backup, make: made)
+        let addressSchema = object(.address, weight, .backup, make: makeEntry)
         let service = object(.service, .backup, make: { .name(BackendDNSName(service: $0, isBackup: $1)) })
         // The reference documents both forms as a single object, although a service has no address and no weight.
         let fields = [
-            SchemaField<HostPort>.address.shape, SchemaField<String>.service.shape, weight.shape, SchemaField<Bool>.backup.shape,
+            SchemaField<HostPort>.address.shape, SchemaField<String>.service.shape, weight.shape,
+            SchemaField<Bool>.backup.shape,
         ].map { field in
             var field = field
             field.isRequired = false
             return field
         }
-        let either = Schema(.object(fields), write: { _ in "{}" }) { node, reader in
-            node.member("service") == nil ? addressed.read(node, &reader) : service.read(node, &reader)
+        let combined = Schema(.object(fields), write: { _ in "{}" }) { node, reader in
+            node.member("service") == nil ? addressSchema.read(node, &reader) : service.read(node, &reader)
         }
-        return either.orShort(Schema<HostPort>.backendAddress.shape) { [JSON5Member(implied: "address", $0)] }
+        return combined.orShorthand(Schema<HostPort>.backendAddress.shape) { [JSON5Member(implied: "address", $0)] }
     }
 
-    @Sendable private static func made(_ place: HostPort, _ weight: Int, _ isBackup: Bool) -> BackendEntry {
-        if let address = place.numericAddress {
+    @Sendable private static func makeEntry(_ hostPort: HostPort, _ weight: Int, _ isBackup: Bool) -> BackendEntry {
+        if let address = hostPort.numericAddress {
             return .address(Backend(address: address, weight: weight, isBackup: isBackup))
         }
-        return .name(BackendDNSName(host: place.host, port: place.port, weight: weight, isBackup: isBackup))
+        return .name(BackendDNSName(host: hostPort.host, port: hostPort.port, weight: weight, isBackup: isBackup))
     }
 
     private static let weightDocumentation =
@@ -61,17 +62,18 @@ extension Schema where Value == BackendEntry {
 extension Schema where Value == HostPort {
     /// The schema of a backend address: an IP address or DNS name with a non-zero port.
     static var backendAddress: Schema {
-        let noun = "an address and port such as \"192.0.2.10:8080\", \"[2001:db8::10]:8080\" or \"app.internal:8080\""
-        let place = text(noun) { text throws(SchemaValueError) in
-            guard let place = HostPort(parsing: text) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not an address and port", right: "use \(noun)")
+        let expected =
+            "an address and port such as \"192.0.2.10:8080\", \"[2001:db8::10]:8080\" or \"app.internal:8080\""
+        let parsed = text(expected) { text throws(SchemaValueError) in
+            guard let parsed = HostPort(parsing: text) else {
+                throw SchemaValueError(message: "\(quoted(text)) is not an address and port", hint: "use \(expected)")
             }
-            return place
+            return parsed
         }
-        return Schema(place.shape, write: place.write) { node, reader in
-            let place = place.read(node, &reader)
-            if let place, place.numericAddress == nil { reader.need(.second) }
-            return place
+        return Schema(parsed.shape, write: parsed.write) { node, reader in
+            let parsed = parsed.read(node, &reader)
+            if let parsed, parsed.numericAddress == nil { reader.requireLevel(.second) }
+            return parsed
         }
     }
 }
@@ -79,11 +81,11 @@ extension Schema where Value == HostPort {
 extension Schema where Value == String {
     /// The schema of an SRV service name (RFC 2782).
     fileprivate static var serviceName: Schema {
-        let noun = "a service such as \"_http._tcp.app.internal\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a service such as \"_http._tcp.app.internal\""
+        return text(expected) { text throws(SchemaValueError) in
             let labels = text.split(separator: ".", omittingEmptySubsequences: false)
             guard labels.count > 2, labels[..<2].allSatisfy({ $0.hasPrefix("_") }), isHostName(text[...]) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not an SRV service name", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not an SRV service name", hint: "use \(expected)")
             }
             return text.lowercased()
         }
@@ -115,5 +117,5 @@ extension SchemaField where Value == Bool {
 }
 
 extension Schema where Value == Int {
-    fileprivate static var weight: Schema { integer(BackendEdit.weights) }
+    fileprivate static var weight: Schema { integer(BackendEdit.weightRange) }
 }

@@ -10,29 +10,29 @@ package struct CertificateDiagnostics: Sendable {
     /// Errors in files that were already in use, and certificates that expire soon or that clients may reject.
     package private(set) var warnings: [String] = []
 
-    fileprivate mutating func add(_ problem: String, isKnown: Bool) {
-        if isKnown { warnings.append(problem) } else { problems.append(problem) }
+    fileprivate mutating func add(_ problem: String, isAlreadyInUse: Bool) {
+        if isAlreadyInUse { warnings.append(problem) } else { problems.append(problem) }
     }
 
-    fileprivate mutating func warn(_ warning: String?, _ place: String) {
-        if let warning { warnings.append("\(place): \(warning)") }
+    fileprivate mutating func warn(_ warning: String?, _ keyPath: String) {
+        if let warning { warnings.append("\(keyPath): \(warning)") }
     }
 }
 
 extension GatewayConfiguration {
     /// Reads and checks the certificate and key files. `previous` is the configuration being replaced, if any.
-    package func certificateFindings(
-        replacing former: GatewayConfiguration? = nil, at now: Int = time(nil)
+    package func certificateDiagnostics(
+        replacing previous: GatewayConfiguration? = nil, at now: Int = time(nil)
     ) -> CertificateDiagnostics {
-        var findings = CertificateDiagnostics()
+        var diagnostics = CertificateDiagnostics()
         for (index, listener) in listeners.enumerated() {
             guard let settings = listener.tls?.settings else { continue }
-            let known = former?.listeners.first { $0.name == listener.name }?.tls?.settings
-            findings.look(at: settings, known: known, "listeners[\(index)].tls", now)
+            let previousSettings = previous?.listeners.first { $0.name == listener.name }?.tls?.settings
+            diagnostics.check(at: settings, previousSettings: previousSettings, "listeners[\(index)].tls", now)
             if let acme = listener.tls?.acme {
-                let isKnown = former?.listeners.first { $0.name == listener.name }?.tls?.acme == acme
-                findings.look(at: acme, isKnown: isKnown, "listeners[\(index)].tls.acme")
-                findings.warn(unownedNames(of: listener, acme), "listeners[\(index)].tls.acme")
+                let isAlreadyInUse = previous?.listeners.first { $0.name == listener.name }?.tls?.acme == acme
+                diagnostics.check(at: acme, isAlreadyInUse: isAlreadyInUse, "listeners[\(index)].tls.acme")
+                diagnostics.warn(nonPublicNamesWarning(of: listener, acme), "listeners[\(index)].tls.acme")
             }
         }
         // Many upstreams may share the same TLS settings, and loading the system's CA certificates is slow, so cache
@@ -42,58 +42,61 @@ extension GatewayConfiguration {
             guard let settings = upstream.tls else { continue }
             let client = clients[settings] ?? Result { () throws(TLSError) in try TLSClientContext(settings) }
             clients[settings] = client
-            let place = "upstreams[\(index)].tls"
+            let keyPath = "upstreams[\(index)].tls"
             switch client {
-            case .success(let client): for end in client.ends { findings.warn(end.warning(at: now), place) }
+            case .success(let client):
+                for expiry in client.expiries { diagnostics.warn(expiry.warning(at: now), keyPath) }
             case .failure(let failure):
-                let known = former?.upstreams.first { $0.name == upstream.name }?.tls
-                findings.add("\(place): \(failure)", isKnown: known == settings)
+                let previousSettings = previous?.upstreams.first { $0.name == upstream.name }?.tls
+                diagnostics.add("\(keyPath): \(failure)", isAlreadyInUse: previousSettings == settings)
             }
         }
-        return findings
+        return diagnostics
     }
 }
 
 extension GatewayConfiguration {
     /// Returns a warning if the listener has no name to certify, or lists names that are not public and so get no ACME
     /// certificate.
-    private func unownedNames(of listener: Listener, _ acme: ACMESettings) -> String? {
+    private func nonPublicNamesWarning(of listener: Listener, _ acme: ACMESettings) -> String? {
         let names = names(of: listener, acme)
         if names.isEmpty, acme.names.isEmpty {
             return "no route has a public host name, so there will be no certificate; add hosts, or set names"
         }
-        let unowned = acme.names.filter { !names.contains($0) }
-        return unowned.isEmpty
+        let nonPublic = acme.names.filter { !names.contains($0) }
+        return nonPublic.isEmpty
             ? nil
-            : "\(unowned.joined(separator: ", ")): not a public name, so there will be no certificate; set directory"
+            : "\(nonPublic.joined(separator: ", ")): not a public name, so there will be no certificate; set directory"
     }
 }
 
 extension CertificateDiagnostics {
-    fileprivate mutating func look(at acme: ACMESettings, isKnown: Bool, _ place: String) {
+    fileprivate mutating func check(at acme: ACMESettings, isAlreadyInUse: Bool, _ keyPath: String) {
         do throws(TLSError) {
             if let authority = acme.authority { _ = try PEMFile.certificates(authority) }
             if let account = acme.externalAccount { _ = try ExternalAccountKey.read(account.key) }
-        } catch { add("\(place): \(error)", isKnown: isKnown) }
+        } catch { add("\(keyPath): \(error)", isAlreadyInUse: isAlreadyInUse) }
     }
 
-    fileprivate mutating func look(
-        at settings: TLSServerSettings, known: TLSServerSettings?, _ place: String, _ now: Int
+    fileprivate mutating func check(
+        at settings: TLSServerSettings, previousSettings: TLSServerSettings?, _ keyPath: String, _ now: Int
     ) {
         for files in settings.certificates {
-            let isKnown = known?.certificates.contains(files) ?? false
+            let isAlreadyInUse = previousSettings?.certificates.contains(files) ?? false
             do throws(TLSError) {
                 let certificate = try ServerCertificate(files)
-                warn(certificate.end.warning(at: now), place)
-                warn(certificate.advice, place)
-                if let flaw = PEMFile.flaw(in: files.certificate) { add("\(place): \(flaw)", isKnown: isKnown) }
-            } catch { add("\(place): \(error)", isKnown: isKnown) }
+                warn(certificate.expiry.warning(at: now), keyPath)
+                warn(certificate.warning, keyPath)
+                if let flaw = PEMFile.parseError(in: files.certificate) {
+                    add("\(keyPath): \(flaw)", isAlreadyInUse: isAlreadyInUse)
+                }
+            } catch { add("\(keyPath): \(error)", isAlreadyInUse: isAlreadyInUse) }
         }
         guard let authority = settings.clientCertificates?.authority else { return }
-        let isKnown = known?.clientCertificates?.authority == authority
+        let isAlreadyInUse = previousSettings?.clientCertificates?.authority == authority
         do throws(TLSError) {
-            warn(try ClientCABundle(authority).end.warning(at: now), place)
-            if let flaw = PEMFile.flaw(in: authority) { throw flaw }
-        } catch { add("\(place): \(error)", isKnown: isKnown) }
+            warn(try ClientCABundle(authority).expiry.warning(at: now), keyPath)
+            if let flaw = PEMFile.parseError(in: authority) { throw flaw }
+        } catch { add("\(keyPath): \(error)", isAlreadyInUse: isAlreadyInUse) }
     }
 }

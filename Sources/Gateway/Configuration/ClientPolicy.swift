@@ -91,5 +91,5 @@ package struct ClientTimeouts: Equatable, Sendable {
     package static let standard = ClientTimeouts()
 
     /// Returns the number of bytes that a client must transfer within `time` to meet `minimumRate`.
-    func leastBytes(in time: Nanoseconds) -> Int { Int(time.count / 1_000_000 * minimumRate / 1000) }
+    func minimumBytes(in time: Nanoseconds) -> Int { Int(time.count / 1_000_000 * minimumRate / 1000) }
 }

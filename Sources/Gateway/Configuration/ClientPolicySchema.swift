@@ -22,7 +22,7 @@ extension Schema where Value == ClientPolicy {
 extension Schema where Value == ClientLimits {
     fileprivate static let clientLimits = object(
         .optional(
-            "headBytes", .size(1024...HeadLimits.maximumBytes).needing(.second, above: HeadLimits.standardBytes),
+            "headBytes", .size(1024...HeadLimits.maximumBytes).requiring(.second, above: HeadLimits.standardBytes),
             default: HeadLimits.standard.bytes,
             "Maximum size of the request line and headers. Larger requests get 431. Values above 32768 cost extra memory."
         ),
@@ -31,7 +31,7 @@ extension Schema where Value == ClientLimits {
             "Maximum size of the request line, and so of the URL. Longer ones get 414. RFC 9112 advises at least 8000."
         ),
         .optional(
-            "fields", .integer(16...HeadLimits.maximumFields).needing(.second, above: HeadLimits.standardFields),
+            "fields", .integer(16...HeadLimits.maximumFields).requiring(.second, above: HeadLimits.standardFields),
             default: HeadLimits.standard.fields,
             "Maximum number of request headers. Requests with more get 431."),
         .optional(
@@ -47,7 +47,8 @@ extension Schema where Value == ClientLimits {
         ).since(.second),
         .optional(
             "responseFields", .integer(HeadLimits.standardFields...HeadLimits.maximumFields),
-            default: HeadLimits.standardFields, "Maximum number of response headers. If a backend exceeds it, the client gets 502."
+            default: HeadLimits.standardFields,
+            "Maximum number of response headers. If a backend exceeds it, the client gets 502."
         ).since(.second),
         make: { bytes, requestLineBytes, fields, bodyBytes, connectionsPerAddress, responseBytes, responseFields in
             ClientLimits(
@@ -57,22 +58,24 @@ extension Schema where Value == ClientLimits {
         }
     ).rule(
         at: "requestLineBytes", { $0.head.requestLineBytes <= $0.head.bytes },
-        wrong: "larger than the limit for the whole head", right: "use at most headBytes")
+        message: "larger than the limit for the whole head", hint: "use at most headBytes")
 }
 
 extension Schema where Value == ClientTimeouts {
     fileprivate static let clientTimeouts = object(
-        time("head", upTo: .seconds(600), default: Value.standard.requestHead, "Timeout for receiving the request headers, including the TLS handshake."),
-        time(
+        timeoutField(
+            "head", upTo: .seconds(600), default: Value.standard.requestHead,
+            "Timeout for receiving the request headers, including the TLS handshake."),
+        timeoutField(
             "body", upTo: .seconds(3600), default: Value.standard.requestBody,
             "Period over which minimumBytesPerSecond is measured for request bodies."),
-        time(
+        timeoutField(
             "keepAlive", upTo: .seconds(86_400), default: Value.standard.keepAlive,
             "How long an idle client connection stays open. Behind a load balancer, set it above that idle timeout."),
-        time(
+        timeoutField(
             "write", upTo: .seconds(3600), default: Value.standard.write,
             "Period over which minimumBytesPerSecond is measured for responses."),
-        time(
+        timeoutField(
             "tunnel", upTo: .seconds(86_400), default: Value.standard.tunnel,
             "Idle timeout for WebSockets and other upgraded connections."),
         .optional(
@@ -84,10 +87,10 @@ extension Schema where Value == ClientTimeouts {
                 minimumRate: UInt64(rate))
         })
 
-    private static func time(
-        _ key: String, upTo longest: Nanoseconds, default standard: Nanoseconds, _ documentation: String
+    private static func timeoutField(
+        _ key: String, upTo maximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
-        .optional(key, .duration(from: .milliseconds(100), to: longest), default: standard, documentation)
+        .optional(key, .duration(from: .milliseconds(100), to: maximum), default: defaultValue, documentation)
     }
 }
 
@@ -97,21 +100,21 @@ extension Schema where Value == IPNetwork {
     /// The schema of a network in CIDR notation, or of a single address. A prefix length of 0 is rejected, because it
     /// would trust everyone.
     static var network: Schema {
-        let noun = "a network such as \"10.0.0.0/8\" or \"2001:db8::/32\", or one address"
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a network such as \"10.0.0.0/8\" or \"2001:db8::/32\", or one address"
+        return text(expected) { text throws(SchemaValueError) in
             let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             guard let address = IPAddress(parts[0]) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a network", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a network", hint: "use \(expected)")
             }
-            let longest = address.isIPv4 ? 32 : 128
-            guard let length = parts.count == 1 ? longest : prefixLength(parts[1]), 1...longest ~= length else {
+            let maxLength = address.isIPv4 ? 32 : 128
+            guard let length = parts.count == 1 ? maxLength : prefixLength(parts[1]), 1...maxLength ~= length else {
                 throw SchemaValueError(
-                    wrong: "\(quoted(text)) has no prefix length from 1 to \(longest)", right: "use \(noun)")
+                    message: "\(quoted(text)) has no prefix length from 1 to \(maxLength)", hint: "use \(expected)")
             }
             if let network = IPNetwork(address, prefixLength: length) { return network }
             throw SchemaValueError(
-                wrong: "\(quoted(text)) has bits set after its prefix",
-                right: "use \"\(address.masked(length))/\(length)\"")
+                message: "\(quoted(text)) has bits set after its prefix",
+                hint: "use \"\(address.masked(length))/\(length)\"")
         }
     }
 

@@ -16,8 +16,8 @@ package struct EnvironmentExpander {
     private static let maximumProblems = 100
 
     private let source: SourceText
-    private let variable: (String) -> String?
-    private var place = Context.values
+    private let lookup: (String) -> String?
+    private var context = Context.values
     private var offset = 0
     private var output: [UInt8] = []
     private var problems: [ConfigurationProblem] = []
@@ -26,27 +26,27 @@ package struct EnvironmentExpander {
     ///
     /// - Parameter lookup: Returns the value of a variable, or nil if it is not set.
     package static func resolve(
-        _ bytes: [UInt8], file: String, variable: @escaping (String) -> String?
+        _ bytes: [UInt8], file: String, lookup: @escaping (String) -> String?
     ) throws(ConfigurationProblems) -> [UInt8] {
         guard zip(bytes, bytes.dropFirst()).contains(where: { $0 == UInt8(ascii: "$") && $1 == UInt8(ascii: "{") })
         else {
             return bytes
         }
-        var references = EnvironmentExpander(SourceText(file: file, bytes: bytes), variable)
-        references.resolveAll()
-        guard references.problems.isEmpty else { throw ConfigurationProblems(problems: references.problems) }
-        return references.output
+        var expander = EnvironmentExpander(SourceText(file: file, bytes: bytes), lookup)
+        expander.resolveAll()
+        guard expander.problems.isEmpty else { throw ConfigurationProblems(problems: expander.problems) }
+        return expander.output
     }
 
-    private init(_ source: SourceText, _ variable: @escaping (String) -> String?) {
+    private init(_ source: SourceText, _ lookup: @escaping (String) -> String?) {
         self.source = source
-        self.variable = variable
+        self.lookup = lookup
         output.reserveCapacity(source.bytes.count)
     }
 
     private mutating func resolveAll() {
         while offset < source.bytes.count, problems.count < Self.maximumProblems {
-            switch place {
+            switch context {
             case .values: copyValues()
             case .lineComment: copy(1, then: isNext("\n") || isNext("\r") ? .values : nil)
             case .blockComment: if isNext("*/") { copy(2, then: .values) } else { copy(1) }
@@ -64,7 +64,7 @@ package struct EnvironmentExpander {
     private mutating func copyValues() {
         let byte = source.bytes[offset]
         if isNext("${") {
-            putValue()
+            substituteBareValue()
         } else if isNext("//") {
             copy(2, then: .lineComment)
         } else if isNext("/*") {
@@ -86,14 +86,14 @@ package struct EnvironmentExpander {
             output += "\\${".utf8
             offset += 3
         } else if isNext("${") {
-            putText()
+            substituteInString()
         } else {
             copy(1)
         }
     }
 
-    private mutating func putText() {
-        guard let (_, value) = takeReference() else { return }
+    private mutating func substituteInString() {
+        guard let (_, value) = consumeReference() else { return }
         for byte in value.utf8 {
             switch byte {
             case UInt8(ascii: "\\"), UInt8(ascii: "\""), UInt8(ascii: "'"), UInt8(ascii: "$"): output += [0x5c, byte]
@@ -105,21 +105,22 @@ package struct EnvironmentExpander {
 
     /// Expands a reference outside a string. An invalid value is not quoted in the error message, because it may be a
     /// secret.
-    private mutating func putValue() {
+    private mutating func substituteBareValue() {
         let start = offset
-        guard let (name, value) = takeReference() else { return }
+        guard let (name, value) = consumeReference() else { return }
         switch (try? JSON5Parser.parse(Array(value.utf8)))?.content {
         case .number(let number): output += number.literal.utf8
         case .boolean(let boolean): output += "\(boolean)".utf8
         case .null, .string, .array, .object, nil:
             report(
-                at: start, "the value of \(name) is not a number, true or false", "put a string in quotes: \"${\(name)}\"")
+                at: start, "the value of \(name) is not a number, true or false",
+                "put a string in quotes: \"${\(name)}\"")
         }
     }
 
     /// Parses `${NAME}` and looks up the variable, or reports a problem and returns nil. The offset advances in either
     /// case.
-    private mutating func takeReference() -> (name: String, value: String)? {
+    private mutating func consumeReference() -> (name: String, value: String)? {
         let start = offset
         offset += 2
         let name = source.bytes[offset...].prefix { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "_") }
@@ -130,7 +131,7 @@ package struct EnvironmentExpander {
         }
         offset += 1
         let text = String(decoding: name, as: UTF8.self)
-        if let value = variable(text) { return (text, value) }
+        if let value = lookup(text) { return (text, value) }
         report(
             at: start, "the environment variable \(text) is not set",
             "set it, or write $${\(text)} for a literal ${\(text)}")
@@ -145,10 +146,10 @@ package struct EnvironmentExpander {
         let end = min(offset + count, source.bytes.count)
         output += source.bytes[offset..<end]
         offset = end
-        if let next { place = next }
+        if let next { context = next }
     }
 
-    private mutating func report(at offset: Int, _ wrong: String, _ right: String) {
-        problems.append(source.problem(at: offset, path: "environment", wrong: wrong, right: right))
+    private mutating func report(at offset: Int, _ message: String, _ hint: String) {
+        problems.append(source.problem(at: offset, path: "environment", message: message, hint: hint))
     }
 }

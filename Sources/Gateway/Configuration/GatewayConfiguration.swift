@@ -45,14 +45,14 @@ package struct GatewayConfiguration: Equatable, Sendable {
 
     /// The maximum number of each kind of item in one gateway file.
     package enum Limit {
-        package static let virtualAddresses = VirtualIPClaimState.addressLimit
+        package static let virtualAddresses = VirtualIPClaimState.maxAddresses
         package static let listeners = 16
         package static let routes = 10_000
         package static let policies = 100
         package static let rateLimits = 100
         package static let authProviders = 32
         /// The maximum number of host and path combinations, summed over all routes.
-        package static let places = 100_000
+        package static let hostPathPairs = 100_000
         package static let upstreams = 1_000
         package static let backendsPerUpstream = 1_000
     }
@@ -84,5 +84,5 @@ package struct Listener: Equatable, Sendable {
         self.http2 = http2
     }
 
-    package var speaksHTTP2: Bool { http2 ?? (tls != nil) }
+    package var supportsHTTP2: Bool { http2 ?? (tls != nil) }
 }

@@ -8,10 +8,10 @@ extension GatewayConfiguration {
     }
 
     /// Parses and validates a gateway file, and also returns its warnings and the feature level that it requires.
-    package static func reading(
-        _ bytes: [UInt8], file: String, of age: LoadedConfiguration<GatewayConfiguration>.Origin
+    package static func load(
+        _ bytes: [UInt8], file: String, as origin: LoadedConfiguration<GatewayConfiguration>.Origin
     ) throws(ConfigurationProblems) -> LoadedConfiguration<GatewayConfiguration> {
-        try schema.reading(bytes, file: file, of: age)
+        try schema.load(bytes, file: file, as: origin)
     }
 
     package static let schema = Schema<GatewayConfiguration>.object(
@@ -41,55 +41,57 @@ extension GatewayConfiguration {
                 upstreams: upstreams + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
                 tracing: tracing, rateLimits: limits, authProviders: providers)
         }
-    ).prepared(RouteInheritance.resolve).prepared(StandardListeners.resolve).rule(
+    ).preprocessed(RouteInheritance.resolve).preprocessed(StandardListeners.resolve).rule(
         at: "spreadVirtualAddresses", { !$0.spreadsAddresses || $0.virtualAddresses.count > 1 },
-        wrong: "needs at least two virtual addresses", right: "add addresses, or remove it"
+        message: "needs at least two virtual addresses", hint: "add addresses, or remove it"
     ).rule(
         at: "listeners",
         { gateway in
             gateway.listeners.allSatisfy { listener in
                 !gateway.listeners.contains { $0.name == listener.redirectTo && $0.tls == nil }
             }
-        }, wrong: "redirectTo names a listener that has no tls", right: "use the name of a listener with tls"
+        }, message: "redirectTo names a listener that has no tls", hint: "use the name of a listener with tls"
     ).rule(
-        at: "routes", { $0.haveRoutesGrowingPauses },
-        wrong: "a route's backoff is longer than maximumBackoff (one of them comes from its upstream)",
-        right: "lower backoff, or raise maximumBackoff"
+        at: "routes", { $0.isEveryRouteBackoffWithinMaximum },
+        message: "a route's backoff is longer than maximumBackoff (one of them comes from its upstream)",
+        hint: "lower backoff, or raise maximumBackoff"
     ).rule(
         at: "routes", { $0.upstreams.count <= Limit.upstreams },
-        wrong: "there are more than \(Limit.upstreams) upstreams, including the backends that routes name by address",
-        right: "put similar backends into one upstream"
+        message: "there are more than \(Limit.upstreams) upstreams, including the backends that routes name by address",
+        hint: "put similar backends into one upstream"
     ).rule(
         at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.names.count } <= ResolvedBackends.Limit.names },
-        wrong: "there are more than \(ResolvedBackends.Limit.names) DNS names",
-        right: "use one name for similar backends"
+        message: "there are more than \(ResolvedBackends.Limit.names) DNS names",
+        hint: "use one name for similar backends"
     ).rule(
-        since: .third, at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= ClusterCommand.Limit.backends },
-        wrong: "there are more than \(ClusterCommand.Limit.backends) backends, which a cluster cannot store",
-        right: "let routes share upstreams"
+        since: .third, at: "upstreams",
+        { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= ClusterCommand.Limit.backends },
+        message: "there are more than \(ClusterCommand.Limit.backends) backends, which a cluster cannot store",
+        hint: "let routes share upstreams"
     ).rule(
-        at: "routes", \.haveMirrorsNoProxyHeader, wrong: "a route mirrors to an upstream with proxyProtocol",
-        right: "mirror to an upstream without it"
+        at: "routes", \.neverMirrorsWithProxyProtocol, message: "a route mirrors to an upstream with proxyProtocol",
+        hint: "mirror to an upstream without it"
     ).rule(
-        at: "routes", \.leaveRoutesTheRequestID, wrong: "a route changes the request ID header",
-        right: "configure the header in tracing instead"
+        at: "routes", \.neverEditsRequestIDHeader, message: "a route changes the request ID header",
+        hint: "configure the header in tracing instead"
     ).rule(
-        at: "routes", \.haveRoutesOneConcurrentLimit, wrong: "a route has several rate limits that set concurrent",
-        right: "keep only one of them"
+        at: "routes", \.hasAtMostOneConcurrencyLimitPerRoute,
+        message: "a route has several rate limits that set concurrent",
+        hint: "keep only one of them"
     ).rule(
-        at: "routes", \.haveRoutesOneForwardProvider,
-        wrong: "a route has several auth providers of the type \"forward\"",
-        right: "keep only one of them"
+        at: "routes", \.hasAtMostOneForwardProviderPerRoute,
+        message: "a route has several auth providers of the type \"forward\"",
+        hint: "keep only one of them"
     ).rule(
-        at: "upstreams", \.isHedgingWithoutStickiness,
-        wrong: "hedgeDelay and sticky cannot be combined", right: "remove one of them")
+        at: "upstreams", \.neverCombinesHedgingWithSticky,
+        message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them")
 }
 
 extension Schema where Value == IPAddress {
     fileprivate static var virtualAddress: Schema {
         ipAddress.distinct().rule(
             { !$0.isUnspecified && !$0.isMulticast },
-            wrong: "not a unicast address", right: "use an unused unicast address on the nodes' network")
+            message: "not a unicast address", hint: "use an unused unicast address on the nodes' network")
     }
 }
 
@@ -113,7 +115,7 @@ extension Schema where Value == Listener {
         make: Listener.init
     ).rule(
         at: "redirectTo", { $0.tls == nil || $0.redirectTo == nil },
-        wrong: "a listener with tls cannot redirect", right: "use it on a listener without tls")
+        message: "a listener with tls cannot redirect", hint: "use it on a listener without tls")
 }
 
 extension SchemaField where Value == ACMESettings? {
@@ -123,7 +125,7 @@ extension SchemaField where Value == ACMESettings? {
             "acme", .acmeSettings,
             "Shorthand that replaces listeners: serve HTTPS on port 443 with ACME certificates, and redirect "
                 + "port 80 to it. Takes the same keys as a listener's tls.acme."
-        ).since(.second).explainedElsewhere.example("{ email: \"ops@example.org\" }")
+        ).since(.second).documentedElsewhere.example("{ email: \"ops@example.org\" }")
     }
 }
 
@@ -133,8 +135,8 @@ extension SchemaField where Value == [String] {
             "policies", .array(of: RouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),
             default: [],
             "Named sets of route settings that routes can share. Each has a name and any of "
-                + RouteSettings.keys + "."
-        ).since(.second).definingNames.explainedElsewhere.example("[{ name: \"api\", cors: true, retries: 0 }]")
+                + RouteSettings.keyList + "."
+        ).since(.second).definingNames.documentedElsewhere.example("[{ name: \"api\", cors: true, retries: 0 }]")
     }
 }
 
@@ -143,6 +145,6 @@ extension SchemaField where Value == RouteSettings {
         .optional(
             "routeDefaults", RouteSettings.defaultsSchema, default: .none,
             "Default settings for all routes. Takes the same keys as a policy, except name."
-        ).since(.second).explainedElsewhere.example("{ securityHeaders: true }")
+        ).since(.second).documentedElsewhere.example("{ securityHeaders: true }")
     }
 }

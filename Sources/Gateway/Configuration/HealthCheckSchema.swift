@@ -16,7 +16,7 @@ extension Schema where Value == HealthCheck? {
         case .grpc: grpc
         case .none: Schema.object(kindField, make: { _ in nil })
         }
-    }.orShort(Schema<String>.requestTarget.shape) { path in
+    }.orShorthand(Schema<String>.requestTarget.shape) { path in
         let http = JSON5Value(content: .string(HealthCheckKind.http.rawValue), offset: path.offset, end: path.end)
         return [JSON5Member(implied: "type", http), JSON5Member(implied: "path", path)]
     }
@@ -26,33 +26,33 @@ extension Schema where Value == HealthCheck? {
         make: { _, interval, timeout, rise, fall in
             HealthCheck(probe: .tcp, interval: interval, timeout: timeout, rise: rise, fall: fall)
         }
-    ).withinInterval
+    ).requiringTimeoutWithinInterval
 
     private static let http = Schema.object(
         kindField, interval, timeout, rise, fall,
-        .optional("path", .requestTarget, default: standardProbe.path, "Path and query of the health check request."),
+        .optional("path", .requestTarget, default: defaultProbe.path, "Path and query of the health check request."),
         .optional(
             "host", .hostField,
             "Host header of the request. Default: tls.serverName, otherwise the backend's DNS name or address."),
-        .optional("statuses", .statuses, default: standardProbe.statuses, "Status codes that count as healthy."),
+        .optional("statuses", .statuses, default: defaultProbe.statuses, "Status codes that count as healthy."),
         make: { _, interval, timeout, rise, fall, path, host, statuses in
             let probe = HealthCheck.HTTPProbe(path: path, host: host, statuses: statuses)
             return HealthCheck(probe: .http(probe), interval: interval, timeout: timeout, rise: rise, fall: fall)
         }
-    ).withinInterval
+    ).requiringTimeoutWithinInterval
 
     private static let grpc = Schema.object(
         kindField, interval, timeout, rise, fall,
         .optional(
-            "service", .serviceOfCalls, default: "",
+            "service", .grpcServiceName, default: "",
             "Name of the gRPC service to check, such as \"shop.Orders\". Default: the server as a whole."),
         make: { _, interval, timeout, rise, fall, service in
             let probe = HealthCheck.GRPCProbe(service: service)
             return HealthCheck(probe: .grpc(probe), interval: interval, timeout: timeout, rise: rise, fall: fall)
         }
-    ).withinInterval.needing(.second)
+    ).requiringTimeoutWithinInterval.requiring(.second)
 
-    private static let standardProbe = HealthCheck.HTTPProbe()
+    private static let defaultProbe = HealthCheck.HTTPProbe()
 
     private static var kindField: SchemaField<HealthCheckKind> {
         .optional(
@@ -87,29 +87,30 @@ extension Schema where Value == HealthCheck? {
     }
 
     /// Returns a schema whose use requires the feature level, because older gwnode versions do not support it.
-    private func needing(_ level: FeatureLevel) -> Schema {
+    private func requiring(_ level: FeatureLevel) -> Schema {
         Schema(shape, write: write) { node, reader in
-            reader.need(level)
+            reader.requireLevel(level)
             return self.read(node, &reader)
         }
     }
 
-    private var withinInterval: Schema {
+    private var requiringTimeoutWithinInterval: Schema {
         rule(
             at: "timeout", { $0.map { $0.timeout <= $0.interval } ?? true },
-            wrong: "longer than the interval", right: "use at most the interval")
+            message: "longer than the interval", hint: "use at most the interval")
     }
 }
 
 extension Schema where Value == String {
-    fileprivate static var serviceOfCalls: Schema {
-        let noun = "the name of a gRPC service, up to 100 letters, digits, \"_\" or \".\""
-        return text(noun) { text throws(SchemaValueError) in
+    fileprivate static var grpcServiceName: Schema {
+        let expected = "the name of a gRPC service, up to 100 letters, digits, \"_\" or \".\""
+        return text(expected) { text throws(SchemaValueError) in
             let isName = text.utf8.allSatisfy {
                 0x61...0x7a ~= $0 | 0x20 || 0x30...0x39 ~= $0 || $0 == 0x5f || $0 == 0x2e
             }
             guard isName, text.utf8.count <= 100 else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not the name of a gRPC service", right: "use \(noun)")
+                throw SchemaValueError(
+                    message: "\(quoted(text)) is not the name of a gRPC service", hint: "use \(expected)")
             }
             return text
         }

@@ -18,7 +18,7 @@ package struct ListenerTLS: Equatable, Sendable {
         }
 
         /// The complete `Strict-Transport-Security` field line, including CRLF.
-        package var line: String {
+        package var headerLine: String {
             "Strict-Transport-Security: max-age=\(maximumAge.count / 1_000_000_000)"
                 + (includesSubdomains ? "; includeSubDomains" : "") + (isPreloaded ? "; preload" : "") + "\r\n"
         }

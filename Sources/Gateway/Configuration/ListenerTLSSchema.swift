@@ -30,19 +30,20 @@ extension Schema where Value == ListenerTLS {
         .optional(
             "strictTransport", .strictTransport,
             "Send Strict-Transport-Security (HSTS), so that browsers use only HTTPS. Default: not sent."),
-        make: { certificates, acme, version, profile, unknown, clients, givesTickets, strictTransport in
+        make: { certificates, acme, version, profile, unknown, clients, issuesTickets, strictTransport in
             ListenerTLS(
                 TLSServerSettings(
                     certificates: certificates, minimumVersion: version, profile: profile, unknownName: unknown,
-                    clientCertificates: clients, givesTickets: givesTickets), strictTransport: strictTransport,
+                    clientCertificates: clients, issuesTickets: issuesTickets), strictTransport: strictTransport,
                 acme: acme)
         }
     ).rule(
-        { !$0.settings.certificates.isEmpty || $0.acme != nil }, wrong: "there is no certificate",
-        right: "add certificates or acme"
+        { !$0.settings.certificates.isEmpty || $0.acme != nil }, message: "there is no certificate",
+        hint: "add certificates or acme"
     ).rule(
         at: "acme", { $0.settings.certificates.isEmpty || $0.acme?.names.isEmpty != true },
-        wrong: "acme needs names when certificates is also set", right: "list the names that the certificate files do not cover")
+        message: "acme needs names when certificates is also set",
+        hint: "list the names that the certificate files do not cover")
 
     private static var maximumCertificates: Int { 100 }
 }
@@ -61,7 +62,8 @@ extension Schema where Value == TLSServerSettings.CertificateFiles {
 extension Schema where Value == TLSServerSettings.ClientCertificates {
     fileprivate static let clientCertificates = object(
         .required(
-            "authority", .absolutePath, "PEM file with the CA certificates that verify clients. Must exist on every node."),
+            "authority", .absolutePath,
+            "PEM file with the CA certificates that verify clients. Must exist on every node."),
         .required(
             "mode", .choice,
             "\"optional\": clients may send a certificate. \"required\": clients without one are refused."),
@@ -81,6 +83,6 @@ extension Schema where Value == ListenerTLS.HSTSPolicy {
 extension Schema where Value == String {
     /// The schema of an absolute file path, which does not depend on a node's working directory.
     static var absolutePath: Schema {
-        filePath.rule({ $0.hasPrefix("/") }, wrong: "not an absolute path", right: "start it with \"/\"")
+        filePath.rule({ $0.hasPrefix("/") }, message: "not an absolute path", hint: "start it with \"/\"")
     }
 }

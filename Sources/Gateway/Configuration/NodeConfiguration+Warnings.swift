@@ -2,7 +2,7 @@ import Posix
 
 extension NodeConfiguration {
     /// Warnings about settings that are valid but probably unintended, each formatted as `path: problem; hint`.
-    package var advice: [String] {
+    package var warnings: [String] {
         guard !join, peers.count.isMultiple(of: 2) else { return [] }
         if peers.count == 2 {
             return ["peers: a cluster of 2 voters needs both of them, so no failover is possible; use 1, 3, 5 or 7"]
@@ -20,8 +20,8 @@ extension NodeConfiguration {
     private func unknownListeners(of gateway: GatewayConfiguration) -> [String] {
         let known = gateway.listeners.map(\.name)
         return listen.keys.sorted().filter { !known.contains($0) }.map { name in
-            let advice = SchemaReader.advice(for: name, among: known, else: "remove it")
-            return "listen.\(name): the gateway file has no such listener; \(advice)"
+            let hint = SchemaReader.suggestion(for: name, among: known, else: "remove it")
+            return "listen.\(name): the gateway file has no such listener; \(hint)"
         }
     }
 
@@ -43,15 +43,15 @@ extension NodeConfiguration {
     /// Returns a problem for each other socket of this process that would bind the same address and port as the
     /// listener.
     private func conflicts(of listener: Listener, with virtualAddresses: [IPAddress]) -> [String] {
-        let own = listen[listener.name] ?? SocketAddress(ip: IPAddress(high: 0, low: 0), port: listener.port)
+        let listenAddress = listen[listener.name] ?? SocketAddress(ip: IPAddress(high: 0, low: 0), port: listener.port)
         var others = virtualAddresses.map {
             ("virtual address \($0)", SocketAddress(ip: $0, port: listener.port))
         }
         if listen[listener.name] == nil { others = [] }
         if let address = admin.numericAddress { others.append(("admin address", address)) }
-        if let raft = ownPeer?.raft.numericAddress { others.append(("raft address", raft)) }
-        return others.filter { own.overlaps($0.1) }.map { what, _ in
-            "listen.\(listener.name): \(own) is already used by the \(what); use another address or port"
+        if let raft = localPeer?.raft.numericAddress { others.append(("raft address", raft)) }
+        return others.filter { listenAddress.overlaps($0.1) }.map { owner, _ in
+            "listen.\(listener.name): \(listenAddress) is already used by the \(owner); use another address or port"
         }
     }
 }

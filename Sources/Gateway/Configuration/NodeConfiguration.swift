@@ -93,8 +93,8 @@ package struct NodeConfiguration: Equatable, Sendable {
         adminTLS: Bool = false, peers: [Peer],
         join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
         virtualAddress: VirtualAddressProvider = .none, timing: TimingProfile = .lan,
-        moveTimeout: Nanoseconds = Self.standardMoveTimeout,
-        upgradeTimeout: Nanoseconds = Self.standardUpgradeTimeout, movesConnections: Bool = true,
+        moveTimeout: Nanoseconds = Self.defaultMoveTimeout,
+        upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
         workers: Int? = nil, engine: EngineKind = .auto, limits: NodeLimits = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
@@ -132,10 +132,10 @@ package struct NodeConfiguration: Equatable, Sendable {
 
     /// The maximum number of voters. More voters would slow every write and hardly improve availability.
     package static let maximumPeers = 7
-    package static let nodeIDs = 1...65535
-    package static let standardMoveTimeout = Nanoseconds.seconds(2)
-    package static let standardUpgradeTimeout = Nanoseconds.seconds(3600)
-    package static let longestMoveTimeout = Nanoseconds.seconds(60)
+    package static let nodeIDRange = 1...65535
+    package static let defaultMoveTimeout = Nanoseconds.seconds(2)
+    package static let defaultUpgradeTimeout = Nanoseconds.seconds(3600)
+    package static let maxMoveTimeout = Nanoseconds.seconds(60)
 
     package struct ScalingHook: Equatable, Sendable {
         /// The path of the scaling hook's program, resolved like `dataDirectory`.
@@ -149,7 +149,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         }
     }
 
-    package var ownPeer: Peer? { peers.first { $0.id == node.id } }
+    package var localPeer: Peer? { peers.first { $0.id == node.id } }
 }
 
 /// The mechanism by which a node claims and releases virtual addresses.

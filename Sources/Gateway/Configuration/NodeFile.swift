@@ -9,25 +9,28 @@ extension NodeConfiguration {
     /// directory of `file`.
     package static func read(_ bytes: [UInt8], file: String) throws(ConfigurationProblems) -> NodeConfiguration {
         var configuration = try schema.read(bytes, file: file)
-        configuration.dataDirectory = path(configuration.dataDirectory, besides: file)
-        configuration.encryptionKey = configuration.encryptionKey.map { path($0, besides: file) }
-        configuration.gatewayFile = configuration.gatewayFile.map { path($0, besides: file) }
-        configuration.adminToken = configuration.adminToken.map { path($0, besides: file) }
+        configuration.dataDirectory = resolve(configuration.dataDirectory, relativeTo: file)
+        configuration.encryptionKey = configuration.encryptionKey.map { resolve($0, relativeTo: file) }
+        configuration.gatewayFile = configuration.gatewayFile.map { resolve($0, relativeTo: file) }
+        configuration.adminToken = configuration.adminToken.map { resolve($0, relativeTo: file) }
         if case .exec(var hook) = configuration.virtualAddress {
-            hook.command = path(hook.command, besides: file)
+            hook.command = resolve(hook.command, relativeTo: file)
             configuration.virtualAddress = .exec(hook)
         }
-        if let hook = configuration.scalingHook { configuration.scalingHook?.path = path(hook.path, besides: file) }
+        if let hook = configuration.scalingHook {
+            configuration.scalingHook?.path = resolve(hook.path, relativeTo: file)
+        }
         if case .unix(let socket) = configuration.admin {
-            configuration.admin = .unix(path: path(socket, besides: file))
+            configuration.admin = .unix(path: resolve(socket, relativeTo: file))
         }
         if let files = configuration.certificate {
             configuration.certificate = NodeCertificateFiles(
-                authority: path(files.authority, besides: file), certificate: path(files.certificate, besides: file),
-                key: path(files.key, besides: file))
+                authority: resolve(files.authority, relativeTo: file),
+                certificate: resolve(files.certificate, relativeTo: file),
+                key: resolve(files.key, relativeTo: file))
         }
         if case .file(let log) = configuration.accessLog?.destination {
-            configuration.accessLog?.destination = .file(path: path(log, besides: file))
+            configuration.accessLog?.destination = .file(path: resolve(log, relativeTo: file))
         }
         return configuration
     }
@@ -43,7 +46,7 @@ extension NodeConfiguration {
             default: [:],
             "Address and port to listen on for each listener, keyed by name. Default: all addresses of the machine."),
         .optional(
-            "admin", .ownAdminEndpoint, default: standardAdmin,
+            "admin", .localAdminAddress, default: defaultAdminAddress,
             "Address of the admin API and dashboard."),
         adminSocketField,
         .optional(
@@ -94,25 +97,25 @@ extension NodeConfiguration {
         scalingHookField, nameServersField,
         .optional("logLevel", .choice, default: LogLevelKeyword.info, "Minimum level of log messages."),
         logFormatField,
-        make: NodeConfiguration.assembled
+        make: NodeConfiguration.assemble
     )
 
     /// The keys of the node file, plus the rules that check the admin API's address and authentication.
-    private static let placed: Schema<NodeConfiguration> =
+    private static let withAdminRules: Schema<NodeConfiguration> =
         fields
         .rule(
             at: "admin", { $0.adminToken != nil || $0.adminTLS || $0.admin.isLocal },
-            wrong: "other machines can reach this address, but the admin API has no authentication",
-            right: "use a loopback address, or set adminTls: true or adminToken"
+            message: "other machines can reach this address, but the admin API has no authentication",
+            hint: "use a loopback address, or set adminTls: true or adminToken"
         )
         .rule(
             at: "adminTls", { !$0.adminTLS || $0.certificate != nil },
-            wrong: "needs a certificate and a CA",
-            right: "set nodeCertificate; `gwnode certificates` creates the files"
+            message: "needs a certificate and a CA",
+            hint: "set nodeCertificate; `gwnode certificates` creates the files"
         )
         .rule(
             at: "adminTls", { !$0.adminTLS || $0.admin.numericAddress != nil },
-            wrong: "the admin API uses a Unix socket, which file permissions protect", right: "remove it"
+            message: "the admin API uses a Unix socket, which file permissions protect", hint: "remove it"
         )
         .rule(
             at: "adminSocket",
@@ -122,19 +125,19 @@ extension NodeConfiguration {
                 case .unix: true
                 }
             },
-            wrong: "the admin API does not use a Unix socket",
-            right: "set admin: \"unix:/run/gwnode/admin.sock\", or remove it"
+            message: "the admin API does not use a Unix socket",
+            hint: "set admin: \"unix:/run/gwnode/admin.sock\", or remove it"
         )
 
     package static let schema: Schema<NodeConfiguration> =
-        placed
+        withAdminRules
         .rule(
-            at: "node", { $0.ownPeer?.name ?? $0.node.name == $0.node.name },
-            wrong: "the peer with this id has another name", right: "use the same id and name here and among the peers"
+            at: "node", { $0.localPeer?.name ?? $0.node.name == $0.node.name },
+            message: "the peer with this id has another name", hint: "use the same id and name here and among the peers"
         )
         .rule(
             at: "join", { !$0.join || $0.peers.count > 1 },
-            wrong: "peers lists no other node to join", right: "add the current voters to peers")
+            message: "peers lists no other node to join", hint: "add the current voters to peers")
 
     private static let adminSocketField: SchemaField<AdminSocketPermissions?> = .optional(
         "adminSocket", .adminSocket, "Permissions of the admin API's Unix socket.")
@@ -155,11 +158,11 @@ extension NodeConfiguration {
         "DNS servers that resolve the names of backends and peers. Default: those in /etc/resolv.conf.")
 
     private static let moveTimeoutField: SchemaField<Nanoseconds> = .optional(
-        "moveTimeout", .duration(from: .zero, to: longestMoveTimeout), default: standardMoveTimeout,
+        "moveTimeout", .duration(from: .zero, to: maxMoveTimeout), default: defaultMoveTimeout,
         "Time that requests in flight get to finish before a planned move of the virtual addresses.")
 
     private static let upgradeTimeoutField: SchemaField<Nanoseconds> = .optional(
-        "upgradeTimeout", .duration(from: .zero, to: .seconds(86_400)), default: standardUpgradeTimeout,
+        "upgradeTimeout", .duration(from: .zero, to: .seconds(86_400)), default: defaultUpgradeTimeout,
         "After an upgrade, time for the old process to finish what the new one cannot take over: WebSockets "
             + "and requests in flight.")
 
@@ -167,14 +170,14 @@ extension NodeConfiguration {
         "logFormat", .choice, default: LogFormat.text,
         "Format of log messages. \"logfmt\" and \"json\" are machine-readable.")
 
-    private static let standardAdmin = AdminAddress.tcp(HostPort(host: "127.0.0.1", port: 8091))
+    private static let defaultAdminAddress = AdminAddress.tcp(HostPort(host: "127.0.0.1", port: 8091))
 
-    private static func path(_ path: String, besides file: String) -> String {
+    private static func resolve(_ path: String, relativeTo file: String) -> String {
         guard !path.hasPrefix("/"), let slash = file.lastIndex(of: "/") else { return path }
         return file[...slash] + path
     }
 
-    private static func assembled(
+    private static func assemble(
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminAddress,
         adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, peers: [Peer], join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
@@ -223,14 +226,16 @@ extension Schema where Value == NodeConfiguration.Peer {
         .required("id", .nodeID.distinct(), "Numeric ID of the node."),
         .required("name", .name.distinct(), "Name of the node."),
         .required("raft", .hostPort.distinct(), "Address on which the node listens for traffic from the other nodes."),
-        .required("admin", .adminEndpoint.distinctAddress, "Address of the node's admin API."),
+        .required("admin", .peerAdminAddress.distinctAddress, "Address of the node's admin API."),
         make: NodeConfiguration.Peer.init
     ).rule(
-        at: "admin", { .tcp($0.raft) != $0.admin }, wrong: "the same as the raft address", right: "use another port")
+        at: "admin", { .tcp($0.raft) != $0.admin }, message: "the same as the raft address", hint: "use another port")
 }
 
 extension Schema where Value == NodeID {
-    fileprivate static var nodeID: Schema { Schema<Int>.integer(NodeConfiguration.nodeIDs).map { NodeID(UInt64($0)) } }
+    fileprivate static var nodeID: Schema {
+        Schema<Int>.integer(NodeConfiguration.nodeIDRange).map { NodeID(UInt64($0)) }
+    }
 }
 
 private enum LogLevelKeyword: String, CaseIterable {

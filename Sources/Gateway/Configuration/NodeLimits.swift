@@ -11,7 +11,7 @@ package struct NodeLimits: Equatable, Sendable {
 
     package init(
         connections: Int = 65_536, backendConnections: Int = 65_536, backlog: Int = 4096,
-        cacheBytes: Int = ResponseCache.standardBytes
+        cacheBytes: Int = ResponseCache.defaultMemoryLimit
     ) {
         self.connections = connections
         self.backendConnections = backendConnections
@@ -28,7 +28,7 @@ extension ProxyLimits {
     package init(_ limits: NodeLimits, workers: Int) {
         self.init(
             clients: limits.connections,
-            upstreamConnections: (limits.backendConnections + workers - 1) / workers,
+            backendConnections: (limits.backendConnections + workers - 1) / workers,
             idlePerBackend: ProxyLimits.standard.idlePerBackend, backlog: Int32(limits.backlog))
     }
 }

@@ -2,16 +2,16 @@
 enum OtherGatewayKeyHints {
     /// Returns the hint for another gateway's key, or nil if the key is not one or looks like a misspelling of a key in
     /// `known`.
-    static func advice(for key: String, among known: [String]) -> String? {
-        guard let answer = table[key.lowercased().filter { $0 != "_" && $0 != "-" }],
+    static func hint(for key: String, among known: [String]) -> String? {
+        guard let found = table[key.lowercased().filter { $0 != "_" && $0 != "-" }],
             SpellingCorrector.closest(to: key, among: known) == nil
         else { return nil }
-        return answer
+        return found
     }
 
     /// The hints, indexed by the other gateway's key in lowercase without `_` and `-`.
     private static let table: [String: String] = {
-        let answers: [(keys: [String], answer: String)] = [
+        let hints: [(keys: [String], answer: String)] = [
             (["files", "root", "static"], "gwnode serves no files; route to an upstream that does"),
             (["server", "servers", "frontend", "frontends", "entrypoints", "bind"], "configure ports in listeners"),
             (["location", "locations", "rules", "routers", "handle", "virtualhosts"], "configure paths in routes"),
@@ -23,13 +23,19 @@ enum OtherGatewayKeyHints {
             ),
             (["services", "clusters"], "configure groups of servers in upstreams"),
             (["targets", "loadassignment", "endpoints"], "list an upstream's servers in backends"),
-            (["loadbalancer", "balance", "lbpolicy", "strategy", "policy"], "configure load balancing in an upstream's algorithm"),
+            (
+                ["loadbalancer", "balance", "lbpolicy", "strategy", "policy"],
+                "configure load balancing in an upstream's algorithm"
+            ),
             (["ip", "url"], "set a backend's address, such as 192.0.2.10:8080"),
             (
                 ["healthcheck", "healthchecks", "check", "httpchk"],
                 "configure checks in an upstream's health, such as { type: \"http\", path: \"/health\" }"
             ),
-            (["ssl", "https", "sslcertificate", "certificate"], "configure HTTPS and certificates in a listener's tls"),
+            (
+                ["ssl", "https", "sslcertificate", "certificate"],
+                "configure HTTPS and certificates in a listener's tls"
+            ),
             (["listen"], "set a listener's port; set a node's addresses in listen in its node file"),
             (
                 ["maxfails", "outlierdetection", "circuitbreaker", "passive"],
@@ -56,6 +62,6 @@ enum OtherGatewayKeyHints {
             (["whitelist", "ipwhitelist", "ipallowlist", "iprestriction"], "set allow or deny on a route"),
             (["middlewares", "plugins", "filters"], "share settings between routes with policies"),
         ]
-        return Dictionary(answers.flatMap { entry in entry.keys.map { ($0, entry.answer) } }) { first, _ in first }
+        return Dictionary(hints.flatMap { entry in entry.keys.map { ($0, entry.answer) } }) { first, _ in first }
     }()
 }

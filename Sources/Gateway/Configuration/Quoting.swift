@@ -2,8 +2,8 @@ import Posix
 
 /// Quotes text from a file for safe display, truncating long text and escaping control characters.
 func quoted(_ text: String) -> String {
-    let shown = text.unicodeScalars.prefix(60).map { $0 == "\"" ? "\\\"" : printable(String($0)) }
-    return "\"\(shown.joined())\(shown.count < text.unicodeScalars.count ? "…" : "")\""
+    let visible = text.unicodeScalars.prefix(60).map { $0 == "\"" ? "\\\"" : printable(String($0)) }
+    return "\"\(visible.joined())\(visible.count < text.unicodeScalars.count ? "…" : "")\""
 }
 
 extension Unicode.Scalar {

@@ -26,13 +26,13 @@ package struct RateLimit: Equatable, Sendable {
     /// A number of requests per period, with a burst allowance.
     package struct Rate: Equatable, Sendable {
         package var requests: Int
-        package var span: Nanoseconds
+        package var period: Nanoseconds
         /// The maximum number of requests that may arrive at once.
         package var burst: Int
 
-        package init(requests: Int, span: Nanoseconds, burst: Int? = nil) {
+        package init(requests: Int, period: Nanoseconds, burst: Int? = nil) {
             self.requests = requests
-            self.span = span
+            self.period = period
             self.burst = burst ?? requests
         }
     }
@@ -42,17 +42,17 @@ package struct RateLimit: Equatable, Sendable {
     package var rate: Rate?
     /// The maximum number of requests in flight on each node, or nil for no limit.
     package var concurrent: Int?
-    package var subject: KeySource
+    package var keySource: KeySource
     /// Whether the limit only counts the requests that it would reject, without rejecting them.
     package var isDryRun: Bool
 
     package init(
-        name: String, rate: Rate?, concurrent: Int? = nil, by subject: KeySource = .address, isDryRun: Bool = false
+        name: String, rate: Rate?, concurrent: Int? = nil, by keySource: KeySource = .address, isDryRun: Bool = false
     ) {
         self.name = name
         self.rate = rate
         self.concurrent = concurrent
-        self.subject = subject
+        self.keySource = keySource
         self.isDryRun = isDryRun
     }
 }

@@ -11,13 +11,16 @@ extension SchemaField where Value == [RateLimit] {
 }
 
 /// The maximum `burst` of a rate limit, as a multiple of `requests`. Anything larger would no longer be a burst.
-private let longestBurst = 100
+private let maxBurstFactor = 100
 
 extension Schema where Value == RateLimit {
     fileprivate static let rateLimit = object(
         .required("name", .name.distinct(), "Name of the limit. Routes that use the same limit share its count."),
-        .optional("requests", Schema<Int>.integer(1...1_000_000), "Number of requests allowed in each period (see per). Excess requests get 429.")
-            .example("100"),
+        .optional(
+            "requests", Schema<Int>.integer(1...1_000_000),
+            "Number of requests allowed in each period (see per). Excess requests get 429."
+        )
+        .example("100"),
         .optional(
             "per", Schema<Nanoseconds>.duration(from: .seconds(1), to: .seconds(86_400)),
             default: Nanoseconds.seconds(1), "Period to which requests applies."
@@ -31,7 +34,7 @@ extension Schema where Value == RateLimit {
             "Maximum concurrent requests per node. Excess requests get 429. Default: no limit."
         ).example("5"),
         .optional(
-            "by", Schema<RateLimit.KeySource>.limitSubject, default: RateLimit.KeySource.address,
+            "by", Schema<RateLimit.KeySource>.rateLimitKeySource, default: RateLimit.KeySource.address,
             "What to count requests by: \"address\" (a /64 for IPv6), \"consumer\", \"route\" or \"header:NAME\". "
                 + "Requests without a consumer or the header are counted by address."
         ).example("\"header:X-Tenant\""),
@@ -40,26 +43,27 @@ extension Schema where Value == RateLimit {
         ).example("true"),
         make: make
     ).rule(
-        { $0.rate != nil || $0.concurrent != nil }, wrong: "there is no limit", right: "set requests or concurrent"
+        { $0.rate != nil || $0.concurrent != nil }, message: "there is no limit", hint: "set requests or concurrent"
     ).rule(
-        at: "burst", { limit in limit.rate.map { $0.burst <= $0.requests * longestBurst } ?? true },
-        wrong: "more than \(longestBurst) times requests", right: "use a smaller burst")
+        at: "burst", { limit in limit.rate.map { $0.burst <= $0.requests * maxBurstFactor } ?? true },
+        message: "more than \(maxBurstFactor) times requests", hint: "use a smaller burst")
 
     @Sendable
     private static func make(
-        name: String, requests: Int?, span: Nanoseconds, burst: Int?, concurrent: Int?, subject: RateLimit.KeySource,
+        name: String, requests: Int?, period: Nanoseconds, burst: Int?, concurrent: Int?,
+        keySource: RateLimit.KeySource,
         isDryRun: Bool
     ) -> RateLimit {
         RateLimit(
-            name: name, rate: requests.map { RateLimit.Rate(requests: $0, span: span, burst: burst) },
-            concurrent: concurrent, by: subject, isDryRun: isDryRun)
+            name: name, rate: requests.map { RateLimit.Rate(requests: $0, period: period, burst: burst) },
+            concurrent: concurrent, by: keySource, isDryRun: isDryRun)
     }
 }
 
 extension Schema where Value == RateLimit.KeySource {
-    fileprivate static var limitSubject: Schema {
-        let noun = "\"address\", \"consumer\", \"route\" or \"header:NAME\""
-        return text(noun) { text throws(SchemaValueError) in
+    fileprivate static var rateLimitKeySource: Schema {
+        let expected = "\"address\", \"consumer\", \"route\" or \"header:NAME\""
+        return text(expected) { text throws(SchemaValueError) in
             let header = "header:"
             if text.hasPrefix(header) {
                 let name = String(text.dropFirst(header.count))
@@ -70,7 +74,7 @@ extension Schema where Value == RateLimit.KeySource {
             case "address": return .address
             case "route": return .route
             case "consumer": return .consumer
-            case _: throw SchemaValueError(wrong: "\(quoted(text)) is unknown", right: "use \(noun)")
+            case _: throw SchemaValueError(message: "\(quoted(text)) is unknown", hint: "use \(expected)")
             }
         }
     }
@@ -78,7 +82,7 @@ extension Schema where Value == RateLimit.KeySource {
 
 extension GatewayConfiguration {
     /// Whether no route has more than one concurrency limit. A request can track only one concurrency slot.
-    var haveRoutesOneConcurrentLimit: Bool {
+    var hasAtMostOneConcurrencyLimitPerRoute: Bool {
         let names = Set(rateLimits.lazy.filter { $0.concurrent != nil }.map(\.name))
         return routes.allSatisfy { route in route.behavior.rateLimits.count { names.contains($0) } <= 1 }
     }

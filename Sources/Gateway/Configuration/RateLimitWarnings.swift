@@ -1,17 +1,17 @@
 extension GatewayConfiguration {
     /// Warnings about rate limits that count by a header that a route strips. On such a route, the limit counts by
     /// client address instead.
-    package var limitsByRemovedHeaders: [String] {
+    package var strippedRateLimitHeaderWarnings: [String] {
         rateLimits.compactMap { limit in
-            guard case .header(let name) = limit.subject else { return nil }
+            guard case .header(let name) = limit.keySource else { return nil }
             let causes = routes.lazy.filter { $0.behavior.rateLimits.contains(limit.name) }.compactMap { route in
-                removal(of: name, by: route.behavior).map { "on route \(route.label), because \($0)" }
+                reasonForStripping(of: name, by: route.behavior).map { "on route \(route.label), because \($0)" }
             }
             return causes.first.map { "rate limit \(limit.name) counts by address instead of \(name) \($0)" }
         }
     }
 
-    private func removal(of name: String, by behavior: RouteBehavior) -> String? {
+    private func reasonForStripping(of name: String, by behavior: RouteBehavior) -> String? {
         func isAmong(_ names: [String]) -> Bool { names.contains { $0.lowercased() == name.lowercased() } }
         let edits = behavior.requestHeaders
         let identity = behavior.auth.isEmpty ? [] : AccessRules.consumerHeaders
@@ -25,7 +25,7 @@ extension GatewayConfiguration {
             return "only an auth provider may set that header; add it to requestHeaders.keep"
         }
         let trustsProxies = !clients.trustedProxies.isEmpty && clients.forwardedField == .xForwardedFor
-        guard KnownField.named(name) == .proxyStatement, !trustsProxies else { return nil }
+        guard KnownField.named(name) == .proxyAsserted, !trustsProxies else { return nil }
         return "only trusted proxies may send that header; set clients.trustedProxies"
     }
 }

@@ -2,11 +2,11 @@ import Posix
 
 extension Schema where Value == RetryPolicy {
     static let retryPolicy = object(
-        statuses, callStatuses, tryTimeout,
-        pause(
+        statuses, Self.grpcStatuses, tryTimeout,
+        delayField(
             "backoff", upTo: .seconds(10), default: Value.standard.backoff,
             "Maximum delay before the second retry. The first retry is immediate. Delays are random (jitter)."),
-        pause(
+        delayField(
             "maximumBackoff", upTo: .seconds(60), default: Value.standard.maximumBackoff,
             "The delay doubles with each retry, up to this value."),
         .integer(
@@ -19,21 +19,22 @@ extension Schema where Value == RetryPolicy {
             "hedgeDelay", Schema<Nanoseconds>.duration(from: .zero, to: .seconds(60)),
             "If a GET or HEAD has no response after this time, also send it to a second backend and use the "
                 + "first response. Counts against the retry budget. \"0s\" or unset: no hedging."),
-        pause(
+        delayField(
             "waitForBackend", upTo: .seconds(60), default: Value.standard.waitForBackend,
             "How long a request waits if no backend is reachable. Applies to the first 5 s of an outage. "
                 + "\"0s\": fail immediately."
         ).since(.second),
-        make: { statuses, calls, tryTimeout, backoff, maximumBackoff, percent, minimum, hedgeDelay, waitForBackend in
+        make: {
+            statuses, grpcStatuses, tryTimeout, backoff, maximumBackoff, percent, minimum, hedgeDelay, waitForBackend in
             RetryPolicy(
-                statuses: statuses, callStatuses: calls, tryTimeout: tryTimeout, backoff: backoff,
+                statuses: statuses, grpcStatuses: grpcStatuses, tryTimeout: tryTimeout, backoff: backoff,
                 maximumBackoff: maximumBackoff,
                 budget: RetryBudget.Settings(percent: percent, minimumPerSecond: minimum), hedgeDelay: hedgeDelay,
                 waitForBackend: waitForBackend)
         }
     ).rule(
-        at: "backoff", { $0.backoff <= $0.maximumBackoff }, wrong: "longer than maximumBackoff",
-        right: "use at most maximumBackoff")
+        at: "backoff", { $0.backoff <= $0.maximumBackoff }, message: "longer than maximumBackoff",
+        hint: "use at most maximumBackoff")
 
     private static var statuses: SchemaField<ServerErrorStatusSet> {
         .optional(
@@ -41,9 +42,9 @@ extension Schema where Value == RetryPolicy {
             "Status codes that trigger a retry on another backend. Applies only to idempotent requests.")
     }
 
-    private static var callStatuses: SchemaField<GRPCStatusSet> {
+    private static var grpcStatuses: SchemaField<GRPCStatusSet> {
         .optional(
-            "grpcStatuses", .callStatuses, default: Value.standard.callStatuses,
+            "grpcStatuses", .grpcStatuses, default: Value.standard.grpcStatuses,
             "gRPC statuses that trigger a retry on another backend, if the backend has sent nothing else."
         ).since(.second)
     }
@@ -55,10 +56,10 @@ extension Schema where Value == RetryPolicy {
                 + "Default: timeouts.response.")
     }
 
-    private static func pause(
-        _ key: String, upTo longest: Nanoseconds, default standard: Nanoseconds, _ documentation: String
+    private static func delayField(
+        _ key: String, upTo maximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
-        .optional(key, .duration(from: .zero, to: longest), default: standard, documentation)
+        .optional(key, .duration(from: .zero, to: maximum), default: defaultValue, documentation)
     }
 }
 
@@ -75,14 +76,14 @@ extension Schema where Value == EjectionPolicy {
         .integer(
             "minimumRequests", 1...1_000_000, default: Value.standard.minimumRequests,
             "Minimum number of requests per interval for a backend's error rate to be evaluated."),
-        time(
+        durationField(
             "interval", from: .seconds(1), to: .seconds(3600), default: Value.standard.interval,
             "Period over which error rates are compared."),
-        time(
+        durationField(
             "time", to: .seconds(3600), default: Value.standard.time,
             "Duration of the first ejection. The second in a row lasts twice as long, the third three times, and so on."
         ),
-        time(
+        durationField(
             "maximumTime", to: .seconds(86_400), default: Value.standard.maximumTime,
             "Maximum duration of an ejection."),
         .integer(
@@ -95,20 +96,20 @@ extension Schema where Value == EjectionPolicy {
                 time: time, maximumTime: maximumTime, maximumPercent: maximumPercent)
         }
     ).rule(
-        at: "time", { $0.time <= $0.maximumTime }, wrong: "longer than maximumTime", right: "use at most maximumTime")
+        at: "time", { $0.time <= $0.maximumTime }, message: "longer than maximumTime", hint: "use at most maximumTime")
 
-    private static func time(
-        _ key: String, from shortest: Nanoseconds = .milliseconds(100), to longest: Nanoseconds,
-        default standard: Nanoseconds, _ documentation: String
+    private static func durationField(
+        _ key: String, from lowerBound: Nanoseconds = .milliseconds(100), to maximum: Nanoseconds,
+        default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
-        .optional(key, .duration(from: shortest, to: longest), default: standard, documentation)
+        .optional(key, .duration(from: lowerBound, to: maximum), default: defaultValue, documentation)
     }
 }
 
 extension Schema where Value == LoadLimits {
     static let loadLimits = object(
-        limit("requests", "Maximum concurrent requests per node to the whole upstream. Default: no limit."),
-        limit("requestsPerBackend", "Maximum concurrent requests per node to each backend. Default: no limit."),
+        limitField("requests", "Maximum concurrent requests per node to the whole upstream. Default: no limit."),
+        limitField("requestsPerBackend", "Maximum concurrent requests per node to each backend. Default: no limit."),
         .integer(
             "queue", 0...100_000, default: Value.standard.queue,
             "Maximum requests per node that wait for a free slot or a reachable backend. Excess requests get 503."),
@@ -120,7 +121,7 @@ extension Schema where Value == LoadLimits {
                 requests: requests, requestsPerBackend: requestsPerBackend, queue: queue, queueTimeout: queueTimeout)
         })
 
-    private static func limit(_ key: String, _ documentation: String) -> SchemaField<Int?> {
+    private static func limitField(_ key: String, _ documentation: String) -> SchemaField<Int?> {
         .optional(key, Schema<Int>.integer(1...1_000_000), documentation)
     }
 }
@@ -135,9 +136,9 @@ extension SchemaField where Value == Nanoseconds {
 
 extension SchemaField where Value == Int {
     fileprivate static func integer(
-        _ key: String, _ range: ClosedRange<Int>, default standard: Int, _ documentation: String
+        _ key: String, _ range: ClosedRange<Int>, default defaultValue: Int, _ documentation: String
     ) -> SchemaField {
-        .optional(key, .integer(range), default: standard, documentation)
+        .optional(key, .integer(range), default: defaultValue, documentation)
     }
 }
 
@@ -149,7 +150,7 @@ extension Schema where Value == ServerErrorStatusSet {
 }
 
 extension Schema where Value == GRPCStatusSet {
-    static var callStatuses: Schema {
+    static var grpcStatuses: Schema {
         let member = Schema<Value.Member>.choice.distinct(by: \.rawValue)
         return Schema<[Value.Member]>.array(of: member, count: 0...Value.Member.allCases.count).map(
             write: { "\($0.members.map(\.rawValue))" }, { GRPCStatusSet($0) })

@@ -4,20 +4,20 @@
 extension GatewayConfiguration {
     /// Returns a problem for each route path that looks like a pattern, in file order. `bytes` is the source text of
     /// this configuration.
-    package func misreadPaths(in bytes: [UInt8], file: String) -> [ConfigurationProblem] {
+    package func patternLikePathProblems(in bytes: [UInt8], file: String) -> [ConfigurationProblem] {
         guard self.routes.contains(where: { $0.paths.contains { Self.prefix(meantBy: $0) != nil } }),
             case .object(let members)? = (try? JSON5Parser.parse(bytes))?.content,
-            case .array(let written)? = members.first(where: { $0.key == "routes" })?.value.content
+            case .array(let routeNodes)? = members.first(where: { $0.key == "routes" })?.value.content
         else { return [] }
         let source = SourceText(file: file, bytes: bytes)
-        return written.enumerated().flatMap { index, route -> [ConfigurationProblem] in
+        return routeNodes.enumerated().flatMap { index, route -> [ConfigurationProblem] in
             guard let value = route["path"] else { return [] }
             return (value.elements ?? [value]).compactMap { value in
                 guard let path = value.string, let prefix = Self.prefix(meantBy: path) else { return nil }
                 return source.problem(
                     at: value.offset, path: "routes[\(index)].path",
-                    wrong: "\(quoted(path)) is not a pattern here and would match almost nothing",
-                    right: "use \(quoted(prefix)): a path also matches everything below it")
+                    message: "\(quoted(path)) is not a pattern here and would match almost nothing",
+                    hint: "use \(quoted(prefix)): a path also matches everything below it")
             }
         }
     }

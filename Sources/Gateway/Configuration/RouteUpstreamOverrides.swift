@@ -23,7 +23,7 @@ package struct RouteUpstreamOverrides: Hashable, Sendable {
     /// A route's overrides of `RetryPolicy`. The retry budget protects the backends, so a route cannot override it.
     package struct Retries: Hashable, Sendable {
         package var statuses: ServerErrorStatusSet?
-        package var callStatuses: GRPCStatusSet?
+        package var grpcStatuses: GRPCStatusSet?
         package var tryTimeout: Nanoseconds?
         package var backoff: Nanoseconds?
         package var maximumBackoff: Nanoseconds?
@@ -31,12 +31,12 @@ package struct RouteUpstreamOverrides: Hashable, Sendable {
         package var waitForBackend: Nanoseconds?
 
         package init(
-            statuses: ServerErrorStatusSet? = nil, callStatuses: GRPCStatusSet? = nil, tryTimeout: Nanoseconds? = nil,
+            statuses: ServerErrorStatusSet? = nil, grpcStatuses: GRPCStatusSet? = nil, tryTimeout: Nanoseconds? = nil,
             backoff: Nanoseconds? = nil, maximumBackoff: Nanoseconds? = nil, hedgeDelay: Nanoseconds? = nil,
             waitForBackend: Nanoseconds? = nil
         ) {
             self.statuses = statuses
-            self.callStatuses = callStatuses
+            self.grpcStatuses = grpcStatuses
             self.tryTimeout = tryTimeout
             self.backoff = backoff
             self.maximumBackoff = maximumBackoff
@@ -69,7 +69,7 @@ extension UpstreamTimeouts {
 extension RetryPolicy {
     func overridden(by route: RouteUpstreamOverrides.Retries) -> RetryPolicy {
         RetryPolicy(
-            statuses: route.statuses ?? statuses, callStatuses: route.callStatuses ?? callStatuses,
+            statuses: route.statuses ?? statuses, grpcStatuses: route.grpcStatuses ?? grpcStatuses,
             tryTimeout: route.tryTimeout ?? tryTimeout,
             backoff: route.backoff ?? backoff, maximumBackoff: route.maximumBackoff ?? maximumBackoff, budget: budget,
             hedgeDelay: route.hedgeDelay ?? hedgeDelay, waitForBackend: route.waitForBackend ?? waitForBackend)

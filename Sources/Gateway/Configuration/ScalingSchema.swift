@@ -1,16 +1,16 @@
 import Posix
 
 extension Schema where Value == ScalingPolicy {
-    static let scaling: Schema = parts.rule(
-        { $0 != nil }, wrong: "needs exactly one target", right: "set either requestsPerBackend or latency"
+    static let scaling: Schema = fieldsSchema.rule(
+        { $0 != nil }, message: "needs exactly one target", hint: "set either requestsPerBackend or latency"
     )
     .map { $0! }
-    .rule(at: "maximum", { $0.minimum <= $0.maximum }, wrong: "less than minimum", right: "use at least minimum")
+    .rule(at: "maximum", { $0.minimum <= $0.maximum }, message: "less than minimum", hint: "use at least minimum")
 
-    private static let parts = Schema<ScalingPolicy?>.object(
-        requestsPerBackend, latency, minimum, maximum, rise, fall, pause, make: policy)
+    private static let fieldsSchema = Schema<ScalingPolicy?>.object(
+        requestsPerBackend, latency, minimum, maximum, rise, fall, pause, make: makePolicy)
 
-    private static func policy(
+    private static func makePolicy(
         requests: Int?, latency: Nanoseconds?, minimum: Int, maximum: Int, rise: Nanoseconds, fall: Nanoseconds,
         pause: Nanoseconds
     ) -> ScalingPolicy? {
@@ -21,7 +21,8 @@ extension Schema where Value == ScalingPolicy {
         case (nil, nil), (.some, .some): return nil
         }
         return ScalingPolicy(
-            target: target, minimum: minimum, maximum: maximum, rise: rise, fall: fall, pause: pause)
+            target: target, minimum: minimum, maximum: maximum, scaleUpWindow: rise, scaleDownWindow: fall,
+            cooldown: pause)
     }
 
     private static let requestsPerBackend: SchemaField<Int?> = .optional(
@@ -33,10 +34,10 @@ extension Schema where Value == ScalingPolicy {
         "Target for the 90th percentile of response time. Use it instead of requestsPerBackend.")
 
     private static let minimum: SchemaField<Int> = .optional(
-        "minimum", .integer(0...ScalingPolicy.most), default: 1, "Minimum number of backends.")
+        "minimum", .integer(0...ScalingPolicy.maxBackends), default: 1, "Minimum number of backends.")
 
     private static let maximum: SchemaField<Int> = .required(
-        "maximum", .integer(1...ScalingPolicy.most), "Maximum number of backends.")
+        "maximum", .integer(1...ScalingPolicy.maxBackends), "Maximum number of backends.")
 
     private static let rise: SchemaField<Nanoseconds> = .optional(
         "rise", .duration(from: .seconds(1), to: .seconds(3600)), default: .seconds(3),
@@ -53,6 +54,7 @@ extension Schema where Value == ScalingPolicy {
 
 extension SchemaField where Value == ScalingPolicy? {
     static var scaling: SchemaField {
-        .optional("scaling", .scaling, "Autoscaling: derive the desired number of backends from the load. Default: off.")
+        .optional(
+            "scaling", .scaling, "Autoscaling: derive the desired number of backends from the load. Default: off.")
     }
 }

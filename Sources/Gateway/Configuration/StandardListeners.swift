@@ -1,11 +1,11 @@
 /// Expands a top-level `acme` key into the usual HTTP and HTTPS listeners before the schema reads the gateway file.
 enum StandardListeners {
     static func resolve(_ file: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
-        guard case .object(var members) = file.content, let place = members.firstIndex(where: { $0.key == "acme" })
+        guard case .object(var members) = file.content, let index = members.firstIndex(where: { $0.key == "acme" })
         else {
             return file
         }
-        let acme = members.remove(at: place)
+        let acme = members.remove(at: index)
         if file.member("listeners") == nil {
             members.append(JSON5Member(implied: "listeners", listeners(acme)))
         } else {
@@ -22,13 +22,13 @@ enum StandardListeners {
         func value(_ content: JSON5Value.Content) -> JSON5Value {
             JSON5Value(content: content, offset: acme.value.offset, end: acme.value.end)
         }
-        func listener(_ name: String, _ port: Int, _ more: JSON5Member) -> JSON5Value {
+        func listener(_ name: String, _ port: Int, _ extra: JSON5Member) -> JSON5Value {
             let number = JSON5Number(literal: "\(port)", value: Double(port), integer: port)
             return value(
                 .object([
                     JSON5Member(implied: "name", value(.string(name))),
                     JSON5Member(implied: "port", value(.number(number))),
-                    more,
+                    extra,
                 ]))
         }
         return value(

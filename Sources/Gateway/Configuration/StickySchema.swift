@@ -16,9 +16,9 @@ extension Schema where Value == StickySessions? {
                 cookie: cookie, secret: secret, isSecure: secure, sameSite: sameSite, maximumAge: maximumAge)
         }
     ).rule(
-        at: "sameSite", { $0.sameSite != .none || $0.isSecure }, wrong: "browsers refuse \"none\" without secure",
-        right: "add secure: true"
-    ).map { $0 }.orShort(.boolean) { $0 ? StickySessions() : nil }.map(write: { _ in "false" }) { $0 }
+        at: "sameSite", { $0.sameSite != .none || $0.isSecure }, message: "browsers refuse \"none\" without secure",
+        hint: "add secure: true"
+    ).map { $0 }.orShorthand(.boolean) { $0 ? StickySessions() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var secret: SchemaField<String?> {
         .optional(
@@ -52,10 +52,10 @@ extension Schema where Value == StickySessions? {
 
 extension Schema where Value == String {
     fileprivate static var secretText: Schema {
-        let noun = "a string of 16 to 128 bytes"
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a string of 16 to 128 bytes"
+        return text(expected) { text throws(SchemaValueError) in
             guard 16...128 ~= text.utf8.count else {
-                throw SchemaValueError(wrong: "found \(text.utf8.count) bytes", right: "use \(noun)")
+                throw SchemaValueError(message: "found \(text.utf8.count) bytes", hint: "use \(expected)")
             }
             return text
         }

@@ -9,8 +9,8 @@ struct TextReplacement {
 extension [UInt8] {
     func replacing(_ replacements: [TextReplacement]) -> String {
         var result = self
-        for one in replacements.sorted(by: { $0.range.lowerBound > $1.range.lowerBound }) {
-            result.replaceSubrange(one.range, with: one.text.utf8)
+        for replacement in replacements.sorted(by: { $0.range.lowerBound > $1.range.lowerBound }) {
+            result.replaceSubrange(replacement.range, with: replacement.text.utf8)
         }
         return String(decoding: result, as: UTF8.self)
     }
@@ -35,9 +35,9 @@ extension JSON5Value {
 
     /// Returns the replacement that sets this object's `weight`. A missing weight is inserted after `key`, which the
     /// object must have.
-    func replacement(givingWeight weight: Int, behind key: String) -> TextReplacement {
-        if let present = self["weight"] { return TextReplacement(range: present.range, text: "\(weight)") }
-        let place = self[key]?.end ?? end
-        return TextReplacement(range: place..<place, text: ", weight: \(weight)")
+    func replacement(settingWeight weight: Int, after key: String) -> TextReplacement {
+        if let existing = self["weight"] { return TextReplacement(range: existing.range, text: "\(weight)") }
+        let position = self[key]?.end ?? end
+        return TextReplacement(range: position..<position, text: ", weight: \(weight)")
     }
 }

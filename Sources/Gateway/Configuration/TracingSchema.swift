@@ -26,17 +26,17 @@ extension Schema where Value == TracingPolicy {
 
 extension Schema where Value == String {
     fileprivate static var requestIDField: Schema {
-        let noun = "a header name of 1 to 64 letters, digits and hyphens, such as \"X-Request-Id\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a header name of 1 to 64 letters, digits and hyphens, such as \"X-Request-Id\""
+        return text(expected) { text throws(SchemaValueError) in
             let bytes = Array(text.utf8)
             guard 1...64 ~= bytes.count, bytes.allSatisfy({ $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") }) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a header name", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a header name", hint: "use \(expected)")
             }
-            let known = KnownField.classify(bytes.span.bytes, ByteSlice(offset: 0, count: bytes.count))
-            guard known == .unknown || known == .realIP || known == .proxyStatement else {
+            let known = KnownField.classifyPlain(bytes.span.bytes, ByteSlice(offset: 0, count: bytes.count))
+            guard known == .unknown || known == .realIP || known == .proxyAsserted else {
                 throw SchemaValueError(
-                    wrong: "\(quoted(text)) is reserved for another purpose",
-                    right: "use a name such as \"X-Request-Id\"")
+                    message: "\(quoted(text)) is reserved for another purpose",
+                    hint: "use a name such as \"X-Request-Id\"")
             }
             return text
         }

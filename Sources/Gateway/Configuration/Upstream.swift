@@ -34,7 +34,7 @@ package struct Upstream: Equatable, Sendable {
     package init(
         name: String, algorithm: BalancingAlgorithm = .roundRobin, backends: [Backend],
         health: HealthCheck? = .standard, timeouts: UpstreamTimeouts = .standard,
-        retries: Int = Upstream.standardRetries, retry: RetryPolicy = .standard, ejection: EjectionPolicy = .standard,
+        retries: Int = Upstream.defaultRetries, retry: RetryPolicy = .standard, ejection: EjectionPolicy = .standard,
         limits: LoadLimits = .standard, slowStart: Nanoseconds = .zero,
         sticky: StickySessions? = nil, scaling: ScalingPolicy? = nil, proxyProtocol: ProxyHeaderVersion? = nil,
         tls: TLSClientSettings? = nil, version: BackendHTTPVersion = .http1, names: [BackendDNSName] = []
@@ -71,7 +71,7 @@ package struct Upstream: Equatable, Sendable {
             names: Self.names(in: entries))
     }
 
-    package static let standardRetries = 2
+    package static let defaultRetries = 2
 }
 
 /// The HTTP version used with an upstream's backends. The raw value is the keyword in the gateway file.

@@ -26,10 +26,12 @@ extension Schema where Value == Upstream {
             .required(
                 "backends", .array(of: backend, count: 0...GatewayConfiguration.Limit.backendsPerUpstream),
                 "Servers of this upstream, by address or DNS name. More can register through the admin API."),
-            .optional("health", .healthCheck, default: .standard, "Active health checks. A string is the path of an HTTP check."),
+            .optional(
+                "health", .healthCheck, default: .standard,
+                "Active health checks. A string is the path of an HTTP check."),
             .optional("timeouts", .upstreamTimeouts, default: .standard, "Timeouts for requests to the backends."),
             .optional(
-                "retries", .integer(0...10), default: Upstream.standardRetries,
+                "retries", .integer(0...10), default: Upstream.defaultRetries,
                 "Maximum number of times a failed request is retried."),
             .optional("retryPolicy", .retryPolicy, default: .standard, "When and how often requests are retried."),
             .optional(
@@ -50,23 +52,23 @@ extension Schema where Value == Upstream {
             make: Upstream.init
         ).rule(
             at: "protocol", { $0.version == .http1 || $0.proxyProtocol == nil },
-            wrong: "requests of several clients cannot share a connection with a PROXY header",
-            right: "use \"http1\", or remove proxyProtocol")
+            message: "requests of several clients cannot share a connection with a PROXY header",
+            hint: "use \"http1\", or remove proxyProtocol")
     }
 }
 
 extension Schema where Value == UpstreamTimeouts {
     fileprivate static let upstreamTimeouts = object(
-        wait(
+        timeoutField(
             "connect", upTo: .seconds(60), default: Value.standard.connect,
             "Timeout for connecting, including the TLS handshake."),
-        wait(
+        timeoutField(
             "response", upTo: .seconds(3600), default: Value.standard.response,
             "Timeout for the response headers, measured from the end of the request."),
-        wait(
+        timeoutField(
             "idle", upTo: .seconds(3600), default: Value.standard.idle,
             "Maximum time without data while a request or response body is transferred."),
-        wait(
+        timeoutField(
             "keepAlive", upTo: .seconds(3600), default: Value.standard.keepAlive,
             "How long an idle backend connection stays open. Set it below the backend's own idle timeout."),
         total,
@@ -80,9 +82,9 @@ extension Schema where Value == UpstreamTimeouts {
             "Timeout for the whole request, including retries. Default: no limit.")
     }
 
-    private static func wait(
-        _ key: String, upTo longest: Nanoseconds, default standard: Nanoseconds, _ documentation: String
+    private static func timeoutField(
+        _ key: String, upTo maximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
-        .optional(key, .duration(from: .milliseconds(10), to: longest), default: standard, documentation)
+        .optional(key, .duration(from: .milliseconds(10), to: maximum), default: defaultValue, documentation)
     }
 }

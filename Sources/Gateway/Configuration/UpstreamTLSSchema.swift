@@ -28,6 +28,6 @@ extension Schema where Value == TLSClientSettings {
             "minimumVersion", .choice, default: TLSServerSettings.MinimumVersion.tls12, "Minimum TLS version."),
         make: TLSClientSettings.init
     ).rule(
-        at: "authority", { $0.isVerified || $0.authority == nil }, wrong: "has no effect without verify",
-        right: "remove authority, or set verify: true")
+        at: "authority", { $0.verifiesCertificate || $0.authority == nil }, message: "has no effect without verify",
+        hint: "remove authority, or set verify: true")
 }

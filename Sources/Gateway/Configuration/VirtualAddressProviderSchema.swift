@@ -32,7 +32,9 @@ extension Schema where Value == VirtualAddressProvider {
             object(
                 providerField, command, timeout, statusInterval,
                 make: { _, command, timeout, interval in
-                    .exec(AddressHookSettings(command: command, limits: .init(timeout: timeout, statusInterval: interval)))
+                    .exec(
+                        AddressHookSettings(command: command, limits: .init(timeout: timeout, statusInterval: interval))
+                    )
                 })
         case .none: object(providerField, make: { _ in .none })
         }
@@ -68,10 +70,12 @@ extension Schema where Value == VirtualAddressProvider {
 
 extension Schema where Value == String {
     fileprivate static var interfaceName: Schema {
-        let noun = "an interface such as \"eth0\", of 1 to 15 bytes"
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "an interface such as \"eth0\", of 1 to 15 bytes"
+        return text(expected) { text throws(SchemaValueError) in
             guard 1...15 ~= text.utf8.count, text.utf8.allSatisfy({ 0x21...0x7e ~= $0 && $0 != UInt8(ascii: "/") })
-            else { throw SchemaValueError(wrong: "\(quoted(text)) is not an interface name", right: "use \(noun)") }
+            else {
+                throw SchemaValueError(message: "\(quoted(text)) is not an interface name", hint: "use \(expected)")
+            }
             return text
         }
     }

@@ -19,38 +19,39 @@ package struct DNSCacheEntry: Sendable {
 
     /// An endpoint is removed once it has been missing from this many answers or for this long. Some name servers
     /// return only a rotating subset of the addresses.
-    private static let patience = (answers: 3, time: Nanoseconds.seconds(30))
+    private static let removalThreshold = (answers: 3, time: Nanoseconds.seconds(30))
 
     /// Creates an entry that starts with the name's previously known endpoints.
     init(_ endpoints: [DNSEndpoint]) { self.endpoints = endpoints.sorted() }
 
-    mutating func take(_ outcome: DNSLookup.Outcome, at now: Instant) {
+    mutating func update(_ outcome: DNSLookup.Outcome, at now: Instant) {
         switch outcome {
         case .failed(let reason): problem = reason
-        case .found(let found, _, let extent):
+        case .found(let found, _, let completeness):
             (answeredAt, problem) = (now, nil)
-            merge(found, extent, at: now)
+            merge(found, completeness, at: now)
         }
     }
 
-    private mutating func merge(_ found: [DNSEndpoint], _ extent: DNSLookup.Completeness, at now: Instant) {
+    private mutating func merge(_ found: [DNSEndpoint], _ completeness: DNSLookup.Completeness, at now: Instant) {
         let present = Set(found.map(\.address))
         missing = missing.filter { !present.contains($0.key) }
         var remaining = endpoints.filter { !present.contains($0.address) }
-        switch extent {
+        switch completeness {
         case .partial: break
-        case .certain: remaining = []
-        case .whole:
+        case .definitive: remaining = []
+        case .complete:
             for endpoint in remaining {
                 missing[endpoint.address, default: Absence(answers: 0, since: now)].answers += 1
             }
             remaining.removeAll { endpoint in
                 guard let absence = missing[endpoint.address] else { return false }
-                return absence.answers >= Self.patience.answers || now - absence.since >= Self.patience.time
+                return absence.answers >= Self.removalThreshold.answers
+                    || now - absence.since >= Self.removalThreshold.time
             }
         }
         endpoints = Array((found + remaining).sorted().prefix(DNSEndpoint.Limit.endpoints))
-        let kept = Set(endpoints.map(\.address))
-        missing = missing.filter { kept.contains($0.key) }
+        let retained = Set(endpoints.map(\.address))
+        missing = missing.filter { retained.contains($0.key) }
     }
 }

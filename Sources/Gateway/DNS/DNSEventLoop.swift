@@ -18,9 +18,9 @@ package struct DNSSources: Sendable {
     }
 
     fileprivate func read() -> (ResolvConf, HostsFile) {
-        var names = ResolvConf(parsing: (try? readFile(resolverFile, limit: ResolvConf.Limit.bytes)) ?? [])
-        if !servers.isEmpty { names.servers = servers }
-        return (names, HostsFile(parsing: (try? readFile(hostsFile, limit: HostsFile.byteLimit)) ?? []))
+        var resolvConf = ResolvConf(parsing: (try? readFile(resolverFile, limit: ResolvConf.Limit.bytes)) ?? [])
+        if !servers.isEmpty { resolvConf.servers = servers }
+        return (resolvConf, HostsFile(parsing: (try? readFile(hostsFile, limit: HostsFile.maxFileBytes)) ?? []))
     }
 
     fileprivate var fingerprints: [FileFingerprint] { [resolverFile, hostsFile].map(FileFingerprint.init) }
@@ -32,11 +32,11 @@ final class DNSEventLoop {
     private static let timerToken = UInt64.max
     /// The poller token of the wake-up descriptor. Query IDs start at 1, so they cannot collide with it.
     private static let wakeToken: UInt64 = 0
-    private static let filesPause = Nanoseconds.seconds(1)
+    private static let fileCheckInterval = Nanoseconds.seconds(1)
 
     private let sources: DNSSources
     private var fingerprints: [FileFingerprint]
-    private var looksAtFiles: Instant
+    private var nextFileCheck: Instant
     private let poller: Poller
     private let timer: TimerDescriptor
     private(set) var resolver: DNSResolver
@@ -51,7 +51,7 @@ final class DNSEventLoop {
     init(_ sources: DNSSources) throws(SystemError) {
         self.sources = sources
         fingerprints = sources.fingerprints
-        looksAtFiles = .now() + Self.filesPause
+        nextFileCheck = .now() + Self.fileCheckInterval
         let (servers, hosts) = sources.read()
         resolver = DNSResolver(servers: servers, hosts: hosts)
         poller = try Poller()
@@ -66,12 +66,12 @@ final class DNSEventLoop {
 
     func replaceNames(_ names: [DNSName: [DNSEndpoint]]) { perform(resolver.replaceNames(names)) }
 
-    func hurry(_ names: Set<DNSName>) { resolver.hurry(names) }
+    func expedite(_ names: Set<DNSName>) { resolver.expedite(names) }
 
     /// Reloads resolv.conf and the hosts file if they have changed, and sends the queries that are due.
-    func ask() {
+    func sendDueQueries() {
         let now = Instant.now()
-        if now >= looksAtFiles { refreshFiles(at: now) }
+        if now >= nextFileCheck { refreshFiles(at: now) }
         perform(resolver.turn(at: now))
     }
 
@@ -88,10 +88,10 @@ final class DNSEventLoop {
     }
 
     private func refreshFiles(at now: Instant) {
-        looksAtFiles = now + Self.filesPause
-        let present = sources.fingerprints
-        if present == fingerprints { return }
-        fingerprints = present
+        nextFileCheck = now + Self.fileCheckInterval
+        let current = sources.fingerprints
+        if current == fingerprints { return }
+        fingerprints = current
         let (servers, hosts) = sources.read()
         resolver.replaceFiles(servers, hosts)
     }
@@ -100,12 +100,12 @@ final class DNSEventLoop {
         for action in actions {
             switch action {
             case .abandon(let id): exchanges[id] = nil
-            case .ask(let query): ask(query)
+            case .send(let query): start(query)
             }
         }
     }
 
-    private func ask(_ query: DNSResolver.Query) {
+    private func start(_ query: DNSResolver.Query) {
         do throws(SystemError) {
             let running = RunningExchange(try DNSExchange(query))
             try poller.add(running.exchange.descriptor, running.exchange.interest, token: query.id)
@@ -119,12 +119,12 @@ final class DNSEventLoop {
         guard let running = exchanges[id] else { return }
         let before = running.exchange.interest
         switch running.exchange.advance() {
-        case .waits:
+        case .pending:
             let interest = running.exchange.interest
             if interest != before { try? poller.modify(running.exchange.descriptor, interest, token: id) }
-        case .done(let reply):
+        case .done(let response):
             exchanges[id] = nil
-            resolver.finish(id, reply, at: .now())
+            resolver.finish(id, response, at: .now())
         case .failed(let reason):
             exchanges[id] = nil
             resolver.fail(id, reason, at: .now())

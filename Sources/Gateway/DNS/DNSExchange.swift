@@ -6,15 +6,15 @@ import Posix
 /// attacker cannot forge the response.
 struct DNSExchange: ~Copyable {
     enum Progress {
-        case waits
+        case pending
         case done(DNSResponse)
         case failed(String)
     }
 
     /// The size of the receive buffer, which exceeds any DNS response without EDNS.
-    private static let datagramBytes = 4096
+    private static let maxDatagramBytes = 4096
     /// The maximum number of datagrams to read at a time, so that a flood cannot stall the thread.
-    private static let datagrams = 16
+    private static let maxDatagramsPerTurn = 16
 
     private let socket: FileDescriptor
     private let question: DNSQuestion
@@ -46,9 +46,9 @@ struct DNSExchange: ~Copyable {
             let code = Socket.pendingError(socket.raw)
             if code != 0 { return Self.failure(code) }
             let count = retryingOnInterrupt { send(socket.raw, unsent, unsent.count, Int32(MSG_NOSIGNAL)) }
-            if count < 0 { return errno == EAGAIN ? .waits : Self.failure(errno) }
+            if count < 0 { return errno == EAGAIN ? .pending : Self.failure(errno) }
             unsent.removeFirst(count)
-            return .waits
+            return .pending
         }
         return usesTCP ? receiveStream() : receiveDatagrams()
     }
@@ -56,24 +56,24 @@ struct DNSExchange: ~Copyable {
     private static func failure(_ code: Int32) -> Progress { .failed(SystemError.message(for: code).lowercased()) }
 
     private func receiveDatagrams() -> Progress {
-        var buffer = [UInt8](repeating: 0, count: Self.datagramBytes)
-        for _ in 0..<Self.datagrams {
+        var buffer = [UInt8](repeating: 0, count: Self.maxDatagramBytes)
+        for _ in 0..<Self.maxDatagramsPerTurn {
             let count = retryingOnInterrupt { recv(socket.raw, &buffer, buffer.count, 0) }
-            if count < 0 { return errno == EAGAIN ? .waits : Self.failure(errno) }
-            if let reply = DNSResponse(Array(buffer[..<count]), to: question, id: id) { return .done(reply) }
+            if count < 0 { return errno == EAGAIN ? .pending : Self.failure(errno) }
+            if let response = DNSResponse(Array(buffer[..<count]), to: question, id: id) { return .done(response) }
         }
-        return .waits
+        return .pending
     }
 
     private mutating func receiveStream() -> Progress {
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
         let count = retryingOnInterrupt { recv(socket.raw, &buffer, buffer.count, 0) }
-        if count < 0 { return errno == EAGAIN ? .waits : Self.failure(errno) }
+        if count < 0 { return errno == EAGAIN ? .pending : Self.failure(errno) }
         if count == 0 { return .failed("closed the connection") }
         received += buffer[..<count]
-        guard received.count >= 2 else { return .waits }
+        guard received.count >= 2 else { return .pending }
         let length = Int(received[0]) << 8 | Int(received[1])
-        guard received.count >= 2 + length else { return .waits }
+        guard received.count >= 2 + length else { return .pending }
         return DNSResponse(Array(received[2..<2 + length]), to: question, id: id).map { .done($0) }
             ?? .failed("invalid answer")
     }

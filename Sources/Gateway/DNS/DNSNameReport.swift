@@ -14,43 +14,44 @@ package struct DNSNameReport: Equatable, Sendable {
         answeredAt = record.answeredAt.map { answered in
             WallTime(millisecondsSince1970: wall.millisecondsSince1970 - Int64((now - answered).count / 1_000_000))
         }
-        problem = record.problem?.cutOff(atBytes: Limit.problemBytes)
+        problem = record.problem?.truncated(toBytes: Limit.problemBytes)
         hasAddresses = !record.endpoints.isEmpty
     }
 
     package enum Limit {
         /// The maximum number of names reported to other nodes. Names without a problem are dropped first.
-        static let names = 128
+        static let maxReportedNames = 128
         static let problemBytes = 160
     }
 
     /// The prefix of the `Problem` subject for every DNS name that fails to resolve.
-    package static let subjects = "name "
+    package static let subjectPrefix = "name "
 
     /// The problem to show to the operator, or nil if the name resolves.
-    package var trouble: Problem? {
+    package var statusProblem: Problem? {
         problem.map { problem in
             Problem(
-                Self.subjects + name, hasAddresses ? .warning : .degraded, what: "cannot resolve \(name): \(problem)",
+                Self.subjectPrefix + name, hasAddresses ? .warning : .degraded,
+                summary: "cannot resolve \(name): \(problem)",
                 effect: hasAddresses
                     ? "its last known addresses stay in use" : "its upstream gets no backends from this name",
-                command: Self.command(asking: name), since: .now())
+                command: Self.diagnosticCommand(for: name), since: .now())
         }
     }
 
     /// Returns a shell command with which an operator can see how the system resolves the name.
-    static func command(asking name: String) -> String {
+    static func diagnosticCommand(for name: String) -> String {
         name.hasPrefix("_") ? "dig SRV \(name)" : "getent ahosts \(name)"
     }
 }
 
 extension DNSNameReport: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readText("name", limit: ClusterCommand.Limit.addressBytes)
+        name = try reader.readString("name", limit: ClusterCommand.Limit.addressBytes)
         answeredAt = try reader.readOptional("time of an answer")
-        let text = try reader.readText("problem of a name", limit: Limit.problemBytes)
+        let text = try reader.readString("problem of a name", limit: Limit.problemBytes)
         problem = text.isEmpty ? nil : text
-        hasAddresses = try reader.readFlag("addresses")
+        hasAddresses = try reader.readBool("addresses")
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -61,7 +62,7 @@ extension DNSNameReport: BinaryCodable {
     }
 
     /// Returns the reports to send to other nodes, with failing names first and truncated to the limit.
-    static func told(of all: [DNSNameReport]) -> ArraySlice<DNSNameReport> {
-        (all.filter { $0.problem != nil } + all.filter { $0.problem == nil }).prefix(Limit.names)
+    static func reported(from all: [DNSNameReport]) -> ArraySlice<DNSNameReport> {
+        (all.filter { $0.problem != nil } + all.filter { $0.problem == nil }).prefix(Limit.maxReportedNames)
     }
 }

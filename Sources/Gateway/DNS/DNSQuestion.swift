@@ -9,32 +9,32 @@ package struct DNSQuestion: Equatable, Sendable {
 
     /// The queried name, in lowercase and without a trailing dot.
     package let name: String
-    package let kind: RecordType
+    package let recordType: RecordType
 
     /// Returns nil if the name does not fit in a query or has characters that no host name has.
-    package init?(_ name: String, _ kind: RecordType) {
+    package init?(_ name: String, _ recordType: RecordType) {
         let labels = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-        guard name.utf8.count <= Self.nameLimit, labels.allSatisfy({ 1...63 ~= $0.count }),
+        guard name.utf8.count <= Self.maxNameLength, labels.allSatisfy({ 1...63 ~= $0.count }),
             name.utf8.allSatisfy(DNSReader.isHostByte)
         else { return nil }
         self.name = name
-        self.kind = kind
+        self.recordType = recordType
     }
 
-    static let nameLimit = 253
+    static let maxNameLength = 253
     /// The DNS class IN.
-    static let networkClass: UInt16 = 1
+    static let internetClass: UInt16 = 1
 
     /// Encodes the question as a query message with recursion desired.
     package func encoded(id: UInt16) -> [UInt8] {
         let recursionDesired: UInt16 = 1 << 8
         var bytes: [UInt8] = []
-        func write(_ word: UInt16) { bytes += [UInt8(word >> 8), UInt8(truncatingIfNeeded: word)] }
-        for word in [id, recursionDesired, 1, 0, 0, 0] { write(word) }
+        func write(_ value: UInt16) { bytes += [UInt8(value >> 8), UInt8(truncatingIfNeeded: value)] }
+        for value in [id, recursionDesired, 1, 0, 0, 0] { write(value) }
         for label in name.utf8.split(separator: UInt8(ascii: ".")) { bytes += [UInt8(label.count)] + label }
         bytes.append(0)
-        write(kind.rawValue)
-        write(Self.networkClass)
+        write(recordType.rawValue)
+        write(Self.internetClass)
         return bytes
     }
 }

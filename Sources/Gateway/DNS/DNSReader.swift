@@ -7,18 +7,18 @@ struct DNSReader {
     struct Record {
         enum RecordData {
             case address(IPAddress)
-            case alias(String)
+            case cname(String)
             case service(SRVRecord)
             case other
         }
 
         var owner: String
         var type: UInt16
-        var seconds: UInt32
+        var ttl: UInt32
         var content: RecordData
     }
 
-    private static let aliasType: UInt16 = 5
+    private static let cnameType: UInt16 = 5
     private static let pointerBits: UInt8 = 0xC0
 
     private let bytes: [UInt8]
@@ -42,56 +42,60 @@ struct DNSReader {
         return UInt16(bytes[offset]) << 8 | UInt16(bytes[offset + 1])
     }
 
-    private mutating func read32() throws(MalformedError) -> UInt32 { UInt32(try read16()) << 16 | UInt32(try read16()) }
+    private mutating func read32() throws(MalformedError) -> UInt32 {
+        UInt32(try read16()) << 16 | UInt32(try read16())
+    }
 
     /// Reads a possibly compressed name and returns it in lowercase without a trailing dot. Bytes that are invalid in a
     /// host name become `?`, which no query contains.
     mutating func readName() throws(MalformedError) -> String {
         var name: [UInt8] = []
-        var place = offset
+        var position = offset
         var end: Int?
         // Each compression pointer must point before the run of labels that it ends, which rules out loops.
-        var partStart = offset
+        var runStart = offset
         while true {
-            guard place < bytes.count else { throw MalformedError() }
-            let length = bytes[place]
+            guard position < bytes.count else { throw MalformedError() }
+            let length = bytes[position]
             if length & Self.pointerBits == Self.pointerBits {
-                guard place + 1 < bytes.count else { throw MalformedError() }
-                let target = Int(length & ~Self.pointerBits) << 8 | Int(bytes[place + 1])
-                guard target < partStart else { throw MalformedError() }
-                end = end ?? place + 2
-                (place, partStart) = (target, target)
+                guard position + 1 < bytes.count else { throw MalformedError() }
+                let target = Int(length & ~Self.pointerBits) << 8 | Int(bytes[position + 1])
+                guard target < runStart else { throw MalformedError() }
+                end = end ?? position + 2
+                (position, runStart) = (target, target)
                 continue
             }
-            guard length & Self.pointerBits == 0, place + 1 + Int(length) <= bytes.count else { throw MalformedError() }
+            guard length & Self.pointerBits == 0, position + 1 + Int(length) <= bytes.count else {
+                throw MalformedError()
+            }
             if length == 0 { break }
             if !name.isEmpty { name.append(UInt8(ascii: ".")) }
-            for byte in bytes[place + 1...place + Int(length)] {
+            for byte in bytes[position + 1...position + Int(length)] {
                 let lower = UInt8(ascii: "A")...UInt8(ascii: "Z") ~= byte ? byte | 0x20 : byte
                 name.append(Self.isHostByte(lower) && lower != UInt8(ascii: ".") ? lower : UInt8(ascii: "?"))
             }
-            guard name.count <= DNSQuestion.nameLimit else { throw MalformedError() }
-            place += 1 + Int(length)
+            guard name.count <= DNSQuestion.maxNameLength else { throw MalformedError() }
+            position += 1 + Int(length)
         }
-        offset = end ?? place + 1
+        offset = end ?? position + 1
         return String(decoding: name, as: UTF8.self)
     }
 
     mutating func readRecord() throws(MalformedError) -> Record {
         let owner = try readName()
-        let (type, networkClass) = (try read16(), try read16())
-        let lifetime = try read32()
+        let (type, recordClass) = (try read16(), try read16())
+        let rawTTL = try read32()
         let end = Int(try read16()) + offset
         guard end <= bytes.count else { throw MalformedError() }
-        let content = networkClass == DNSQuestion.networkClass ? try readContent(type, end: end) : .other
+        let content = recordClass == DNSQuestion.internetClass ? try readContent(type, end: end) : .other
         guard offset <= end else { throw MalformedError() }
         offset = end
         // A TTL with its top bit set is treated as zero (RFC 2181 section 8).
-        return Record(owner: owner, type: type, seconds: lifetime > Int32.max ? 0 : lifetime, content: content)
+        return Record(owner: owner, type: type, ttl: rawTTL > Int32.max ? 0 : rawTTL, content: content)
     }
 
     private mutating func readContent(_ type: UInt16, end: Int) throws(MalformedError) -> Record.RecordData {
-        if type == Self.aliasType { return .alias(try readName()) }
+        if type == Self.cnameType { return .cname(try readName()) }
         switch DNSQuestion.RecordType(rawValue: type) {
         case .ipv4:
             guard end - offset == 4 else { throw MalformedError() }

@@ -12,7 +12,7 @@ package struct DNSResolver: Sendable {
     }
 
     package enum Action: Sendable {
-        case ask(Query)
+        case send(Query)
         /// Cancel the query with this ID and discard its response.
         case abandon(UInt64)
     }
@@ -21,19 +21,19 @@ package struct DNSResolver: Sendable {
     package static let maximumQueries = 64
     /// The bounds, in seconds, to which record TTLs are clamped. Container name servers give a TTL of ten minutes to
     /// addresses that disappear within one.
-    private static let lifetimes = (shortest: UInt32(1), longest: UInt32(10))
+    private static let ttlBounds = (shortest: UInt32(1), longest: UInt32(10))
     /// The delay before retrying a failed lookup: `later` if the name has known endpoints, and `first` if it has none,
     /// because its backends may just be starting.
-    private static let pausesAfterFailure = (later: Nanoseconds.seconds(2), first: Nanoseconds.seconds(1))
+    private static let retryDelays = (later: Nanoseconds.seconds(2), first: Nanoseconds.seconds(1))
     /// The query timeout for each round through the name servers. A server is retried after all the others, by which
     /// time it may have the answer.
-    private static let waits: [Nanoseconds] = [.seconds(1), .seconds(3)]
+    private static let queryTimeouts: [Nanoseconds] = [.seconds(1), .seconds(3)]
 
     private struct Entry: Sendable {
         var record: DNSCacheEntry
         var lookup: DNSLookup?
-        var began = Instant.zero
-        var next = Instant.zero
+        var startedAt = Instant.zero
+        var nextLookup = Instant.zero
     }
 
     private struct Attempt: Sendable {
@@ -49,8 +49,8 @@ package struct DNSResolver: Sendable {
     private var servers: ResolvConf
     private var hosts: HostsFile
     private var entries: [DNSName: Entry] = [:]
-    private var urgent: Set<DNSName> = []
-    private var waiting: [Attempt] = []
+    private var expedited: Set<DNSName> = []
+    private var queued: [Attempt] = []
     private var running: [UInt64: Attempt] = [:]
     private var lastID: UInt64 = 0
     /// A counter that increases whenever the endpoints or the problem of any name change.
@@ -65,8 +65,8 @@ package struct DNSResolver: Sendable {
 
     /// The time at which `turn` should be called next.
     package var nextDeadline: Instant {
-        if !waiting.isEmpty, running.count < Self.maximumQueries { return .zero }
-        let starts = entries.values.lazy.filter { $0.lookup == nil }.map(\.next)
+        if !queued.isEmpty, running.count < Self.maximumQueries { return .zero }
+        let starts = entries.values.lazy.filter { $0.lookup == nil }.map(\.nextLookup)
         return running.values.lazy.map(\.deadline).reduce(starts.min() ?? .distantFuture, min)
     }
 
@@ -78,18 +78,19 @@ package struct DNSResolver: Sendable {
                 (name, entries[name] ?? Entry(record: DNSCacheEntry(endpoints)))
             })
         revision += 1
-        waiting.removeAll { names[$0.name] == nil }
-        let orphans = running.filter { names[$0.value.name] == nil }.keys.sorted()
-        for id in orphans { running[id] = nil }
-        return orphans.map { .abandon($0) }
+        queued.removeAll { names[$0.name] == nil }
+        let obsolete = running.filter { names[$0.value.name] == nil }.keys.sorted()
+        for id in obsolete { running[id] = nil }
+        return obsolete.map { .abandon($0) }
     }
 
     /// Sets the names that have failing backends. These names are resolved again at the minimum TTL.
-    package mutating func hurry(_ names: Set<DNSName>) {
-        urgent = names
+    package mutating func expedite(_ names: Set<DNSName>) {
+        expedited = names
         for name in names {
             guard let entry = entries[name] else { continue }
-            entries[name]?.next = min(entry.next, entry.began + .seconds(UInt64(Self.lifetimes.shortest)))
+            entries[name]?.nextLookup = min(
+                entry.nextLookup, entry.startedAt + .seconds(UInt64(Self.ttlBounds.shortest)))
         }
     }
 
@@ -97,7 +98,7 @@ package struct DNSResolver: Sendable {
     /// domains and hosts that they started with.
     package mutating func replaceFiles(_ servers: ResolvConf, _ hosts: HostsFile) {
         (self.servers, self.hosts) = (servers, hosts)
-        for name in entries.keys { entries[name]?.next = .zero }
+        for name in entries.keys { entries[name]?.nextLookup = .zero }
     }
 
     /// Abandons the queries that have timed out and starts the lookups that are due.
@@ -108,38 +109,39 @@ package struct DNSResolver: Sendable {
             actions.append(.abandon(id))
             fail(attempt, "no answer", at: now)
         }
-        for (name, entry) in entries where entry.lookup == nil && entry.next <= now {
+        for (name, entry) in entries where entry.lookup == nil && entry.nextLookup <= now {
             var lookup = DNSLookup(name, search: servers.search, hosts: hosts)
             let questions = lookup.takeQuestions()
-            entries[name]?.began = now
+            entries[name]?.startedAt = now
             entries[name]?.lookup = lookup
-            waiting += questions.map { Attempt(name: name, question: $0) }
-            conclude(name, at: now)
+            queued += questions.map { Attempt(name: name, question: $0) }
+            finishLookupIfDone(name, at: now)
         }
-        while running.count < Self.maximumQueries, !waiting.isEmpty {
-            var attempt = waiting.removeFirst()
+        while running.count < Self.maximumQueries, !queued.isEmpty {
+            var attempt = queued.removeFirst()
             let server = servers.servers[attempt.failures % servers.servers.count]
             attempt.server = server
-            attempt.deadline = now + Self.waits[min(attempt.failures / servers.servers.count, Self.waits.count - 1)]
+            attempt.deadline =
+                now + Self.queryTimeouts[min(attempt.failures / servers.servers.count, Self.queryTimeouts.count - 1)]
             lastID += 1
             running[lastID] = attempt
             actions.append(
-                .ask(Query(id: lastID, question: attempt.question, server: server, usesTCP: attempt.usesTCP)))
+                .send(Query(id: lastID, question: attempt.question, server: server, usesTCP: attempt.usesTCP)))
         }
         return actions
     }
 
     /// Handles the response to a query. A response to an abandoned query is ignored.
-    package mutating func finish(_ id: UInt64, _ reply: DNSResponse, at now: Instant) {
+    package mutating func finish(_ id: UInt64, _ response: DNSResponse, at now: Instant) {
         guard var attempt = running.removeValue(forKey: id) else { return }
-        switch reply {
-        case .found(let answer): pass(.found(answer), to: attempt, at: now)
-        case .nothing(let nameExists): pass(.nothing(nameExists: nameExists), to: attempt, at: now)
+        switch response {
+        case .found(let answer): deliver(.found(answer), to: attempt, at: now)
+        case .noRecords(let nameExists): deliver(.noRecords(nameExists: nameExists), to: attempt, at: now)
         case .truncated where !attempt.usesTCP:
             attempt.usesTCP = true
-            waiting.insert(attempt, at: 0)
+            queued.insert(attempt, at: 0)
         case .truncated, .malformed: fail(attempt, "invalid answer", at: now)
-        case .refused(let code): fail(attempt, Self.word(for: code), at: now)
+        case .serverError(let code): fail(attempt, Self.errorText(for: code), at: now)
         }
     }
 
@@ -152,39 +154,39 @@ package struct DNSResolver: Sendable {
         var next = attempt
         next.failures += 1
         next.usesTCP = false
-        if next.failures < servers.servers.count * Self.waits.count { return waiting.append(next) }
+        if next.failures < servers.servers.count * Self.queryTimeouts.count { return queued.append(next) }
         let server = attempt.server.map { "name server \($0): " } ?? ""
-        pass(.failed(server + reason), to: attempt, at: now)
+        deliver(.failed(server + reason), to: attempt, at: now)
     }
 
-    private mutating func pass(_ result: DNSLookup.QueryResult, to attempt: Attempt, at now: Instant) {
+    private mutating func deliver(_ result: DNSLookup.QueryResult, to attempt: Attempt, at now: Instant) {
         guard var lookup = entries[attempt.name]?.lookup else { return }
-        lookup.take(result, of: attempt.question)
-        waiting += lookup.takeQuestions().map { Attempt(name: attempt.name, question: $0) }
+        lookup.handle(result, of: attempt.question)
+        queued += lookup.takeQuestions().map { Attempt(name: attempt.name, question: $0) }
         entries[attempt.name]?.lookup = lookup
-        conclude(attempt.name, at: now)
+        finishLookupIfDone(attempt.name, at: now)
     }
 
     /// Stores the outcome of a lookup that has no open questions, and schedules the name's next lookup.
-    private mutating func conclude(_ name: DNSName, at now: Instant) {
+    private mutating func finishLookupIfDone(_ name: DNSName, at now: Instant) {
         guard var entry = entries[name], let outcome = entry.lookup?.outcome else { return }
-        let before = entry.record
-        entry.record.take(outcome, at: now)
+        let previous = entry.record
+        entry.record.update(outcome, at: now)
         entry.lookup = nil
         switch outcome {
         case .failed:
-            let pauses = Self.pausesAfterFailure
-            entry.next = now + (entry.record.endpoints.isEmpty ? pauses.first : pauses.later)
-        case .found(_, let seconds, _):
-            let longest = urgent.contains(name) ? Self.lifetimes.shortest : Self.lifetimes.longest
-            entry.next = now + .seconds(UInt64(min(max(seconds, Self.lifetimes.shortest), longest)))
+            let delays = Self.retryDelays
+            entry.nextLookup = now + (entry.record.endpoints.isEmpty ? delays.first : delays.later)
+        case .found(_, let ttl, _):
+            let longest = expedited.contains(name) ? Self.ttlBounds.shortest : Self.ttlBounds.longest
+            entry.nextLookup = now + .seconds(UInt64(min(max(ttl, Self.ttlBounds.shortest), longest)))
         }
         entries[name] = entry
-        if before.endpoints != entry.record.endpoints || before.problem != entry.record.problem { revision += 1 }
+        if previous.endpoints != entry.record.endpoints || previous.problem != entry.record.problem { revision += 1 }
     }
 
     /// Describes an RCODE. Only the codes that occur in practice have their own text.
-    private static func word(for code: UInt16) -> String {
+    private static func errorText(for code: UInt16) -> String {
         switch code {
         case 1: "it could not parse the query (FORMERR)"
         case 2: "server failure (SERVFAIL)"

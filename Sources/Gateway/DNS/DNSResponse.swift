@@ -21,8 +21,8 @@ package struct DNSAnswer: Equatable, Sendable {
     package var addresses: [IPAddress] = []
     package var services: [SRVRecord] = []
     /// The addresses of SRV targets that the response included as additional records, by target name.
-    package var targets: [String: [IPAddress]] = [:]
-    package var seconds = UInt32.max
+    package var targetAddresses: [String: [IPAddress]] = [:]
+    package var minimumTTL = UInt32.max
 
     package init() {}
 }
@@ -30,11 +30,11 @@ package struct DNSAnswer: Equatable, Sendable {
 package enum DNSResponse: Equatable, Sendable {
     case found(DNSAnswer)
     /// The name does not exist (NXDOMAIN), or it has no usable records of the queried type (NODATA).
-    case nothing(nameExists: Bool)
+    case noRecords(nameExists: Bool)
     /// The response was truncated, so the query must be repeated over TCP.
     case truncated
     /// The name server failed or refused to answer, with this RCODE (RFC 1035 section 4.1.1).
-    case refused(code: UInt16)
+    case serverError(code: UInt16)
     case malformed
 }
 
@@ -43,31 +43,31 @@ extension DNSResponse {
     /// must ignore it.
     package init?(_ bytes: [UInt8], to question: DNSQuestion, id: UInt16) {
         var reader = DNSReader(bytes)
-        guard let head = try? Header(&reader), head.id == id, head.isAnswer else { return nil }
+        guard let header = try? Header(&reader), header.id == id, header.isQueryResponse else { return nil }
         // A server that did not understand the query may omit the question section.
-        if head.questions == 0, head.code != 0 {
-            self = .refused(code: head.code)
+        if header.questions == 0, header.rcode != 0 {
+            self = .serverError(code: header.rcode)
             return
         }
-        guard head.questions == 1, (try? reader.readName()) == question.name,
-            (try? reader.read16()) == question.kind.rawValue, (try? reader.read16()) == DNSQuestion.networkClass
+        guard header.questions == 1, (try? reader.readName()) == question.name,
+            (try? reader.read16()) == question.recordType.rawValue, (try? reader.read16()) == DNSQuestion.internetClass
         else { return nil }
-        switch head.code {
+        switch header.rcode {
         case 0: break
         case 3:
-            self = .nothing(nameExists: false)
+            self = .noRecords(nameExists: false)
             return
         case let code:
-            self = .refused(code: code)
+            self = .serverError(code: code)
             return
         }
-        if head.isTruncated {
+        if header.isTruncated {
             self = .truncated
             return
         }
         do throws(DNSReader.MalformedError) {
-            let answer = try Self.answer(to: question, head, &reader)
-            self = answer.addresses.isEmpty && answer.services.isEmpty ? .nothing(nameExists: true) : .found(answer)
+            let answer = try Self.answer(to: question, header, &reader)
+            self = answer.addresses.isEmpty && answer.services.isEmpty ? .noRecords(nameExists: true) : .found(answer)
         } catch {
             self = .malformed
         }
@@ -79,7 +79,7 @@ extension DNSResponse {
         let questions: UInt16
         let answers: UInt16
         let authorities: UInt16
-        let additions: UInt16
+        let additionals: UInt16
 
         init(_ reader: inout DNSReader) throws(DNSReader.MalformedError) {
             id = try reader.read16()
@@ -87,42 +87,43 @@ extension DNSResponse {
             questions = try reader.read16()
             answers = try reader.read16()
             authorities = try reader.read16()
-            additions = try reader.read16()
+            additionals = try reader.read16()
         }
 
         /// Whether the QR bit is set and the opcode is that of a standard query.
-        var isAnswer: Bool { flags >> 11 == 0b10000 }
+        var isQueryResponse: Bool { flags >> 11 == 0b10000 }
         var isTruncated: Bool { flags & 1 << 9 != 0 }
-        var code: UInt16 { flags & 0xF }
+        var rcode: UInt16 { flags & 0xF }
     }
 
     private static func answer(
-        to question: DNSQuestion, _ head: Header, _ reader: inout DNSReader
+        to question: DNSQuestion, _ header: Header, _ reader: inout DNSReader
     ) throws(DNSReader.MalformedError) -> DNSAnswer {
         var records: [DNSReader.Record] = []
-        for _ in 0..<head.answers { records.append(try reader.readRecord()) }
+        for _ in 0..<header.answers { records.append(try reader.readRecord()) }
         var answer = DNSAnswer()
-        let owners = names(of: question, in: records, &answer.seconds)
-        for record in records where record.type == question.kind.rawValue && owners.contains(record.owner) {
+        let owners = names(of: question, in: records, &answer.minimumTTL)
+        for record in records where record.type == question.recordType.rawValue && owners.contains(record.owner) {
             switch record.content {
             case .address(let address) where address.isUsable: answer.addresses.append(address)
             // An SRV target of "." means that the service is not available (RFC 2782).
             case .service(let service) where !service.target.isEmpty && service.port > 0:
                 answer.services.append(service)
-            case .address, .service, .alias, .other: continue
+            case .address, .service, .cname, .other: continue
             }
-            answer.seconds = min(answer.seconds, record.seconds)
+            answer.minimumTTL = min(answer.minimumTTL, record.ttl)
         }
         if answer.services.isEmpty { return answer }
         // Additional records are optional, so the answer remains valid even if they cannot be parsed.
-        let wanted = Set(answer.services.map(\.target))
-        for _ in 0..<Int(head.authorities) + Int(head.additions) {
+        let targetNames = Set(answer.services.map(\.target))
+        for _ in 0..<Int(header.authorities) + Int(header.additionals) {
             guard let record = try? reader.readRecord() else { break }
-            guard case .address(let address) = record.content, address.isUsable, wanted.contains(record.owner) else {
+            guard case .address(let address) = record.content, address.isUsable, targetNames.contains(record.owner)
+            else {
                 continue
             }
-            answer.targets[record.owner, default: []].append(address)
-            answer.seconds = min(answer.seconds, record.seconds)
+            answer.targetAddresses[record.owner, default: []].append(address)
+            answer.minimumTTL = min(answer.minimumTTL, record.ttl)
         }
         return answer
     }
@@ -133,7 +134,7 @@ extension DNSResponse {
     ) -> Set<String> {
         var aliases: [String: (target: String, seconds: UInt32)] = [:]
         for record in records {
-            if case .alias(let target) = record.content { aliases[record.owner] = (target, record.seconds) }
+            if case .cname(let target) = record.content { aliases[record.owner] = (target, record.ttl) }
         }
         var names: Set = [question.name]
         var last = question.name

@@ -5,34 +5,34 @@ import Posix
 package struct DNSRoleTracker: Equatable, Sendable {
     package enum Role: Equatable, Sendable {
         /// This node resolves names for the whole cluster.
-        case leads
+        case leader
         /// This node has no leader and resolves names for itself.
-        case alone
+        case standalone
         /// The leader resolves names, and this node uses the replicated results.
-        case follows
+        case follower
     }
 
     /// The time without a leader after which a node resolves names itself. It is long enough to outlast an election.
-    private static let patience = Nanoseconds.seconds(2)
+    private static let leaderTimeout = Nanoseconds.seconds(2)
 
-    package private(set) var part = Role.alone
-    private var heardAt: Instant?
+    package private(set) var role = Role.standalone
+    private var leaderSeenAt: Instant?
 
     package init() {}
 
     /// Updates the DNS role from the current state of Raft leadership.
-    package mutating func note(leads: Bool, hasLeader: Bool, at now: Instant) {
-        if hasLeader { heardAt = now }
-        let isHeard = heardAt.map { now - $0 < Self.patience } ?? false
-        part = leads ? .leads : isHeard ? .follows : .alone
+    package mutating func update(isLeader: Bool, hasLeader: Bool, at now: Instant) {
+        if hasLeader { leaderSeenAt = now }
+        let hasRecentLeader = leaderSeenAt.map { now - $0 < Self.leaderTimeout } ?? false
+        role = isLeader ? .leader : hasRecentLeader ? .follower : .standalone
     }
 
     /// Merges the DNS answers to serve. The cluster's answers take precedence unless this node has no leader, and the
     /// other side fills any gaps.
-    package func choose(agreed: ResolvedBackends, own: ResolvedBackends) -> ResolvedBackends {
-        switch part {
-        case .leads, .follows: ResolvedBackends(own.entries.merging(agreed.entries) { $1 })
-        case .alone: ResolvedBackends(agreed.entries.merging(own.entries) { $1 })
+    package func choose(agreed: ResolvedBackends, local: ResolvedBackends) -> ResolvedBackends {
+        switch role {
+        case .leader, .follower: ResolvedBackends(local.entries.merging(agreed.entries) { $1 })
+        case .standalone: ResolvedBackends(agreed.entries.merging(local.entries) { $1 })
         }
     }
 }

@@ -18,7 +18,7 @@ extension DNSSources {
             let loop = try DNSEventLoop(self)
             loop.replaceNames([name: []])
             while true {
-                loop.ask()
+                loop.sendDueQueries()
                 let record = loop.resolver.records[name]
                 if let found = record?.endpoints, !found.isEmpty { return found.map(\.address.ip) }
                 if record?.problem != nil { return [] }

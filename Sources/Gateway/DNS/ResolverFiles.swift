@@ -20,16 +20,16 @@ package struct ResolvConf: Sendable {
     package init(parsing file: [UInt8]) {
         self.init([])
         for line in ResolverFileLine.all(in: file) {
-            switch line.words[0] {
+            switch line.tokens[0] {
             case "nameserver":
                 guard servers.count < Limit.servers,
-                    let address = line.words.dropFirst().first.flatMap({ IPAddress($0) })
+                    let address = line.tokens.dropFirst().first.flatMap({ IPAddress($0) })
                 else { continue }
                 servers.append(SocketAddress(ip: address, port: Self.port))
             // The last `search` or `domain` line wins.
             case "search", "domain":
-                search = line.words.dropFirst().prefix(Limit.search).map { word in
-                    let name = word.lowercased()
+                search = line.tokens.dropFirst().prefix(Limit.search).map { token in
+                    let name = token.lowercased()
                     return name.hasSuffix(".") ? String(name.dropLast()) : name
                 }
             case _: continue
@@ -44,14 +44,14 @@ package struct ResolvConf: Sendable {
 package struct HostsFile: Equatable, Sendable {
     private var addresses: [String: [IPAddress]] = [:]
 
-    package static let byteLimit = 1 << 20
+    package static let maxFileBytes = 1 << 20
 
     package init() {}
 
     package init(parsing file: [UInt8]) {
         for line in ResolverFileLine.all(in: file) {
-            guard let address = IPAddress(line.words[0]) else { continue }
-            for name in line.words.dropFirst() where addresses[name.lowercased()]?.contains(address) != true {
+            guard let address = IPAddress(line.tokens[0]) else { continue }
+            for name in line.tokens.dropFirst() where addresses[name.lowercased()]?.contains(address) != true {
                 addresses[name.lowercased(), default: []].append(address)
             }
         }
@@ -66,13 +66,13 @@ package struct HostsFile: Equatable, Sendable {
 
 /// A non-empty line of resolv.conf or the hosts file, split at whitespace and without its comment.
 private struct ResolverFileLine {
-    let words: [String]
+    let tokens: [String]
 
     static func all(in file: [UInt8]) -> [ResolverFileLine] {
         file.split(separator: UInt8(ascii: "\n")).compactMap { line in
             let text = line.prefix { $0 != UInt8(ascii: "#") && $0 != UInt8(ascii: ";") }
-            let words = text.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") || $0 == UInt8(ascii: "\r") }
-            return words.isEmpty ? nil : ResolverFileLine(words: words.map { String(decoding: $0, as: UTF8.self) })
+            let tokens = text.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") || $0 == UInt8(ascii: "\r") }
+            return tokens.isEmpty ? nil : ResolverFileLine(tokens: tokens.map { String(decoding: $0, as: UTF8.self) })
         }
     }
 }

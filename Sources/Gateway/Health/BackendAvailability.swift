@@ -5,15 +5,15 @@ package struct BackendAvailability: Equatable, Sendable {
         case mode(BackendMode)
         /// This node's own health checks found the backend down. The node avoids the backend regardless of what other
         /// nodes report.
-        case ownVerdict(HealthVerdict)
+        case localVerdict(HealthVerdict)
         /// The cluster's verdict is that the backend is down, as reported by `nodes` of the nodes that check it.
-        case agreedVerdict(HealthVerdict, nodes: Int, of: Int)
+        case clusterVerdict(HealthVerdict, nodes: Int, of: Int)
 
         package var description: String {
             switch self {
             case .mode(let mode): "it is \(mode.rawValue)"
-            case .ownVerdict(let verdict): "down for this node: \(verdict.reason)"
-            case .agreedVerdict(let verdict, let nodes, let all):
+            case .localVerdict(let verdict): "down for this node: \(verdict.reason)"
+            case .clusterVerdict(let verdict, let nodes, let all):
                 "down for \(nodes) of \(all) nodes: \(verdict.reason)"
             }
         }
@@ -21,14 +21,14 @@ package struct BackendAvailability: Equatable, Sendable {
 
     /// Whether this node sends requests to a backend, and if not, why.
     package enum Usability: Equatable, Sendable {
-        case takesRequests
+        case available
         /// The backend is tried despite the reason to avoid it, because its upstream has no better backend.
         case lastResort(AvoidanceReason)
-        case takesNone(AvoidanceReason)
+        case unavailable(AvoidanceReason)
     }
 
     package private(set) var usable: Set<BackendKey> = []
-    private var objections: [BackendKey: AvoidanceReason] = [:]
+    private var avoidanceReasons: [BackendKey: AvoidanceReason] = [:]
 
     /// Creates an empty value, for use before there is a configuration.
     package init() {}
@@ -40,26 +40,28 @@ package struct BackendAvailability: Equatable, Sendable {
     ///   - hasQuorum: If false, the cluster's verdicts may be stale and are ignored.
     package init(
         _ configuration: GatewayConfiguration, _ records: [BackendKey: BackendRecord],
-        own: [BackendKey: HealthVerdict], hasQuorum: Bool
+        local: [BackendKey: HealthVerdict], hasQuorum: Bool
     ) {
         for upstream in configuration.upstreams {
             let keys = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
             for key in keys {
-                objections[key] = Self.objection(
-                    to: records[key] ?? BackendRecord(), own: own[key] ?? .unknown, hasQuorum: hasQuorum)
+                avoidanceReasons[key] = Self.avoidanceReason(
+                    to: records[key] ?? BackendRecord(), local: local[key] ?? .unknown, hasQuorum: hasQuorum)
             }
-            let fine = keys.filter { objections[$0] == nil }
-            usable.formUnion(fine.isEmpty ? lastResorts(of: keys, records, hasQuorum) : fine)
+            let healthy = keys.filter { avoidanceReasons[$0] == nil }
+            usable.formUnion(healthy.isEmpty ? lastResorts(of: keys, records, hasQuorum) : healthy)
         }
     }
 
-    private static func objection(to record: BackendRecord, own: HealthVerdict, hasQuorum: Bool) -> AvoidanceReason? {
+    private static func avoidanceReason(to record: BackendRecord, local: HealthVerdict, hasQuorum: Bool)
+        -> AvoidanceReason?
+    {
         guard record.mode == .enabled else { return .mode(record.mode) }
-        if own.status == .down { return .ownVerdict(own) }
+        if local.status == .down { return .localVerdict(local) }
         guard hasQuorum else { return nil }
         let agreed = record.agreedVerdict
         guard agreed.status == .down else { return nil }
-        return .agreedVerdict(
+        return .clusterVerdict(
             agreed, nodes: record.reports.count { $0.verdict.status == .down }, of: record.reports.count)
     }
 
@@ -69,44 +71,44 @@ package struct BackendAvailability: Equatable, Sendable {
     private func lastResorts(
         of keys: [BackendKey], _ records: [BackendKey: BackendRecord], _ hasQuorum: Bool
     ) -> [BackendKey] {
-        let silent = keys.filter { key in
+        let unresponsive = keys.filter { key in
             let agreed = hasQuorum ? records[key]?.agreedVerdict : nil
-            return objections[key]?.isSilence == true && agreed?.isRefusal != true
+            return avoidanceReasons[key]?.isUnresponsive == true && agreed?.hasUnexpectedStatus != true
         }
         // After a network outage, a node may hold the virtual addresses before its own checks succeed again, so prefer
         // the backends that other nodes reach.
-        let reachedByOthers = silent.filter { hasQuorum && records[$0]?.agreedVerdict.status == .up }
-        return reachedByOthers.isEmpty ? silent : reachedByOthers
+        let reachedByOthers = unresponsive.filter { hasQuorum && records[$0]?.agreedVerdict.status == .up }
+        return reachedByOthers.isEmpty ? unresponsive : reachedByOthers
     }
 
     /// The backends that are in use despite a reason to avoid them.
-    package var doubted: Set<BackendKey> { usable.filter { objections[$0] != nil } }
+    package var lastResortBackends: Set<BackendKey> { usable.filter { avoidanceReasons[$0] != nil } }
 
-    package func standing(of key: BackendKey) -> Usability {
-        guard let objection = objections[key] else { return .takesRequests }
-        return usable.contains(key) ? .lastResort(objection) : .takesNone(objection)
+    package func usability(of key: BackendKey) -> Usability {
+        guard let reason = avoidanceReasons[key] else { return .available }
+        return usable.contains(key) ? .lastResort(reason) : .unavailable(reason)
     }
 
     /// Returns the backends whose usability has changed, sorted by key, for reporting to the operator. A change of only
     /// the reason is not included.
-    package func changes(since former: BackendAvailability) -> [(backend: BackendKey, standing: Usability)] {
-        if self == former { return [] }
-        return Set(objections.keys).union(former.objections.keys).sorted().compactMap { key in
-            let isMentioned = usable.contains(key) || objections[key] != nil
-            let isSame =
-                (objections[key] == nil) == (former.objections[key] == nil)
-                && usable.contains(key) == former.usable.contains(key)
-            return isMentioned && !isSame ? (key, standing(of: key)) : nil
+    package func changes(since previous: BackendAvailability) -> [(backend: BackendKey, standing: Usability)] {
+        if self == previous { return [] }
+        return Set(avoidanceReasons.keys).union(previous.avoidanceReasons.keys).sorted().compactMap { key in
+            let isConfigured = usable.contains(key) || avoidanceReasons[key] != nil
+            let isUnchanged =
+                (avoidanceReasons[key] == nil) == (previous.avoidanceReasons[key] == nil)
+                && usable.contains(key) == previous.usable.contains(key)
+            return isConfigured && !isUnchanged ? (key, usability(of: key)) : nil
         }
     }
 }
 
 extension BackendAvailability.AvoidanceReason {
     /// Whether the backend is down because its health checks failed for a reason other than an unexpected HTTP status.
-    fileprivate var isSilence: Bool {
+    fileprivate var isUnresponsive: Bool {
         switch self {
         case .mode: false
-        case .ownVerdict(let verdict), .agreedVerdict(let verdict, _, _): !verdict.isRefusal
+        case .localVerdict(let verdict), .clusterVerdict(let verdict, _, _): !verdict.hasUnexpectedStatus
         }
     }
 }
@@ -114,5 +116,5 @@ extension BackendAvailability.AvoidanceReason {
 extension HealthVerdict {
     /// Whether the backend is down because it responded to its health checks with an unexpected status. This relies on
     /// the wording of `ProbeResult.description`.
-    fileprivate var isRefusal: Bool { status == .down && reason.hasPrefix("status ") }
+    fileprivate var hasUnexpectedStatus: Bool { status == .down && reason.hasPrefix("status ") }
 }

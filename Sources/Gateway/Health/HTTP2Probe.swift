@@ -3,21 +3,21 @@
 struct HTTP2Probe {
     private static let stream: Int32 = 1
     /// The maximum number of response body bytes that are retained for inspection.
-    private static let answerBytes = 1024
-    private static let headBytes = 64 << 10
+    private static let maxBodyBytes = 1024
+    private static let maxHeaderBlockBytes = 64 << 10
 
     private let check: HealthCheck.Probe
-    private var unsent: [UInt8] = []
+    private var output: [UInt8] = []
     /// The received bytes that do not yet form a complete frame.
-    private var unread: [UInt8] = []
+    private var input: [UInt8] = []
     private var hasSettings = false
     private var decoder = HPACKDecoder()
-    private var head: [UInt8] = []
-    private var endsWithHead = false
+    private var headerBlock: [UInt8] = []
+    private var headersEndStream = false
     private var status: Int?
     /// The value of the `grpc-status` field, once it has been received.
-    private var callStatus: Int?
-    private var answer: [UInt8] = []
+    private var grpcStatus: Int?
+    private var responseBody: [UInt8] = []
     private var isEnded = false
 
     init(_ check: HealthCheck.Probe, host: String, isSecure: Bool) {
@@ -33,28 +33,30 @@ struct HTTP2Probe {
         case .grpc(let probe):
             (fields[0].1, fields[3].1) = ("POST", "/grpc.health.v1.Health/Check")
             fields += [("content-type", "application/grpc"), ("te", "trailers")]
-            body = Self.message(asking: probe.service)
+            body = Self.healthCheckRequest(for: probe.service)
         }
-        unsent = Array(
+        output = Array(
             UnsafeBufferPointer(
                 start: ConnectionPreface.text.utf8Start, count: ConnectionPreface.text.utf8CodeUnitCount))
-        say(.settings)
-        say(.headers, body.isEmpty ? [.endHeaders, .endStream] : .endHeaders, on: Self.stream, Self.compress(fields))
-        if !body.isEmpty { say(.data, .endStream, on: Self.stream, body) }
+        appendFrame(.settings)
+        appendFrame(
+            .headers, body.isEmpty ? [.endHeaders, .endStream] : .endHeaders, on: Self.stream,
+            Self.encodeHeaderBlock(fields))
+        if !body.isEmpty { appendFrame(.data, .endStream, on: Self.stream, body) }
     }
 
     /// Frees the memory of the HPACK decoder.
-    func end() { decoder.deallocate() }
+    func deallocate() { decoder.deallocate() }
 
     /// Encodes a `HealthCheckRequest` with its single field, preceded by the 5-byte gRPC message prefix.
-    private static func message(asking service: String) -> [UInt8] {
+    private static func healthCheckRequest(for service: String) -> [UInt8] {
         let name = Array(service.utf8)
         let text: [UInt8] = name.isEmpty ? [] : [0x0a, UInt8(name.count)] + name
         return [0, 0, 0, 0, UInt8(text.count)] + text
     }
 
-    private static func compress(_ fields: [(String, String)]) -> [UInt8] {
-        var (vector, encoder) = (HTTP2FieldList(), HPACKEncoder(isCompact: false))
+    private static func encodeHeaderBlock(_ fields: [(String, String)]) -> [UInt8] {
+        var (vector, encoder) = (HTTP2FieldList(), HPACKEncoder(usesHuffman: false))
         defer {
             vector.deallocate()
             encoder.deallocate()
@@ -69,7 +71,7 @@ struct HTTP2Probe {
                     UnsafeRawBufferPointer(rebasing: bytes[middle..<end]))
                 start = end
             }
-            return [UInt8](unsafeUninitializedCapacity: vector.roomForHead) { buffer, count in
+            return [UInt8](unsafeUninitializedCapacity: vector.maxEncodedSize) { buffer, count in
                 guard let target = UnsafeMutableRawPointer(buffer.baseAddress) else { return }
                 count = encoder.encode(vector, to: target) - target
             }
@@ -78,90 +80,96 @@ struct HTTP2Probe {
 
     // MARK: Frames
 
-    private mutating func say(
+    private mutating func appendFrame(
         _ kind: HTTP2FrameType, _ flags: HTTP2FrameFlags = [], on stream: Int32 = 0, _ payload: [UInt8] = []
     ) {
-        unsent += [UInt8](unsafeUninitializedCapacity: HTTP2FrameHeader.byteCount) { buffer, count in
+        output += [UInt8](unsafeUninitializedCapacity: HTTP2FrameHeader.byteCount) { buffer, count in
             guard let target = UnsafeMutableRawPointer(buffer.baseAddress) else { return }
-            count = HTTP2FrameHeader(kind, flags, stream: stream, length: payload.count).write(to: target) - target
+            count = HTTP2FrameHeader(kind, flags, streamID: stream, length: payload.count).write(to: target) - target
         }
-        unsent += payload
+        output += payload
     }
 
     /// Removes and returns the bytes that are ready to be sent.
     mutating func takeOutput() -> [UInt8] {
-        defer { unsent = [] }
-        return unsent
+        defer { output = [] }
+        return output
     }
 
     /// Processes received bytes and returns the probe's result as soon as there is one.
     mutating func receive(_ bytes: [UInt8]) -> ProbeResult? {
-        unread += bytes
-        while result == nil, unread.count >= HTTP2FrameHeader.byteCount {
-            let head = unread.withUnsafeBytes { HTTP2FrameHeader($0) }
-            let kind = HTTP2FrameType(rawValue: head.kind)
-            guard head.length <= HTTP2FrameHeader.longestPayload, hasSettings || kind == .settings else { return .notHTTP }
+        input += bytes
+        while result == nil, input.count >= HTTP2FrameHeader.byteCount {
+            let head = input.withUnsafeBytes { HTTP2FrameHeader($0) }
+            let kind = HTTP2FrameType(rawValue: head.type)
+            guard head.length <= HTTP2FrameHeader.maxPayloadSize, hasSettings || kind == .settings else {
+                return .notHTTP
+            }
             hasSettings = true
             let end = HTTP2FrameHeader.byteCount + head.length
-            guard unread.count >= end else { return nil }
-            let payload = Array(unread[HTTP2FrameHeader.byteCount..<end])
-            unread.removeFirst(end)
-            guard payload.withUnsafeBytes({ take(kind, head, $0) }) else { return .notHTTP }
+            guard input.count >= end else { return nil }
+            let payload = Array(input[HTTP2FrameHeader.byteCount..<end])
+            input.removeFirst(end)
+            guard payload.withUnsafeBytes({ handleFrame(kind, head, $0) }) else { return .notHTTP }
         }
         return result
     }
 
     /// Handles one frame. Returns false if the frame is not valid HTTP/2.
-    private mutating func take(_ kind: HTTP2FrameType?, _ frame: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) -> Bool {
-        let isAnswer = frame.flags.contains(.acknowledgement)
+    private mutating func handleFrame(
+        _ kind: HTTP2FrameType?, _ frame: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer
+    ) -> Bool {
+        let isAck = frame.flags.contains(.ack)
         switch kind {
-        case .settings: if !isAnswer { say(.settings, .acknowledgement) }
-        case .ping: if !isAnswer { say(.ping, .acknowledgement, Array(payload)) }
-        case .headers, .continuation: return takeHead(kind, frame, payload)
+        case .settings: if !isAck { appendFrame(.settings, .ack) }
+        case .ping: if !isAck { appendFrame(.ping, .ack, Array(payload)) }
+        case .headers, .continuation: return handleHeaders(kind, frame, payload)
         case .data:
             guard let data = frame.content(of: payload) else { return false }
-            answer += data.prefix(Self.answerBytes - answer.count)
+            responseBody += data.prefix(Self.maxBodyBytes - responseBody.count)
             if frame.flags.contains(.endStream) { isEnded = true }
-        case .reset: isEnded = true
+        case .rstStream: isEnded = true
         case .priority, .pushPromise, .goAway, .windowUpdate, .priorityUpdate, nil: break
         }
         return true
     }
 
-    private mutating func takeHead(_ kind: HTTP2FrameType?, _ frame: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) -> Bool {
+    private mutating func handleHeaders(
+        _ kind: HTTP2FrameType?, _ frame: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer
+    ) -> Bool {
         if kind == .headers {
             guard let block = frame.content(of: payload) else { return false }
-            head = Array(block)
-            endsWithHead = frame.flags.contains(.endStream)
+            headerBlock = Array(block)
+            headersEndStream = frame.flags.contains(.endStream)
         } else {
-            head += payload
+            headerBlock += payload
         }
-        guard head.count <= Self.headBytes else { return false }
+        guard headerBlock.count <= Self.maxHeaderBlockBytes else { return false }
         guard frame.flags.contains(.endHeaders) else { return true }
-        isEnded = isEnded || endsWithHead
-        return decode()
+        isEnded = isEnded || headersEndStream
+        return decodeHeaderBlock()
     }
 
-    private mutating func decode() -> Bool {
-        let texts = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
-        defer { texts.deallocate() }
-        let block = head
-        decoder.begin()
+    private mutating func decodeHeaderBlock() -> Bool {
+        let scratch = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
+        defer { scratch.deallocate() }
+        let block = headerBlock
+        decoder.startBlock()
         return block.withUnsafeBytes { block in
             var position = 0
             do throws(HTTP2ErrorCode) {
-                while let field = try decoder.next(block, at: &position, texts) { take(field) }
+                while let field = try decoder.next(block, at: &position, scratch) { handleField(field) }
             } catch { return false }
             return position == block.count
         }
     }
 
-    private mutating func take(_ field: HTTP2Field) {
+    private mutating func handleField(_ field: HTTP2Field) {
         if field.role == .status {
             let code = Int(String(decoding: field.value, as: UTF8.self)) ?? 0
             if code >= 200 { status = code }
-        } else if field.name.isExactly("grpc-status") {
-            callStatus = Int(String(decoding: field.value, as: UTF8.self)) ?? 2
+        } else if field.name.equalsExactly("grpc-status") {
+            grpcStatus = Int(String(decoding: field.value, as: UTF8.self)) ?? 2
         }
     }
 
@@ -173,9 +181,9 @@ struct HTTP2Probe {
         case .grpc:
             guard isEnded else { return nil }
             guard status == 200 else { return .status(status, isExpected: false) }
-            if let callStatus, callStatus != 0 { return .callFailed(callStatus) }
+            if let grpcStatus, grpcStatus != 0 { return .grpcFailed(grpcStatus) }
             // `HealthCheckResponse` has a single field, in which 1 means SERVING.
-            return .answered(isServing: answer.dropFirst(5).elementsEqual([0x08, 1]))
+            return .grpcHealth(isServing: responseBody.dropFirst(5).elementsEqual([0x08, 1]))
         }
     }
 }

@@ -7,11 +7,11 @@ package struct HealthEvaluator: Sendable {
     private let rise: Int
     private let fall: Int
     /// The number of consecutive probe results that contradict the current verdict.
-    private var contradictions = 0
+    private var opposingStreak = 0
     /// The latest failure of a down backend, if it differs from the verdict's reason. `candidateStreak` counts its
     /// consecutive occurrences.
-    private var otherReason: ProbeResult?
-    private var otherReasons = 0
+    private var candidateReason: ProbeResult?
+    private var candidateStreak = 0
 
     package init(rise: Int, fall: Int) {
         self.rise = rise
@@ -23,30 +23,30 @@ package struct HealthEvaluator: Sendable {
         guard let isSuccess = result.isSuccess else { return false }
         let status: HealthStatus = isSuccess ? .up : .down
         if verdict?.status == status {
-            contradictions = 0
-            return !isSuccess && explains(result)
+            opposingStreak = 0
+            return !isSuccess && updateDownReason(result)
         }
-        otherReason = nil
-        contradictions += 1
-        if verdict != nil && contradictions < (isSuccess ? rise : fall) { return false }
-        contradictions = 0
+        candidateReason = nil
+        opposingStreak += 1
+        if verdict != nil && opposingStreak < (isSuccess ? rise : fall) { return false }
+        opposingStreak = 0
         verdict = HealthVerdict(status, reason: result.description)
         return true
     }
 
     /// Records a failure of a backend that is already down, and returns true if the failure becomes the verdict's new
     /// reason.
-    private mutating func explains(_ result: ProbeResult) -> Bool {
-        let found = HealthVerdict(.down, reason: result.description)
-        if found == verdict {
-            otherReason = nil
+    private mutating func updateDownReason(_ result: ProbeResult) -> Bool {
+        let newVerdict = HealthVerdict(.down, reason: result.description)
+        if newVerdict == verdict {
+            candidateReason = nil
             return false
         }
-        otherReasons = result == otherReason ? otherReasons + 1 : 1
-        otherReason = result
-        guard otherReasons >= fall else { return false }
-        otherReason = nil
-        verdict = found
+        candidateStreak = result == candidateReason ? candidateStreak + 1 : 1
+        candidateReason = result
+        guard candidateStreak >= fall else { return false }
+        candidateReason = nil
+        verdict = newVerdict
         return true
     }
 }

@@ -5,7 +5,7 @@ import TLS
 
 /// Runs the health checks of all backends on a dedicated thread, using non-blocking I/O.
 package final class HealthProber: Sendable {
-    private let orders: ProberMailbox
+    private let mailbox: ProberMailbox
     private let thread: Thread
 
     /// Starts the prober thread. `seed` randomizes the timing of the first probes. `observe` is called on the prober
@@ -13,18 +13,18 @@ package final class HealthProber: Sendable {
     package init(
         seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
     ) throws(SystemError) {
-        orders = try ProberMailbox()
+        mailbox = try ProberMailbox()
         // The loop is created here so that its errors reach the caller. Only the new thread uses it afterwards.
-        nonisolated(unsafe) let loop = try ProberEventLoop(orders: orders, seed: seed, observe: observe)
+        nonisolated(unsafe) let loop = try ProberEventLoop(mailbox: mailbox, seed: seed, observe: observe)
         thread = try Thread(name: "health") { loop.run() }
     }
 
     /// Replaces all probe targets. Unchanged targets keep their verdict. This method can be called from any thread.
-    package func setTargets(_ targets: [ProbeTarget]) { orders.give { $0.targets = targets } }
+    package func setTargets(_ targets: [ProbeTarget]) { mailbox.post { $0.targets = targets } }
 
     /// Stops the prober thread and waits for it to exit. Call this at most once.
     package func stop() {
-        orders.give { $0.isStopped = true }
+        mailbox.post { $0.isStopped = true }
         thread.join()
     }
 }
@@ -43,12 +43,12 @@ private final class ProberMailbox: Sendable {
 
     var descriptor: Int32 { wake.raw }
 
-    func give(_ change: (inout Content) -> Void) {
+    func post(_ change: (inout Content) -> Void) {
         content.withLock { change(&$0) }
         wake.signal()
     }
 
-    func take() -> Content {
+    func drain() -> Content {
         wake.clear()
         return content.withLock { content in
             let taken = content
@@ -60,17 +60,17 @@ private final class ProberMailbox: Sendable {
 
 /// The event loop of the prober thread, which owns the poller, the timer, the schedule and the probes in flight.
 private final class ProberEventLoop {
-    private static let ordersToken: UInt64 = 0
+    private static let mailboxToken: UInt64 = 0
     private static let timerToken = UInt64.max
 
-    private let orders: ProberMailbox
+    private let mailbox: ProberMailbox
     private let observe: @Sendable (HealthObservation) -> Void
     private let poller: Poller
     private let timer: TimerDescriptor
     private var schedule: ProbeSchedule
     /// The probes in flight, indexed by probe number, which is also the poller token.
     private var probes: [UInt64: RunningProbe] = [:]
-    private var nextComplaint = Instant.zero
+    private var nextWarningTime = Instant.zero
 
     /// Boxes a noncopyable `Probe` so that it can be stored in a dictionary.
     private final class RunningProbe {
@@ -79,14 +79,14 @@ private final class ProberEventLoop {
     }
 
     init(
-        orders: ProberMailbox, seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
+        mailbox: ProberMailbox, seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
     ) throws(SystemError) {
-        self.orders = orders
+        self.mailbox = mailbox
         self.observe = observe
         schedule = ProbeSchedule(seed: seed)
         poller = try Poller()
         timer = try TimerDescriptor()
-        try poller.add(orders.descriptor, .read, token: ProberEventLoop.ordersToken)
+        try poller.add(mailbox.descriptor, .read, token: ProberEventLoop.mailboxToken)
         try poller.add(timer.raw, .read, token: ProberEventLoop.timerToken)
     }
 
@@ -96,8 +96,8 @@ private final class ProberEventLoop {
             guard let count = wait() else { return }
             for index in 0..<count {
                 switch poller.event(index).token {
-                case ProberEventLoop.ordersToken:
-                    let content = orders.take()
+                case ProberEventLoop.mailboxToken:
+                    let content = mailbox.drain()
                     if content.isStopped { return }
                     if let targets = content.targets {
                         perform(schedule.replaceTargets(targets, at: .now()))
@@ -130,7 +130,7 @@ private final class ProberEventLoop {
     }
 
     private func start(_ id: ProbeID, _ target: ProbeTarget) {
-        if case .unusable(let reason) = target.security { return finish(id, .unusableFiles(reason)) }
+        if case .unusable(let reason) = target.security { return finish(id, .unusableTLSFiles(reason)) }
         let running: RunningProbe
         do throws(HTTPClientError) { running = RunningProbe(try Probe(target)) } catch {
             return finish(id, ProbeResult(error))
@@ -143,10 +143,10 @@ private final class ProberEventLoop {
         }
     }
 
-    private func complain(of result: ProbeResult) {
+    private func warn(about result: ProbeResult) {
         let now = Instant.now()
-        if now < nextComplaint { return }
-        nextComplaint = now + .seconds(10)
+        if now < nextWarningTime { return }
+        nextWarningTime = now + .seconds(10)
         Log.warning("health: this node cannot run health checks; backends keep their last state: \(result)")
     }
 
@@ -158,7 +158,7 @@ private final class ProberEventLoop {
     /// Records a probe's result and closes its connection, which also removes it from the poller.
     private func finish(_ id: ProbeID, _ result: ProbeResult) {
         probes[id.number] = nil
-        if result.isSuccess == nil { complain(of: result) }
+        if result.isSuccess == nil { warn(about: result) }
         for observation in schedule.finish(id, result, at: .now()) { observe(observation) }
     }
 }

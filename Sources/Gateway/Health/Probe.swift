@@ -9,21 +9,22 @@ struct Probe: ~Copyable {
     private let kind: HealthCheck.Probe
     private let address: SocketAddress
     private let version: BackendHTTPVersion
-    private var hasAsked = false
+    private var hasSentRequest = false
     /// The HTTP/2 state, if the health check request uses HTTP/2.
-    private var call: HTTP2Probe?
+    private var http2Probe: HTTP2Probe?
 
     /// Starts a non-blocking connect to the backend.
     init(_ target: ProbeTarget) throws(HTTPClientError) {
         let address = target.backend.address
-        let socket = try HTTPClientSocket(to: address, introduction: target.introduces.map(ProxyHeaderWriter.own) ?? [])
+        let socket = try HTTPClientSocket(
+            to: address, proxyHeader: target.proxyProtocol.map(ProxyHeaderWriter.localHeader) ?? [])
         if case .tls(let client) = target.security {
-            let offer = target.check.probe.offer(target.version)
+            let offer = target.check.probe.alpnOffer(target.version)
             let session: BufferedTLSConnection
             do throws(TLSError) {
-                session = try BufferedTLSConnection(dialling: address.ip.description, as: client, offering: offer)
-            } catch { throw .unusable(error) }
-            try socket.secure(session)
+                session = try BufferedTLSConnection(connectingTo: address.ip.description, as: client, offering: offer)
+            } catch { throw .tlsSetupFailed(error) }
+            try socket.startTLS(session)
         }
         self.socket = socket
         self.address = address
@@ -31,7 +32,7 @@ struct Probe: ~Copyable {
         version = target.version
     }
 
-    deinit { call?.end() }
+    deinit { http2Probe?.deallocate() }
 
     var descriptor: Int32 { socket.descriptor }
 
@@ -39,20 +40,20 @@ struct Probe: ~Copyable {
     /// whenever the socket is ready.
     mutating func advance() -> ProbeResult? {
         do throws(HTTPClientError) {
-            if !hasAsked {
-                guard try socket.open() else { return nil }
+            if !hasSentRequest {
+                guard try socket.continueConnecting() else { return nil }
                 guard let request = request() else { return .connected }
-                hasAsked = true
+                hasSentRequest = true
                 try socket.send(request)
             }
             repeat {
-                if let result = try judge() { return result }
-                if socket.hasEnded { return socket.input.isEmpty ? .closedWithoutResponse : .notHTTP }
+                if let result = try parseResult() { return result }
+                if socket.isAtEOF { return socket.input.isEmpty ? .closedWithoutResponse : .notHTTP }
             } while try socket.receive()
             return nil
         } catch {
             // A status that arrived before the connection failed still counts as the result.
-            return (hasAsked ? try? judge() : nil) ?? ProbeResult(error)
+            return (hasSentRequest ? try? parseResult() : nil) ?? ProbeResult(error)
         }
     }
 
@@ -65,19 +66,20 @@ struct Probe: ~Copyable {
             host = probe.host ?? address.description
             let isHTTP2 = socket.session?.applicationProtocol.map { $0 == .http2 } ?? (version == .http2)
             if isHTTP2 { break }
-            return HTTPClientRequest.message(.get, probe.path, host: host, agent: "gwnode-health", fields: [("Accept", "*/*")])
+            return HTTPClientRequest.serialized(
+                .get, probe.path, host: host, userAgent: "gwnode-health", fields: [("Accept", "*/*")])
         case .grpc(let probe): host = probe.host ?? address.description
         }
-        call = HTTP2Probe(kind, host: host, isSecure: socket.session != nil)
-        return call?.takeOutput()
+        http2Probe = HTTP2Probe(kind, host: host, isSecure: socket.session != nil)
+        return http2Probe?.takeOutput()
     }
 
     /// Parses the received bytes and returns the probe's result, or nil if more bytes are needed.
-    private mutating func judge() throws(HTTPClientError) -> ProbeResult? {
-        if call != nil {
+    private mutating func parseResult() throws(HTTPClientError) -> ProbeResult? {
+        if http2Probe != nil {
             defer { socket.input = [] }
-            if let result = call?.receive(socket.input) { return result }
-            try socket.send(call?.takeOutput() ?? [])
+            if let result = http2Probe?.receive(socket.input) { return result }
+            try socket.send(http2Probe?.takeOutput() ?? [])
             return nil
         }
         guard case .http(let probe) = kind else { return nil }
@@ -93,19 +95,19 @@ extension ProbeResult {
     init(_ failure: HTTPClientError) {
         self =
             switch failure {
-            case .unreachable(_, let code), .lost(let code): ProbeResult(failure: code)
+            case .unreachable(_, let code), .connectionLost(let code): ProbeResult(failure: code)
             case .system(let error): ProbeResult(failure: error.code)
-            case .unusable: .inconclusive(ENOMEM)
-            case .notSecured(let fault): .notSecured(fault)
+            case .tlsSetupFailed: .inconclusive(ENOMEM)
+            case .tlsFailed(let fault): .tlsFailed(fault)
             case .timedOut(let limit): .timedOut(after: limit)
             case .closedEarly: .closedWithoutResponse
-            case .unknownHost, .noHTTP, .tooLong: .notHTTP
+            case .unknownHost, .invalidResponse, .responseTooLarge: .notHTTP
             }
     }
 }
 
 extension HealthCheck.Probe {
-    fileprivate func offer(_ version: BackendHTTPVersion) -> ApplicationProtocol.Offer {
+    fileprivate func alpnOffer(_ version: BackendHTTPVersion) -> ApplicationProtocol.Offer {
         switch (self, version) {
         case (.tcp, _), (.http, .http1): .none
         case (.grpc, _), (.http, .http2): .http2

@@ -7,15 +7,15 @@ package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
     case connected
     case status(Int, isExpected: Bool)
     /// The backend's gRPC health service responded with this serving status.
-    case answered(isServing: Bool)
+    case grpcHealth(isServing: Bool)
     /// The call to the gRPC health service failed with this gRPC status.
-    case callFailed(Int)
+    case grpcFailed(Int)
     /// Connecting or reading failed with this errno.
     case failed(Int32)
     /// The backend accepts connections, but the TLS handshake or certificate verification failed.
-    case notSecured(OutboundTLSFailure)
+    case tlsFailed(OutboundTLSFailure)
     /// This node cannot load the TLS files that it needs for the backend, for the given reason.
-    case unusableFiles(String)
+    case unusableTLSFiles(String)
     case timedOut(after: Nanoseconds)
     /// The backend closed the connection before it sent a status line.
     case closedWithoutResponse
@@ -37,8 +37,8 @@ package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
         switch self {
         case .connected: true
         case .status(_, let isExpected): isExpected
-        case .answered(let isServing): isServing
-        case .callFailed, .failed, .notSecured, .unusableFiles, .timedOut, .closedWithoutResponse, .notHTTP: false
+        case .grpcHealth(let isServing): isServing
+        case .grpcFailed, .failed, .tlsFailed, .unusableTLSFiles, .timedOut, .closedWithoutResponse, .notHTTP: false
         case .inconclusive: nil
         }
     }
@@ -48,15 +48,15 @@ package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
         switch self {
         case .connected: "connected"
         case .status(let code, _): "status \(code)"
-        case .answered(let isServing): isServing ? "serving" : "not serving"
-        case .callFailed(12): "no gRPC health service"
-        case .callFailed(5): "gRPC service unknown"
-        case .callFailed(let status): "gRPC status \(status)"
+        case .grpcHealth(let isServing): isServing ? "serving" : "not serving"
+        case .grpcFailed(12): "no gRPC health service"
+        case .grpcFailed(5): "gRPC service unknown"
+        case .grpcFailed(let status): "gRPC status \(status)"
         case .failed(ECONNREFUSED): "connect refused"
         case .failed(ECONNRESET): "connection reset"
         case .failed(let code), .inconclusive(let code): SystemError.message(for: code).lowercased()
-        case .notSecured(let fault): fault.description
-        case .unusableFiles(let reason): reason
+        case .tlsFailed(let fault): fault.description
+        case .unusableTLSFiles(let reason): reason
         case .timedOut(let limit): "timed out after \(limit.count / 1_000_000) ms"
         case .closedWithoutResponse: "closed without a response"
         case .notHTTP: "no HTTP response"

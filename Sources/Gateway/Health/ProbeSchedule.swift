@@ -37,20 +37,20 @@ package struct ProbeSchedule: Sendable {
     /// The maximum number of probes in flight. Further probes wait until one finishes.
     package static let maximumRunning = 256
     /// The window over which the first probes of new targets are spread uniformly.
-    package static let spread = Nanoseconds.seconds(1)
+    package static let initialJitter = Nanoseconds.seconds(1)
 
     private struct TargetState: Sendable {
         let target: ProbeTarget
         var backends: [BackendKey] = []
         /// The backends that share this probe but have not been notified of its verdict yet.
-        var newcomers: [BackendKey] = []
-        var judge: HealthEvaluator
+        var unnotifiedBackends: [BackendKey] = []
+        var evaluator: HealthEvaluator
         var running: ProbeID?
         var nextStart: Instant
     }
 
     /// The state of each probe target. Targets that differ only in their upstream share one entry.
-    private var slots: [ProbeTarget: TargetState] = [:]
+    private var targetStates: [ProbeTarget: TargetState] = [:]
     /// The next start time of each target that has no probe in flight. Each such target appears once.
     private var starts = DeadlineQueue<ProbeTarget>()
     /// The deadlines of the probes in flight. Entries of finished probes are removed lazily.
@@ -68,39 +68,39 @@ package struct ProbeSchedule: Sendable {
     }
 
     package func verdict(on backend: BackendKey) -> HealthVerdict? {
-        slots.values.first { $0.backends.contains(backend) }?.judge.verdict
+        targetStates.values.first { $0.backends.contains(backend) }?.evaluator.verdict
     }
 
     /// Replaces all probe targets. Unchanged targets keep their verdict and their schedule.
     package mutating func replaceTargets(_ targets: [ProbeTarget], at now: Instant) -> [Action] {
-        let before = slots
-        slots = [:]
+        let previous = targetStates
+        targetStates = [:]
         starts = DeadlineQueue()
         for target in targets {
-            let key = target.shared
-            let known = before[key]
-            var slot = slots[key] ?? known ?? freshSlot(target, at: now)
-            if slots[key] == nil { slot.backends = [] }
-            slot.backends.append(target.backend)
+            let key = target.sharingKey
+            let known = previous[key]
+            var state = targetStates[key] ?? known ?? initialState(target, at: now)
+            if targetStates[key] == nil { state.backends = [] }
+            state.backends.append(target.backend)
             if let known, !known.backends.contains(target.backend) {
-                slot.newcomers.append(target.backend)
-                slot.nextStart = min(slot.nextStart, firstStart(target, at: now))
+                state.unnotifiedBackends.append(target.backend)
+                state.nextStart = min(state.nextStart, firstStart(target, at: now))
             }
-            slots[key] = slot
+            targetStates[key] = state
         }
-        for (key, slot) in slots where slot.running == nil { starts.insert(key, at: slot.nextStart) }
-        let orphans = running.filter { probe, key in slots[key]?.running != probe }.keys
-        for probe in orphans { running[probe] = nil }
-        return orphans.sorted { $0.number < $1.number }.map { .abandon($0) }
+        for (key, state) in targetStates where state.running == nil { starts.insert(key, at: state.nextStart) }
+        let obsolete = running.filter { probe, key in targetStates[key]?.running != probe }.keys
+        for probe in obsolete { running[probe] = nil }
+        return obsolete.sorted { $0.number < $1.number }.map { .abandon($0) }
     }
 
-    private mutating func freshSlot(_ target: ProbeTarget, at now: Instant) -> TargetState {
-        let judge = HealthEvaluator(rise: target.check.rise, fall: target.check.fall)
-        return TargetState(target: target, judge: judge, nextStart: firstStart(target, at: now))
+    private mutating func initialState(_ target: ProbeTarget, at now: Instant) -> TargetState {
+        let evaluator = HealthEvaluator(rise: target.check.rise, fall: target.check.fall)
+        return TargetState(target: target, evaluator: evaluator, nextStart: firstStart(target, at: now))
     }
 
     private mutating func firstStart(_ target: ProbeTarget, at now: Instant) -> Instant {
-        let latest = min(target.check.interval, ProbeSchedule.spread).count
+        let latest = min(target.check.interval, ProbeSchedule.initialJitter).count
         return now + Nanoseconds(UInt64.random(in: 0...latest, using: &random))
     }
 
@@ -108,19 +108,19 @@ package struct ProbeSchedule: Sendable {
     package mutating func turn(at now: Instant) -> [Action] {
         var actions: [Action] = []
         while let probe = timeouts.popDue(at: now) {
-            guard let limit = running[probe]?.check.timeout else { continue }
+            guard let timeout = running[probe]?.check.timeout else { continue }
             actions.append(.abandon(probe))
-            actions += finish(probe, .timedOut(after: limit), at: now).map { .report($0) }
+            actions += finish(probe, .timedOut(after: timeout), at: now).map { .report($0) }
         }
         while running.count < ProbeSchedule.maximumRunning, let key = starts.popDue(at: now) {
-            guard let slot = slots[key] else { continue }
+            guard let state = targetStates[key] else { continue }
             lastNumber += 1
             let probe = ProbeID(lastNumber)
-            slots[key]?.running = probe
-            slots[key]?.nextStart = now + slot.target.check.interval
+            targetStates[key]?.running = probe
+            targetStates[key]?.nextStart = now + state.target.check.interval
             running[probe] = key
-            timeouts.insert(probe, at: now + slot.target.check.timeout)
-            actions.append(.start(probe, slot.target))
+            timeouts.insert(probe, at: now + state.target.check.timeout)
+            actions.append(.start(probe, state.target))
         }
         return actions
     }
@@ -128,19 +128,19 @@ package struct ProbeSchedule: Sendable {
     /// Records a probe's result and returns one observation for each backend that shares the probe. Returns none if the
     /// probe was already abandoned.
     package mutating func finish(_ probe: ProbeID, _ result: ProbeResult, at now: Instant) -> [HealthObservation] {
-        guard let key = running.removeValue(forKey: probe), var slot = slots[key] else { return [] }
-        slot.running = nil
-        let isChange = slot.judge.record(result)
-        let verdict = slot.judge.verdict
-        let newcomers = slot.newcomers
-        if verdict != nil { slot.newcomers = [] }
-        slots[key] = slot
-        starts.insert(key, at: max(now, slot.nextStart))
+        guard let key = running.removeValue(forKey: probe), var state = targetStates[key] else { return [] }
+        state.running = nil
+        let isChange = state.evaluator.record(result)
+        let verdict = state.evaluator.verdict
+        let unnotifiedBackends = state.unnotifiedBackends
+        if verdict != nil { state.unnotifiedBackends = [] }
+        targetStates[key] = state
+        starts.insert(key, at: max(now, state.nextStart))
         while let next = timeouts.first, running[next] == nil { timeouts.removeFirst() }
-        return slot.backends.map { backend in
+        return state.backends.map { backend in
             HealthObservation(
                 backend: backend, verdict: verdict, result: result,
-                isChange: isChange || verdict != nil && newcomers.contains(backend))
+                isChange: isChange || verdict != nil && unnotifiedBackends.contains(backend))
         }
     }
 }

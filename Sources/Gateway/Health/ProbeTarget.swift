@@ -6,24 +6,24 @@ package struct ProbeTarget: Hashable, Sendable {
     package var backend: BackendKey
     package var check: HealthCheck
     /// The version of the PROXY header that must start every connection to the backend, or nil for none.
-    package var introduces: ProxyHeaderVersion?
+    package var proxyProtocol: ProxyHeaderVersion?
     package var security: BackendSecurity
     package var version: BackendHTTPVersion
 
     package init(
-        backend: BackendKey, check: HealthCheck, introduces: ProxyHeaderVersion? = nil,
+        backend: BackendKey, check: HealthCheck, proxyProtocol: ProxyHeaderVersion? = nil,
         security: BackendSecurity = .plain, version: BackendHTTPVersion = .http1
     ) {
         self.backend = backend
         self.check = check
-        self.introduces = introduces
+        self.proxyProtocol = proxyProtocol
         self.security = security
         self.version = version
     }
 
     /// The target without its upstream name. Upstreams that check the same address in the same way have equal keys and
     /// share probes.
-    var shared: ProbeTarget {
+    var sharingKey: ProbeTarget {
         var target = self
         target.backend.upstream = ""
         return target
@@ -38,8 +38,8 @@ extension GatewayConfiguration {
             return upstream.backends.map { backend in
                 ProbeTarget(
                     backend: BackendKey(upstream: upstream.name, address: backend.address),
-                    check: check.asking(for: upstream.tls?.serverName ?? backend.name),
-                    introduces: upstream.proxyProtocol,
+                    check: check.defaultingHost(to: upstream.tls?.serverName ?? backend.name),
+                    proxyProtocol: upstream.proxyProtocol,
                     security: securities.security(of: upstream, named: backend.name), version: upstream.version)
             }
         }
@@ -48,7 +48,7 @@ extension GatewayConfiguration {
 
 extension HealthCheck {
     /// Returns the health check with `name` as its host, unless it configures a host itself.
-    fileprivate func asking(for name: String?) -> HealthCheck {
+    fileprivate func defaultingHost(to name: String?) -> HealthCheck {
         var check = self
         switch probe {
         case .tcp: break

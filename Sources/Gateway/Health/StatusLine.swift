@@ -1,7 +1,7 @@
 /// The result of parsing an HTTP/1 status line, for callers that only need the status code (RFC 9112 section 4).
 package enum StatusLine: Equatable, Sendable {
     /// The maximum number of bytes to buffer while skipping an interim (1xx) response.
-    private static let interimBytes = 64 << 10
+    private static let maxInterimBytes = 64 << 10
 
     case status(Int)
     case incomplete
@@ -13,7 +13,7 @@ package enum StatusLine: Equatable, Sendable {
         while true {
             let line = StatusLine(beginningOf: bytes)
             guard case .status(let code) = line, code < 200, code != 101 else { return line }
-            guard let end = headEnd(in: bytes) else { return bytes.count > interimBytes ? .invalid : .incomplete }
+            guard let end = headEnd(in: bytes) else { return bytes.count > maxInterimBytes ? .invalid : .incomplete }
             bytes.removeFirst(end)
         }
     }
@@ -31,9 +31,9 @@ package enum StatusLine: Equatable, Sendable {
         }
         let isDigit = { (index: Int) in UInt8(ascii: "0")...UInt8(ascii: "9") ~= bytes[index] }
         let code = bytes[9...11].reduce(0) { $0 * 10 + Int($1) - 48 }
-        let isEnded = bytes[12].isWhitespace || bytes[12] == .carriageReturn || bytes[12] == .lineFeed
-        let isRight = isDigit(7) && bytes[8] == .space && (9...11).allSatisfy(isDigit) && isEnded
-        self = isRight && code >= 100 ? .status(code) : .invalid
+        let isTerminated = bytes[12].isWhitespace || bytes[12] == .carriageReturn || bytes[12] == .lineFeed
+        let isValid = isDigit(7) && bytes[8] == .space && (9...11).allSatisfy(isDigit) && isTerminated
+        self = isValid && code >= 100 ? .status(code) : .invalid
     }
 
     /// Returns the offset just past the first empty line, or nil if there is none.

@@ -5,7 +5,7 @@ import Raft
 package struct UpstreamReachability: Sendable {
     private struct Nodes: Equatable, Sendable {
         /// The nodes that have reported on at least one backend of the upstream.
-        var judging: Set<NodeID> = []
+        var reporting: Set<NodeID> = []
         var reaching: Set<NodeID> = []
     }
 
@@ -14,17 +14,17 @@ package struct UpstreamReachability: Sendable {
     package init(_ records: [BackendKey: BackendRecord]) {
         for (backend, record) in records where record.mode == .enabled && !record.reports.isEmpty {
             let reaching = record.reports.lazy.filter { $0.verdict.status == .up }.map(\.node)
-            upstreams[backend.upstream, default: Nodes()].judging.formUnion(record.reports.lazy.map(\.node))
+            upstreams[backend.upstream, default: Nodes()].reporting.formUnion(record.reports.lazy.map(\.node))
             upstreams[backend.upstream, default: Nodes()].reaching.formUnion(reaching)
         }
         upstreams = upstreams.filter { !$0.value.reaching.isEmpty }
     }
 
     /// Returns the upstreams that other nodes can reach but in which `node` has found no reachable backend.
-    package func lost(by node: NodeID) -> [String] {
-        upstreams.filter { $0.value.judging.contains(node) && !$0.value.reaching.contains(node) }.keys.sorted()
+    package func unreachableUpstreams(from node: NodeID) -> [String] {
+        upstreams.filter { $0.value.reporting.contains(node) && !$0.value.reaching.contains(node) }.keys.sorted()
     }
 
     /// Returns true if `node` has not yet checked an upstream that other nodes reach, as happens right after it starts.
-    package func isUnknown(to node: NodeID) -> Bool { upstreams.contains { !$0.value.judging.contains(node) } }
+    package func hasPendingChecks(on node: NodeID) -> Bool { upstreams.contains { !$0.value.reporting.contains(node) } }
 }

@@ -11,7 +11,8 @@ package struct LiveClusterView: Sendable {
     package var journal: EventJournal
 
     package init(
-        node: NodeDocument, status: StatusDocument, live: LiveDocument, history: [LiveDocument.Point], journal: EventJournal
+        node: NodeDocument, status: StatusDocument, live: LiveDocument, history: [LiveDocument.Point],
+        journal: EventJournal
     ) {
         self.node = node
         self.status = status
@@ -54,7 +55,7 @@ package struct EventStreamFeed {
     package typealias Topic = EventStreamSubscription.Topic
     package typealias Message = (topic: Topic, bytes: [UInt8])
 
-    private var news: StatusDocument?
+    private var lastStatus: StatusDocument?
     private var sampledAt: String?
     private var lastSequence: UInt64?
 
@@ -63,29 +64,29 @@ package struct EventStreamFeed {
     /// Returns the messages that bring existing subscribers up to date with `view`.
     package mutating func messages(on view: LiveClusterView) -> [Message] {
         var messages: [Message] = []
-        let isSampled = sampledAt != view.live.at
-        let present = view.status.withoutFigures
-        if isSampled || news != present { messages.append(Self.message(.status, view.status)) }
-        let known = lastSequence ?? view.journal.nextSequence - 1
-        messages += Self.events(view.journal, after: known)
-        if isSampled { messages.append(Self.message(.sample, view.live)) }
-        news = present
+        let hasNewSample = sampledAt != view.live.at
+        let currentStatus = view.status.withoutVolatileFields
+        if hasNewSample || lastStatus != currentStatus { messages.append(Self.message(.status, view.status)) }
+        let publishedSequence = lastSequence ?? view.journal.nextSequence - 1
+        messages += Self.events(view.journal, after: publishedSequence)
+        if hasNewSample { messages.append(Self.message(.sample, view.live)) }
+        lastStatus = currentStatus
         sampledAt = view.live.at
-        lastSequence = max(known, view.journal.nextSequence - 1)
+        lastSequence = max(publishedSequence, view.journal.nextSequence - 1)
         return messages
     }
 
     /// Returns the first messages for a new subscriber. Later updates from `messages` must continue from the same view.
-    package static func greeting(_ subscription: EventStreamSubscription, _ view: LiveClusterView) -> [UInt8] {
+    package static func initialMessages(_ subscription: EventStreamSubscription, _ view: LiveClusterView) -> [UInt8] {
         var messages = [
             message(.hello, view.node), message(.history, view.history), message(.status, view.status),
             message(.sample, view.live),
         ]
         messages += events(view.journal, after: subscription.after ?? 0)
-        let wanted = messages.filter { subscription.topics.contains($0.topic) }
+        let subscribed = messages.filter { subscription.topics.contains($0.topic) }
         // The `retry` field makes the client reconnect one second after a disconnect, to another node if the page
         // supports that.
-        return Array("retry: 1000\n\n".utf8) + wanted.flatMap(\.bytes)
+        return Array("retry: 1000\n\n".utf8) + subscribed.flatMap(\.bytes)
     }
 
     /// An empty comment that keeps proxies from timing out an idle event stream.
@@ -99,7 +100,7 @@ package struct EventStreamFeed {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         guard let data = try? encoder.encode(document) else {
-            preconditionFailure("documents hold no number that JSON can not express")
+            preconditionFailure("documents hold no number that JSON cannot express")
         }
         let head = "event: \(topic.rawValue)\n" + (id.map { "id: \($0)\n" } ?? "") + "data: "
         return (topic, Array(head.utf8) + data + Array("\n\n".utf8))
@@ -109,7 +110,7 @@ package struct EventStreamFeed {
 extension StatusDocument {
     /// The status without fields that change constantly, such as log indexes and request counts, for detecting
     /// meaningful changes.
-    fileprivate var withoutFigures: StatusDocument {
+    fileprivate var withoutVolatileFields: StatusDocument {
         var status = self
         for index in status.nodes.indices {
             status.nodes[index].commitIndex = nil

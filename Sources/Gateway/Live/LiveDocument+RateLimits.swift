@@ -25,34 +25,34 @@ extension StatusSources {
     var limitedKeys: [LiveDocument.LimitedKey] {
         var sums: [[String]: LiveDocument.LimitedKey] = [:]
         for key in directory.members.flatMap({ busyKeys(of: $0.id) }) {
-            let known = sums[[key.limit, key.subject]]
+            let existing = sums[[key.limit, key.subject]]
             sums[[key.limit, key.subject]] = LiveDocument.LimitedKey(
                 limit: key.limit, subject: key.subject,
-                requestsPerMinute: (known?.requestsPerMinute ?? 0) + Int(key.requests),
-                refusedPerMinute: (known?.refusedPerMinute ?? 0) + Int(key.refused))
+                requestsPerMinute: (existing?.requestsPerMinute ?? 0) + Int(key.requests),
+                refusedPerMinute: (existing?.refusedPerMinute ?? 0) + Int(key.refused))
         }
-        let sorted = sums.values.sorted { one, other in
-            if one.refusedPerMinute != other.refusedPerMinute { return one.refusedPerMinute > other.refusedPerMinute }
-            if one.requestsPerMinute != other.requestsPerMinute {
-                return one.requestsPerMinute > other.requestsPerMinute
+        let sorted = sums.values.sorted { left, right in
+            if left.refusedPerMinute != right.refusedPerMinute { return left.refusedPerMinute > right.refusedPerMinute }
+            if left.requestsPerMinute != right.requestsPerMinute {
+                return left.requestsPerMinute > right.requestsPerMinute
             }
-            return (one.limit, one.subject) < (other.limit, other.subject)
+            return (left.limit, left.subject) < (right.limit, right.subject)
         }
         return Array(sorted.prefix(BusyKeySketch.Limit.keys))
     }
 
     private func busyKeys(of id: NodeID) -> [BusyRateLimitKey] {
-        if id == node { return ownSupplement.busyKeys }
-        return isAlive(id) ? sightings[id]?.supplement.busyKeys ?? [] : []
+        if id == node { return localExtension.busyKeys }
+        return isAlive(id) ? lastReports[id]?.reportExtension.busyKeys ?? [] : []
     }
 }
 
 extension BusyRateLimitKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        limit = try reader.readText("limit", limit: BusyKeySketch.Limit.textBytes)
+        limit = try reader.readString("limit", limit: BusyKeySketch.Limit.textBytes)
         // Each invalid UTF-8 byte in the key has become a three-byte replacement character, so allow three times the
         // length.
-        subject = try reader.readText("limited key", limit: 3 * BusyKeySketch.Limit.textBytes)
+        subject = try reader.readString("limited key", limit: 3 * BusyKeySketch.Limit.textBytes)
         requests = try reader.read()
         refused = try reader.read()
     }

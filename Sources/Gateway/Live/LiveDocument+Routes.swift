@@ -28,14 +28,14 @@ extension StatusSources {
         var routes: [String: LiveDocument.Route] = [:]
         for traffic in directory.members.compactMap({ routeTraffic(of: $0.id) }) {
             for route in traffic.routes {
-                let known = routes[route.label]
+                let existing = routes[route.label]
                 let rate = Double(route.requests) / traffic.span.seconds
-                let sum = (known?.requestsPerSecond ?? 0) + rate
+                let sum = (existing?.requestsPerSecond ?? 0) + rate
                 let mean = route.duration.milliseconds / Double(max(route.requests, 1))
                 routes[route.label] = LiveDocument.Route(
                     name: route.label, requestsPerSecond: sum,
-                    errorsPerSecond: (known?.errorsPerSecond ?? 0) + Double(route.errors) / traffic.span.seconds,
-                    meanMilliseconds: ((known?.meanMilliseconds ?? 0) * (sum - rate) + mean * rate) / sum)
+                    errorsPerSecond: (existing?.errorsPerSecond ?? 0) + Double(route.errors) / traffic.span.seconds,
+                    meanMilliseconds: ((existing?.meanMilliseconds ?? 0) * (sum - rate) + mean * rate) / sum)
             }
         }
         let sorted = routes.values.sorted { ($1.requestsPerSecond, $0.name) < ($0.requestsPerSecond, $1.name) }
@@ -43,7 +43,7 @@ extension StatusSources {
     }
 
     private func routeTraffic(of id: NodeID) -> RouteTrafficSample? {
-        if id == node { return ownSupplement.routes }
-        return isAlive(id) ? sightings[id]?.supplement.routes : nil
+        if id == node { return localExtension.routes }
+        return isAlive(id) ? lastReports[id]?.reportExtension.routes : nil
     }
 }

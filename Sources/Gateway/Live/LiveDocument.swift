@@ -57,26 +57,26 @@ package struct LiveDocument: Codable, Sendable {
 
 extension StatusSources {
     /// A traffic sample that is older than this is ignored as out of date.
-    private static let sampleLimit = Nanoseconds.seconds(3)
+    private static let maxSampleAge = Nanoseconds.seconds(3)
 
     package func liveDocument(at time: WallTime) -> LiveDocument {
-        let samples = directory.members.map { member in (member, liveSample(of: member.id)) }
-        let known = samples.compactMap(\.1)
+        let samples = directory.members.map { member in (member, trafficSample(of: member.id)) }
+        let availableSamples = samples.compactMap(\.1)
         return LiveDocument(
-            at: time.description, total: LiveDocument.Rates(known),
+            at: time.description, total: LiveDocument.Rates(availableSamples),
             nodes: samples.map { LiveDocument.Node($0, $1) },
             upstreams: (configuration?.upstreams ?? []).map { upstream in
-                let parts = known.compactMap { sample in
+                let parts = availableSamples.compactMap { sample in
                     sample.upstreams.first { $0.name == upstream.name }.map { (sample.span, $0) }
                 }
                 return LiveDocument.Upstream(name: upstream.name, rates: LiveDocument.Rates(parts))
             }, routes: busiestRoutes, limits: limitedKeys)
     }
 
-    func liveSample(of id: NodeID) -> TrafficSample? {
-        if id == node { return ownSample }
-        guard isAlive(id), let sighting = sightings[id], let sample = sighting.sample else { return nil }
-        return now - sighting.sampledAt < Self.sampleLimit ? sample : nil
+    func trafficSample(of id: NodeID) -> TrafficSample? {
+        if id == node { return localSample }
+        guard isAlive(id), let lastReport = lastReports[id], let sample = lastReport.sample else { return nil }
+        return now - lastReport.sampledAt < Self.maxSampleAge ? sample : nil
     }
 }
 

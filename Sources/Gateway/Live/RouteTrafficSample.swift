@@ -51,7 +51,7 @@ package struct RouteTrafficSampler: Sendable {
     /// Returns a new sample, or nil if the previous one is still current. The `stats` closure is called only if there
     /// was traffic.
     package mutating func sample(
-        _ proxy: ProxyStatistics, _ measures: () -> [(label: String, measures: RouteStats)], at now: Instant
+        _ proxy: ProxyStatistics, _ stats: () -> [(label: String, measures: RouteStats)], at now: Instant
     ) -> RouteTrafficSample? {
         guard now >= nextSample else { return nil }
         let load = Load(requests: proxy.requests, active: proxy.activeRequests)
@@ -59,43 +59,44 @@ package struct RouteTrafficSampler: Sendable {
             last?.at = now
             return RouteTrafficSample()
         }
-        let present = measures()
+        let current = stats()
         // Scanning thousands of routes takes several milliseconds, so wait one millisecond per route before sampling
         // again.
-        nextSample = now + .milliseconds(UInt64(present.count))
-        let earlier = last
-        last = (now, load, Dictionary(present.map { ($0.label, $0.measures) }) { first, _ in first })
-        guard let earlier, now > earlier.at else { return RouteTrafficSample() }
-        let routes = present.compactMap { label, measures in
-            RouteTrafficSample.Route(label, measures, since: earlier.measures[label] ?? RouteStats())
+        nextSample = now + .milliseconds(UInt64(current.count))
+        let previous = last
+        last = (now, load, Dictionary(current.map { ($0.label, $0.measures) }) { first, _ in first })
+        guard let previous, now > previous.at else { return RouteTrafficSample() }
+        let routes = current.compactMap { label, stats in
+            RouteTrafficSample.Route(label, stats, since: previous.measures[label] ?? RouteStats())
         }
         let busiest = routes.sorted { ($1.requests, $0.label) < ($0.requests, $1.label) }
-        return RouteTrafficSample(span: now - earlier.at, routes: Array(busiest.prefix(RouteTrafficSample.Limit.routes)))
+        return RouteTrafficSample(
+            span: now - previous.at, routes: Array(busiest.prefix(RouteTrafficSample.Limit.routes)))
     }
 }
 
 extension RouteTrafficSample.Route {
     /// Returns nil if the route had no requests since `previous`.
-    fileprivate init?(_ label: String, _ measures: RouteStats, since earlier: RouteStats) {
+    fileprivate init?(_ label: String, _ stats: RouteStats, since previous: RouteStats) {
         // The counters of a route restart at zero if it was removed and added again.
-        let before = earlier.requestCount <= measures.requestCount ? earlier : RouteStats()
-        let requests = measures.timedCount &- before.timedCount
+        let baseline = previous.requestCount <= stats.requestCount ? previous : RouteStats()
+        let requests = stats.timedCount &- baseline.timedCount
         if requests == 0 { return nil }
         self.init(
-            label: label.cutOff(atBytes: RouteTrafficSample.Limit.labelBytes), requests: requests,
-            errors: measures.responses[4] &- before.responses[4], duration: measures.duration - before.duration)
+            label: label.truncated(toBytes: RouteTrafficSample.Limit.labelBytes), requests: requests,
+            errors: stats.responses[4] &- baseline.responses[4], duration: stats.totalDuration - baseline.totalDuration)
     }
 }
 
 extension RouteStats {
-    fileprivate var timedCount: UInt64 { durations.reduce(0, &+) }
+    fileprivate var timedCount: UInt64 { durationBuckets.reduce(0, &+) }
 }
 
 extension RouteTrafficSample: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         span = Nanoseconds(try reader.read())
-        guard span > .zero else { throw .invalid(what: "route sample duration", offset: offset) }
+        guard span > .zero else { throw .invalid(label: "route sample duration", offset: offset) }
         routes = try reader.readList("busy routes", limit: Limit.routes)
     }
 
@@ -107,7 +108,7 @@ extension RouteTrafficSample: BinaryCodable {
 
 extension RouteTrafficSample.Route: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        label = try reader.readText("route", limit: RouteTrafficSample.Limit.labelBytes)
+        label = try reader.readString("route", limit: RouteTrafficSample.Limit.labelBytes)
         requests = try reader.read()
         errors = try reader.read()
         duration = Nanoseconds(try reader.read())

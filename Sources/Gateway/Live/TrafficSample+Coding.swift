@@ -29,7 +29,7 @@ extension TrafficSample: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         span = Nanoseconds(try reader.read())
-        guard span > .zero else { throw .invalid(what: "sample duration", offset: offset) }
+        guard span > .zero else { throw .invalid(label: "sample duration", offset: offset) }
         requests = try reader.read()
         errors = try reader.read()
         bytesReceived = try reader.read()
@@ -44,7 +44,7 @@ extension TrafficSample: BinaryCodable {
 
 extension TrafficSample.Upstream {
     fileprivate init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readText("upstream", limit: ClusterCommand.Limit.nameBytes)
+        name = try reader.readString("upstream", limit: ClusterCommand.Limit.nameBytes)
         requests = try reader.read()
         errors = try reader.read()
         retries = try reader.read()
@@ -54,7 +54,7 @@ extension TrafficSample.Upstream {
             reader throws(BinaryDecodingError) -> (index: UInt8, count: UInt32) in
             let offset = reader.offset
             let index = try reader.read(UInt8.self)
-            guard index < LatencyBuckets.count else { throw .invalid(what: "latency bucket", offset: offset) }
+            guard index < LatencyBuckets.count else { throw .invalid(label: "latency bucket", offset: offset) }
             return (index, try reader.read())
         }
         for bucket in buckets { counts[Int(bucket.index)] = UInt64(bucket.count) }

@@ -56,23 +56,25 @@ package struct TrafficSampler: Sendable {
     package mutating func sample(
         _ proxy: ProxyStatistics, _ upstreams: [(name: String, measures: UpstreamStats)], at now: Instant
     ) -> TrafficSample? {
-        let earlier = last
+        let previous = last
         last = (now, proxy, Dictionary(upstreams.map { ($0.name, $0.measures) }) { first, _ in first })
-        guard let earlier, now > earlier.at else { return nil }
+        guard let previous, now > previous.at else { return nil }
         return TrafficSample(
-            span: now - earlier.at, requests: proxy.requests &- earlier.proxy.requests,
-            errors: proxy.responses[4] &- earlier.proxy.responses[4],
-            bytesReceived: proxy.bytesReceived &- earlier.proxy.bytesReceived,
-            bytesSent: proxy.bytesSent &- earlier.proxy.bytesSent, activeRequests: proxy.activeRequests,
+            span: now - previous.at, requests: proxy.requests &- previous.proxy.requests,
+            errors: proxy.responses[4] &- previous.proxy.responses[4],
+            bytesReceived: proxy.bytesReceived &- previous.proxy.bytesReceived,
+            bytesSent: proxy.bytesSent &- previous.proxy.bytesSent, activeRequests: proxy.activeRequests,
             clientConnections: proxy.clientConnections,
-            upstreams: upstreams.map { name, measures in
+            upstreams: upstreams.map { name, stats in
                 // The counters of an upstream restart at zero if it was removed and added again.
-                let known = earlier.upstreams[name].flatMap { $0.responseCount <= measures.responseCount ? $0 : nil }
-                let before = known ?? UpstreamStats()
+                let previousStats = previous.upstreams[name].flatMap {
+                    $0.responseCount <= stats.responseCount ? $0 : nil
+                }
+                let baseline = previousStats ?? UpstreamStats()
                 return TrafficSample.Upstream(
-                    name: name, requests: measures.requestCount &- before.requestCount,
-                    errors: measures.responses[4] &- before.responses[4], retries: measures.retries &- before.retries,
-                    durations: measures.durations.since(before.durations))
+                    name: name, requests: stats.requestCount &- baseline.requestCount,
+                    errors: stats.responses[4] &- baseline.responses[4], retries: stats.retries &- baseline.retries,
+                    durations: stats.durations.since(baseline.durations))
             })
     }
 }

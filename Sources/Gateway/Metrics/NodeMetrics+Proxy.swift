@@ -4,12 +4,15 @@ import VirtualIP
 /// Writes the node-wide proxy metrics, which are not broken down by upstream.
 extension NodeMetrics {
     func write(requests page: inout PrometheusTextWriter) {
-        page.counter("gwnode_requests_total", "Requests whose headers were read, including rejected ones.", proxy.requests)
+        page.counter(
+            "gwnode_requests_total", "Requests whose headers were read, including rejected ones.", proxy.requests)
         page.family(
             "gwnode_responses_total", .counter, "Final responses by status class; 1xx counts tunnels.",
             proxy.responses.enumerated().map { .init(Double($1), ("class", "\($0 + 1)xx")) })
         page.counter("gwnode_retries_total", "Retries of requests on another backend.", proxy.retries)
-        page.counter("gwnode_responses_cut_short_total", "Responses aborted before they were complete.", proxy.cutShort)
+        page.counter(
+            "gwnode_responses_cut_short_total", "Responses aborted before they were complete.", proxy.truncatedResponses
+        )
         page.counter("gwnode_client_received_bytes_total", "Bytes received from clients.", proxy.bytesReceived)
         page.counter("gwnode_client_sent_bytes_total", "Bytes sent to clients.", proxy.bytesSent)
         page.counter(
@@ -26,12 +29,12 @@ extension NodeMetrics {
         page.family(
             "gwnode_compression_bytes_total", .counter, "Response body bytes before and after compression.",
             [
-                .init(Double(proxy.compressedFrom), ("stage", "before")),
-                .init(Double(proxy.compressedTo), ("stage", "after")),
+                .init(Double(proxy.compressionInputBytes), ("stage", "before")),
+                .init(Double(proxy.compressionOutputBytes), ("stage", "after")),
             ])
         page.counter(
             "gwnode_compression_skipped_total", "Responses sent uncompressed because all compressors were in use.",
-            proxy.uncompressed)
+            proxy.compressionsSkipped)
         page.family(
             "gwnode_cache_requests_total", .counter,
             "Requests to routes with caching enabled, by result: hit, miss or bypass.",
@@ -42,20 +45,20 @@ extension NodeMetrics {
             ])
         page.counter(
             "gwnode_cache_revalidated_total", "Cache misses for which the backend revalidated the stale response.",
-            proxy.cacheRefreshes)
+            proxy.cacheRevalidations)
         page.family(
             "gwnode_cache_node_requests_total", .counter,
             "Fetches from the cache of another node, by result: done or failed.",
             [
-                .init(Double(proxy.nodeFetchesDone), ("result", "done")),
-                .init(Double(proxy.nodeFetchesFailed), ("result", "failed")),
+                .init(Double(proxy.peerFetchesSucceeded), ("result", "done")),
+                .init(Double(proxy.peerFetchesFailed), ("result", "failed")),
             ])
-        page.gauge("gwnode_cache_responses", "Responses in the cache.", proxy.cachedAnswers)
+        page.gauge("gwnode_cache_responses", "Responses in the cache.", proxy.cachedResponses)
         page.gauge("gwnode_cache_bytes", "Memory used by the cache, in bytes.", proxy.cachedBytes)
     }
 
     /// Writes the metrics for TLS handshakes, PROXY headers and certificates.
-    func write(beginnings page: inout PrometheusTextWriter) {
+    func write(handshakes page: inout PrometheusTextWriter) {
         page.family(
             "gwnode_tls_handshakes_total", .counter, "Completed TLS handshakes with clients: full or resumed.",
             [
@@ -67,12 +70,12 @@ extension NodeMetrics {
             InboundTLSFailure.allCases.map { .init(Double(proxy.failedHandshakes[$0] ?? 0), ("reason", $0.name)) })
         page.counter(
             "gwnode_proxy_protocol_connections_total", "Connections that started with a PROXY header.",
-            proxy.introductions)
+            proxy.proxyHeaders)
         page.family(
             "gwnode_proxy_protocol_refused_total", .counter,
             "Connections refused for a missing or invalid PROXY header, by reason.",
             ProxyHeaderError.allCases.map {
-                .init(Double(proxy.refusedIntroductions[$0] ?? 0), ("reason", $0.name))
+                .init(Double(proxy.refusedProxyHeaders[$0] ?? 0), ("reason", $0.name))
             })
         page.family(
             "gwnode_tls_backend_handshakes_total", .counter,
@@ -83,8 +86,8 @@ extension NodeMetrics {
                 .init(Double(proxy.failedBackendHandshakes), ("kind", "failed")),
             ])
         page.gauge(
-            "gwnode_certificate_problems", "Certificate and key files that this node can not use.",
-            status.ownReport.problems.count)
+            "gwnode_certificate_problems", "Certificate and key files that this node cannot use.",
+            status.localReport.problems.count)
         page.family(
             "gwnode_certificate_expiration_timestamp_seconds", .gauge,
             "Expiry time of each certificate in use, in seconds since the Unix epoch.",
@@ -133,20 +136,22 @@ extension NodeMetrics {
             "Client connection records sent to other nodes.",
             proxy.rebuilt.shared)
         page.counter(
-            "gwnode_connection_records_refused_total", "Connection records from other nodes dropped for lack of capacity.",
+            "gwnode_connection_records_refused_total",
+            "Connection records from other nodes dropped for lack of capacity.",
             proxy.rebuilt.refused)
     }
 
     func write(connections page: inout PrometheusTextWriter) {
-        page.counter("gwnode_upstream_connects_total", "Connections opened to backends.", proxy.upstreamConnects)
+        page.counter("gwnode_upstream_connects_total", "Connections opened to backends.", proxy.backendConnects)
         page.counter(
-            "gwnode_access_log_dropped_total", "Access log lines dropped because they could not be written fast enough.",
+            "gwnode_access_log_dropped_total",
+            "Access log lines dropped because they could not be written fast enough.",
             proxy.accessLogDropped)
         page.gauge("gwnode_requests_active", "Requests in flight, including tunnels.", proxy.activeRequests)
         page.gauge("gwnode_client_connections", "Open client connections.", proxy.clientConnections)
-        page.gauge("gwnode_upstream_connections", "Open connections to backends.", proxy.upstreamConnections)
+        page.gauge("gwnode_upstream_connections", "Open connections to backends.", proxy.backendConnections)
         page.gauge(
             "gwnode_upstream_streams", "Requests in flight to backends over multiplexed HTTP/2 connections.",
-            proxy.upstreamStreams)
+            proxy.backendStreams)
     }
 }

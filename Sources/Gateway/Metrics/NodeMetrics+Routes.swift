@@ -21,7 +21,7 @@ extension NodeMetrics {
             routes.map { .init(Double($0.measures.abandoned), ("route", $0.label)) })
         page.histograms(
             "gwnode_route_request_duration_seconds", "Time from the request headers to the last byte of the response.",
-            routes.map { ([("route", $0.label)], $0.measures.durations, $0.measures.duration) },
-            bounds: RouteStats.bounds.map { "\($0.seconds)" })
+            routes.map { ([("route", $0.label)], $0.measures.durationBuckets, $0.measures.totalDuration) },
+            bounds: RouteStats.bucketBounds.map { "\($0.seconds)" })
     }
 }

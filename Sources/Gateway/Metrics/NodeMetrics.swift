@@ -9,18 +9,18 @@ package struct NodeMetrics: Sendable {
         package var requests: Int
         package var failures: Int
         package var activeRequests: Int
-        package var isPassedOver: Bool
+        package var isAvoided: Bool
         package var ejections: Int
         package var failureKinds: [PassiveFailure.Kind: UInt64]
 
         package init(
-            requests: Int, failures: Int, activeRequests: Int, isPassedOver: Bool, ejections: Int = 0,
+            requests: Int, failures: Int, activeRequests: Int, isAvoided: Bool, ejections: Int = 0,
             failureKinds: [PassiveFailure.Kind: UInt64] = [:]
         ) {
             self.requests = requests
             self.failures = failures
             self.activeRequests = activeRequests
-            self.isPassedOver = isPassedOver
+            self.isAvoided = isAvoided
             self.ejections = ejections
             self.failureKinds = failureKinds
         }
@@ -39,9 +39,9 @@ package struct NodeMetrics: Sendable {
     package var rateLimits: [(limit: RateLimit, refused: UInt64)] = []
     package var backends: [BackendKey: BackendStats]
     /// The time from writing a batch of Raft log entries until it is durable.
-    package var syncs: LatencyHistogram
+    package var fsyncDurations: LatencyHistogram
     /// The heartbeat round-trip times to each peer, measured while this node was the leader.
-    package var roundTrips: [NodeID: LatencyHistogram]
+    package var heartbeatRoundTrips: [NodeID: LatencyHistogram]
     package var process: ProcessUsage
     /// The expiry times of the certificates in use.
     package var certificates: [CertificateExpiry] = []
@@ -49,7 +49,7 @@ package struct NodeMetrics: Sendable {
     package init(
         name: String, version: String, status: StatusSources, raft: RaftCoreStatus?, proxy: ProxyStatistics,
         upstreams: [(name: String, measures: UpstreamStats)], backends: [BackendKey: BackendStats],
-        syncs: LatencyHistogram, roundTrips: [NodeID: LatencyHistogram], process: ProcessUsage
+        fsyncDurations: LatencyHistogram, heartbeatRoundTrips: [NodeID: LatencyHistogram], process: ProcessUsage
     ) {
         self.name = name
         self.version = version
@@ -58,8 +58,8 @@ package struct NodeMetrics: Sendable {
         self.proxy = proxy
         self.upstreams = upstreams
         self.backends = backends
-        self.syncs = syncs
-        self.roundTrips = roundTrips
+        self.fsyncDurations = fsyncDurations
+        self.heartbeatRoundTrips = heartbeatRoundTrips
         self.process = process
     }
 
@@ -69,7 +69,7 @@ package struct NodeMetrics: Sendable {
             "gwnode_info", .gauge, "The cluster, name and version of this node, as labels.",
             [.init(1, ("cluster", status.cluster), ("node", name), ("version", version))])
         write(requests: &page)
-        write(beginnings: &page)
+        write(handshakes: &page)
         write(movedConnections: &page)
         write(connections: &page)
         write(upstreams: &page)
@@ -119,20 +119,26 @@ package struct NodeMetrics: Sendable {
             "gwnode_upstream_retries_refused_total", "Requests not retried because the retry budget was exhausted.",
             \.retriesRefused)
         family(
-            "gwnode_upstream_hedges_total", "Hedged requests: sent to a second backend because the first was slow.", \.hedges)
-        family("gwnode_upstream_hedges_won_total", "Hedged requests whose response came from the second backend.", \.hedgesWon)
+            "gwnode_upstream_hedges_total", "Hedged requests: sent to a second backend because the first was slow.",
+            \.hedges)
+        family(
+            "gwnode_upstream_hedges_won_total", "Hedged requests whose response came from the second backend.",
+            \.hedgesWon)
         page.family(
             "gwnode_upstream_requests_waiting", .gauge, "Requests currently queued for the upstream.",
-            upstreams.map { .init(Double($0.measures.waiting), ("upstream", $0.name)) })
+            upstreams.map { .init(Double($0.measures.queued), ("upstream", $0.name)) })
         family(
             "gwnode_upstream_requests_refused_total", "Requests that got 503 because the queue was full.", \.refused)
         family(
             "gwnode_upstream_queue_timeouts_total", "Requests that got 503 because they timed out in the queue.",
-            \.waitedTooLong)
+            \.queueTimeouts)
         family(
-            "gwnode_upstream_abandoned_total", "Requests that ended without a response because the client disconnected.",
+            "gwnode_upstream_abandoned_total",
+            "Requests that ended without a response because the client disconnected.",
             \.abandoned)
-        family("gwnode_upstream_received_bytes_total", "Bytes received from clients for finished requests.", \.bytesReceived)
+        family(
+            "gwnode_upstream_received_bytes_total", "Bytes received from clients for finished requests.",
+            \.bytesReceived)
         family("gwnode_upstream_sent_bytes_total", "Bytes sent to clients for finished requests.", \.bytesSent)
     }
 
@@ -169,7 +175,8 @@ package struct NodeMetrics: Sendable {
             "Requests that got no response, timed out, or got an invalid response or a 5xx other than 501 and 505.",
             samples(\.failures))
         page.family(
-            "gwnode_backend_failure_reasons_total", .counter, "Failed requests to the backend, by reason; reasons that never occurred are omitted.",
+            "gwnode_backend_failure_reasons_total", .counter,
+            "Failed requests to the backend, by reason; reasons that never occurred are omitted.",
             counts.flatMap { key, count in
                 PassiveFailure.Kind.allCases.compactMap { kind in
                     guard let failures = count.failureKinds[kind], failures > 0 else { return nil }
@@ -186,7 +193,7 @@ package struct NodeMetrics: Sendable {
             samples(\.activeRequests))
         page.family(
             "gwnode_backend_ejected", .gauge, "1 while this node avoids the backend because requests to it failed.",
-            samples { $0.isPassedOver ? 1 : 0 })
+            samples { $0.isAvoided ? 1 : 0 })
         page.family(
             "gwnode_backend_healthy", .gauge, "1 if the cluster considers the backend healthy.",
             document.upstreams.flatMap { upstream in
@@ -215,37 +222,42 @@ package struct NodeMetrics: Sendable {
                 })
         }
         family("gwnode_name_addresses", "Backend addresses that a DNS name resolves to.") { $0.addresses.count }
-        family("gwnode_name_answer_age_seconds", "Time since the last successful DNS response for the name.", \.ageSeconds)
-        family("gwnode_name_failing", "1 if the last lookup of a DNS name returned no addresses.") { $0.problem == nil ? 0 : 1 }
+        family(
+            "gwnode_name_answer_age_seconds", "Time since the last successful DNS response for the name.", \.ageSeconds)
+        family("gwnode_name_failing", "1 if the last lookup of a DNS name returned no addresses.") {
+            $0.problem == nil ? 0 : 1
+        }
     }
 
     private func write(cluster page: inout PrometheusTextWriter) {
-        let held = status.ownReport.heldAddresses
+        let held = status.localReport.heldAddresses
         page.family(
             "gwnode_virtual_address_held", .gauge, "1 if this node holds the virtual address.",
             (status.configuration?.virtualAddresses ?? []).map { address in
                 .init(held.contains(address) ? 1 : 0, ("address", address.description))
             })
         page.gauge("gwnode_config_revision", "Revision of the active configuration.", status.state.revision.number)
-        let problems = status.judge().all
+        let problems = status.currentProblems().all
         page.family(
             "gwnode_problems", .gauge, "Problems that `gwnode status` reports on this node, by severity.",
             Problem.Severity.allCases.map { severity in
-                .init(Double(problems.count { $0.severity == severity }), ("severity", severity.word))
+                .init(Double(problems.count { $0.severity == severity }), ("severity", severity.name))
             })
         page.histograms(
             "gwnode_raft_fsync_duration_seconds", "Time from writing a batch of Raft log entries until it is durable.",
-            [([], syncs)])
+            [([], fsyncDurations)])
         page.histograms(
-            "gwnode_raft_peer_round_trip_seconds", "Heartbeat round-trip time to the peer while this node is the leader.",
-            roundTrips.sorted { $0.key < $1.key }.map { ([("peer", name(of: $0.key))], $0.value) })
+            "gwnode_raft_peer_round_trip_seconds",
+            "Heartbeat round-trip time to the peer while this node is the leader.",
+            heartbeatRoundTrips.sorted { $0.key < $1.key }.map { ([("peer", name(of: $0.key))], $0.value) })
         guard let raft else { return }
         page.gauge(
             "gwnode_drained", "1 if this node is drained: it leads and holds virtual addresses only if no other can.",
             status.state.drained.contains(status.node) ? 1 : 0)
         page.gauge("gwnode_raft_leader", "1 if this node is the leader.", raft.role == .leader ? 1 : 0)
         page.gauge(
-            "gwnode_raft_leader_id", "ID of the leader known to this node; 0 if there is none.", raft.leader?.number ?? 0)
+            "gwnode_raft_leader_id", "ID of the leader known to this node; 0 if there is none.",
+            raft.leader?.number ?? 0)
         page.gauge("gwnode_raft_quorum", "1 if this node knows that there is a quorum.", raft.hasQuorum ? 1 : 0)
         page.gauge("gwnode_raft_term", "Current Raft term of this node.", raft.term.number)
         page.gauge(
@@ -270,7 +282,8 @@ package struct NodeMetrics: Sendable {
 
     private func write(process page: inout PrometheusTextWriter) {
         page.family(
-            "process_cpu_seconds_total", .counter, "Total user and system CPU time, in seconds.", [.init(process.processorTime.seconds)])
+            "process_cpu_seconds_total", .counter, "Total user and system CPU time, in seconds.",
+            [.init(process.cpuTime.seconds)])
         page.gauge("process_resident_memory_bytes", "Resident memory size, in bytes.", process.residentBytes)
         page.gauge("process_open_fds", "Open file descriptors.", process.openDescriptors)
         page.gauge("process_max_fds", "Maximum number of open file descriptors.", process.maximumDescriptors)
@@ -286,7 +299,7 @@ extension NodeMetrics.BackendStats {
             requests: runtime.counters.pointee.requests.load(ordering: .relaxed),
             failures: runtime.counters.pointee.failures.load(ordering: .relaxed),
             activeRequests: runtime.counters.pointee.activeRequests.load(ordering: .relaxed),
-            isPassedOver: runtime.counters.pointee.isPassedOver(at: now),
+            isAvoided: runtime.counters.pointee.isAvoided(at: now),
             ejections: runtime.counters.pointee.ejections.load(ordering: .relaxed),
             failureKinds: Dictionary(
                 uniqueKeysWithValues: PassiveFailure.Kind.allCases.map { ($0, runtime.counters.pointee.count(of: $0)) })

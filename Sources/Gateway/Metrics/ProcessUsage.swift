@@ -3,17 +3,17 @@ import Glibc
 import Posix
 
 package struct ProcessUsage: Sendable {
-    package var processorTime: Nanoseconds
+    package var cpuTime: Nanoseconds
     package var residentBytes: Int
     package var openDescriptors: Int
     package var maximumDescriptors: UInt64
     package var startedAt: WallTime
 
     package init(
-        processorTime: Nanoseconds, residentBytes: Int, openDescriptors: Int, maximumDescriptors: UInt64,
+        cpuTime: Nanoseconds, residentBytes: Int, openDescriptors: Int, maximumDescriptors: UInt64,
         startedAt: WallTime
     ) {
-        self.processorTime = processorTime
+        self.cpuTime = cpuTime
         self.residentBytes = residentBytes
         self.openDescriptors = openDescriptors
         self.maximumDescriptors = maximumDescriptors
@@ -27,7 +27,7 @@ package struct ProcessUsage: Sendable {
         var limit = rlimit()
         getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
         return ProcessUsage(
-            processorTime: duration(usage.ru_utime) + duration(usage.ru_stime), residentBytes: residentBytes(),
+            cpuTime: duration(usage.ru_utime) + duration(usage.ru_stime), residentBytes: residentBytes(),
             openDescriptors: openDescriptors(), maximumDescriptors: UInt64(limit.rlim_cur),
             startedAt: startedAt)
     }

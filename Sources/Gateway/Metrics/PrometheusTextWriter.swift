@@ -23,21 +23,21 @@ package struct PrometheusTextWriter {
     package private(set) var text = ""
 
     /// The size of a typical page in bytes. It is reserved up front to avoid reallocations.
-    private static let ordinaryBytes = 96 << 10
+    private static let initialCapacity = 96 << 10
 
-    package init() { text.reserveCapacity(Self.ordinaryBytes) }
+    package init() { text.reserveCapacity(Self.initialCapacity) }
 
     /// Writes a metric family, or nothing if `samples` is empty. `help` should be one sentence.
     package mutating func family(_ name: String, _ kind: Kind, _ help: String, _ samples: [Sample]) {
         if samples.isEmpty { return }
-        begin(name, kind, help)
+        writeHeader(name, kind, help)
         for sample in samples {
             text += name
             if !sample.labels.isEmpty {
                 text += "{"
                 for (index, label) in sample.labels.enumerated() {
                     if index > 0 { text += "," }
-                    text += Self.printed(label)
+                    text += Self.formatted(label)
                 }
                 text += "}"
             }
@@ -55,14 +55,14 @@ package struct PrometheusTextWriter {
         family(name, .gauge, help, [Sample(Double(value))])
     }
 
-    private mutating func begin(_ name: String, _ kind: Kind, _ help: String) {
+    private mutating func writeHeader(_ name: String, _ kind: Kind, _ help: String) {
         text += "# HELP \(name) \(Self.escaped(help))\n# TYPE \(name) \(kind.rawValue)\n"
     }
 
-    private static func printed(_ label: (name: String, value: String)) -> String {
+    private static func formatted(_ label: (name: String, value: String)) -> String {
         let value = escaped(label.value)
-        let isPlain = !value.utf8.contains(UInt8(ascii: "\""))
-        return "\(label.name)=\"\(isPlain ? value : value.replacing("\"", with: "\\\""))\""
+        let hasNoQuotes = !value.utf8.contains(UInt8(ascii: "\""))
+        return "\(label.name)=\"\(hasNoQuotes ? value : value.replacing("\"", with: "\\\""))\""
     }
 
     /// Escapes backslashes and newlines, as required for HELP text and label values. Label values also need their
@@ -75,7 +75,7 @@ package struct PrometheusTextWriter {
 
     /// Formats a sample value. Integers are written without the `.0` that Swift would print.
     private static func number(_ value: Double) -> String {
-        if let whole = Int64(exactly: value) { return String(whole) }
+        if let integer = Int64(exactly: value) { return String(integer) }
         return value.isNaN ? "NaN" : value.isInfinite ? (value < 0 ? "-Inf" : "+Inf") : "\(value)"
     }
 }
@@ -104,9 +104,9 @@ extension PrometheusTextWriter {
         _ entries: [(labels: [(name: String, value: String)], counts: [UInt64], sum: Nanoseconds)], bounds: [String]
     ) {
         if entries.isEmpty { return }
-        begin(name, .histogram, help)
+        writeHeader(name, .histogram, help)
         for (labels, counts, sum) in entries {
-            let common = labels.map(Self.printed).joined(separator: ",")
+            let common = labels.map(Self.formatted).joined(separator: ",")
             let prefix = "\(name)_bucket{\(common)\(common.isEmpty ? "" : ",")le=\""
             var total: UInt64 = 0
             for (bound, count) in zip(bounds + ["+Inf"], counts) {
@@ -123,7 +123,7 @@ extension PrometheusTextWriter {
     /// The exported bucket bounds, from 0.1 ms to 17 s. To keep the page short, only two of the eight recorded buckets
     /// per power of two are exported.
     private static let bounds: [(bucket: Int, label: String)] = (0..<LatencyBuckets.count).compactMap { bucket in
-        guard bucket % 4 == 0, let bound = LatencyBuckets.bound(bucket) else { return nil }
+        guard bucket % 4 == 0, let bound = LatencyBuckets.upperBound(bucket) else { return nil }
         guard bound >= .microseconds(50), bound < .seconds(20) else { return nil }
         return (bucket, "\(bound.seconds)")
     }

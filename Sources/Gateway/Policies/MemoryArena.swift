@@ -7,7 +7,7 @@ final class MemoryArena {
 
     private var blocks: [UnsafeMutableRawPointer] = []
     private var free = UnsafeMutableRawBufferPointer(start: nil, count: 0)
-    private var texts: [String: UnsafeRawBufferPointer] = [:]
+    private var internedStrings: [String: UnsafeRawBufferPointer] = [:]
     private let blockSize: Int
 
     /// - Parameter blockSize: The size of each underlying allocation. It wastes least when it is close to the total
@@ -20,9 +20,9 @@ final class MemoryArena {
     func copy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
         precondition(_isPOD(Element.self), "the arena never releases references")
         if elements.isEmpty { return UnsafeBufferPointer(start: nil, count: 0) }
-        let place = take(elements.count * MemoryLayout<Element>.stride)
+        let address = allocate(elements.count * MemoryLayout<Element>.stride)
         let copy = UnsafeMutableBufferPointer(
-            start: place.bindMemory(to: Element.self, capacity: elements.count), count: elements.count)
+            start: address.bindMemory(to: Element.self, capacity: elements.count), count: elements.count)
         _ = copy.initialize(from: elements)
         return UnsafeBufferPointer(copy)
     }
@@ -30,13 +30,13 @@ final class MemoryArena {
     func copy<Value>(_ value: Value) -> UnsafePointer<Value> { copy([value]).baseAddress! }
 
     func copy(_ text: String) -> UnsafeRawBufferPointer {
-        if let known = texts[text] { return known }
+        if let interned = internedStrings[text] { return interned }
         let copy = UnsafeRawBufferPointer(copy(Array(text.utf8)))
-        texts[text] = copy
+        internedStrings[text] = copy
         return copy
     }
 
-    private func take(_ size: Int) -> UnsafeMutableRawPointer {
+    private func allocate(_ size: Int) -> UnsafeMutableRawPointer {
         let size = (size + MemoryArena.alignment - 1) & -MemoryArena.alignment
         if size > free.count {
             let count = max(size, blockSize)

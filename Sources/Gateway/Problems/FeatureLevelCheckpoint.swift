@@ -16,8 +16,8 @@ package struct FeatureLevelCheckpoint: Equatable, Sendable {
 
     /// Returns whether a node with the given feature level and applied index must have skipped the log entry that
     /// raised the level.
-    package func isMissed(byLevel own: FeatureLevel, applied: LogIndex) -> Bool {
-        applied >= index && own.rawValue < level
+    package func isMissed(byLevel localLevel: FeatureLevel, applied: LogIndex) -> Bool {
+        applied >= index && localLevel.rawValue < level
     }
 }
 

@@ -18,7 +18,7 @@ package struct Problem: Equatable, Sendable {
     package var subject: String
     package var severity: Severity
     /// A description of what is wrong and where.
-    package var what: String
+    package var summary: String
     /// The problem's impact on clients.
     package var effect: String
     /// A shell command that helps to diagnose or fix the problem, or nil if there is none.
@@ -26,11 +26,12 @@ package struct Problem: Equatable, Sendable {
     package var since: WallTime
 
     package init(
-        _ subject: String, _ severity: Severity, what: String, effect: String, command: String? = nil, since: WallTime
+        _ subject: String, _ severity: Severity, summary: String, effect: String, command: String? = nil,
+        since: WallTime
     ) {
         self.subject = subject
         self.severity = severity
-        self.what = what
+        self.summary = summary
         self.effect = effect
         self.command = command
         self.since = since
@@ -44,25 +45,25 @@ package struct Problem: Equatable, Sendable {
 
 extension Problem: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        subject = try reader.readText("subject", limit: Limit.subjectBytes)
+        subject = try reader.readString("subject", limit: Limit.subjectBytes)
         let offset = reader.offset
         guard let severity = Severity(rawValue: try reader.read()) else {
-            throw .invalid(what: "severity", offset: offset)
+            throw .invalid(label: "severity", offset: offset)
         }
         self.severity = severity
-        what = try reader.readText("problem", limit: Limit.textBytes)
-        effect = try reader.readText("effect", limit: Limit.textBytes)
-        let command = try reader.readText("command", limit: Limit.textBytes)
+        summary = try reader.readString("problem", limit: Limit.textBytes)
+        effect = try reader.readString("effect", limit: Limit.textBytes)
+        let command = try reader.readString("command", limit: Limit.textBytes)
         self.command = command.isEmpty ? nil : command
         since = try reader.read()
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(subject.cutOff(atBytes: Limit.subjectBytes))
+        writer.write(subject.truncated(toBytes: Limit.subjectBytes))
         writer.write(severity.rawValue)
-        writer.write(what.cutOff(atBytes: Limit.textBytes))
-        writer.write(effect.cutOff(atBytes: Limit.textBytes))
-        writer.write((command ?? "").cutOff(atBytes: Limit.textBytes))
+        writer.write(summary.truncated(toBytes: Limit.textBytes))
+        writer.write(effect.truncated(toBytes: Limit.textBytes))
+        writer.write((command ?? "").truncated(toBytes: Limit.textBytes))
         writer.write(since)
     }
 }

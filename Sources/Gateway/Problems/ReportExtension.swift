@@ -24,14 +24,14 @@ package struct ReportExtension: Equatable, Sendable {
     /// Whether the node has skipped log entries, as revealed by another node's `levelCheckpoint`.
     package var hasSkippedChanges = false
     /// The resolution status of the backend DNS names that the node resolves.
-    package var names: [DNSNameReport] = []
+    package var dnsReports: [DNSNameReport] = []
     package var routes = RouteTrafficSample()
     /// The rate limit keys that are close to their limit or have exceeded it.
     package var busyKeys: [BusyRateLimitKey] = []
     /// The ID of the key with which the node decrypts secrets, or 0 if it has none.
-    package var encryptionKey: UInt64 = 0
+    package var encryptionKeyID: UInt64 = 0
     /// The `ACMEChallenge.mark` of the challenge that the node's workers serve to the CA, or 0 if there is none.
-    package var challenge: UInt64 = 0
+    package var acmeChallengeMark: UInt64 = 0
     /// The secret with which peers authenticate to fetch from the node's cache, or nil if the node does not serve peer
     /// fetches.
     package var cacheSecret: PreSharedKey?
@@ -41,32 +41,32 @@ package struct ReportExtension: Equatable, Sendable {
         self.newestLevel = newestLevel
     }
 
-    private static let factBytes = 64 << 10
+    private static let maxAttributeBytes = 64 << 10
 
     private enum Tag: UInt16 {
         case pid = 1
         case newestLevel = 2
         case problems = 3
         case serving = 4
-        case names = 5
+        case dnsReports = 5
         case routes = 6
         case busyKeys = 7
         case canHoldAddresses = 8
         case levelCheckpoint = 9
         case hasSkippedChanges = 10
-        case encryptionKey = 30
-        case challenge = 31
+        case encryptionKeyID = 30
+        case acmeChallengeMark = 31
         case cacheSecret = 32
     }
 
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
-        writer.write(PeerMessageKind.supplement.rawValue)
-        func write(_ tag: Tag, _ fact: (inout BinaryWriter) -> Void) {
-            var inner = BinaryWriter()
-            fact(&inner)
+        writer.write(PeerMessageKind.reportExtension.rawValue)
+        func write(_ tag: Tag, _ attribute: (inout BinaryWriter) -> Void) {
+            var attributeWriter = BinaryWriter()
+            attribute(&attributeWriter)
             writer.write(tag.rawValue)
-            writer.write(bytes: inner.bytes)
+            writer.write(bytes: attributeWriter.bytes)
         }
         write(.pid) { $0.write(pid) }
         write(.newestLevel) { $0.write(newestLevel) }
@@ -78,42 +78,42 @@ package struct ReportExtension: Equatable, Sendable {
         if let levelCheckpoint { write(.levelCheckpoint, levelCheckpoint.write) }
         if hasSkippedChanges { write(.hasSkippedChanges) { $0.write(true) } }
         write(.problems) { $0.write(list: problems.all) }
-        if !names.isEmpty { write(.names) { $0.write(list: DNSNameReport.told(of: names)) } }
+        if !dnsReports.isEmpty { write(.dnsReports) { $0.write(list: DNSNameReport.reported(from: dnsReports)) } }
         if !routes.routes.isEmpty { write(.routes, routes.write) }
         if !busyKeys.isEmpty { write(.busyKeys) { $0.write(list: busyKeys) } }
-        if encryptionKey != 0 { write(.encryptionKey) { $0.write(encryptionKey) } }
-        if challenge != 0 { write(.challenge) { $0.write(challenge) } }
+        if encryptionKeyID != 0 { write(.encryptionKeyID) { $0.write(encryptionKeyID) } }
+        if acmeChallengeMark != 0 { write(.acmeChallengeMark) { $0.write(acmeChallengeMark) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
 
     package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
-        try reader.expectVersion(PeerMessageKind.supplement.rawValue)
+        try reader.expectVersion(PeerMessageKind.reportExtension.rawValue)
         self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
         while reader.offset < bytes.count {
             let tag = try reader.read(UInt16.self)
             // Newer versions may append to an attribute, so trailing bytes are not an error.
-            var fact = BinaryReader(try reader.readBytes("attribute \(tag)", limit: Self.factBytes))
+            var attribute = BinaryReader(try reader.readBytes("attribute \(tag)", limit: Self.maxAttributeBytes))
             switch Tag(rawValue: tag) {
-            case .pid: pid = try fact.read()
-            case .newestLevel: newestLevel = try fact.read()
+            case .pid: pid = try attribute.read()
+            case .newestLevel: newestLevel = try attribute.read()
             case .problems:
-                let told = try fact.readList(of: Problem.self, "problems", limit: ProblemList.Limit.problems)
-                for problem in told { problems.note(problem) }
+                let reported = try attribute.readList(of: Problem.self, "problems", limit: ProblemList.Limit.problems)
+                for problem in reported { problems.record(problem) }
             case .serving:
-                closedPorts = try fact.read()
-                refusedAddresses = try fact.read()
-            case .canHoldAddresses: canHoldAddresses = try fact.readFlag("can hold addresses")
-            case .levelCheckpoint: levelCheckpoint = try FeatureLevelCheckpoint(from: &fact)
-            case .hasSkippedChanges: hasSkippedChanges = try fact.readFlag("has skipped changes")
-            case .names: names = try fact.readList("names", limit: DNSNameReport.Limit.names)
-            case .routes: routes = try RouteTrafficSample(from: &fact)
-            case .busyKeys: busyKeys = try fact.readList("busy keys", limit: BusyKeySketch.Limit.keys)
-            case .encryptionKey: encryptionKey = try fact.read()
-            case .challenge: challenge = try fact.read()
+                closedPorts = try attribute.read()
+                refusedAddresses = try attribute.read()
+            case .canHoldAddresses: canHoldAddresses = try attribute.readBool("can hold addresses")
+            case .levelCheckpoint: levelCheckpoint = try FeatureLevelCheckpoint(from: &attribute)
+            case .hasSkippedChanges: hasSkippedChanges = try attribute.readBool("has skipped changes")
+            case .dnsReports: dnsReports = try attribute.readList("names", limit: DNSNameReport.Limit.maxReportedNames)
+            case .routes: routes = try RouteTrafficSample(from: &attribute)
+            case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyKeySketch.Limit.keys)
+            case .encryptionKeyID: encryptionKeyID = try attribute.read()
+            case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
             case .cacheSecret:
-                cacheSecret = PreSharedKey(bytes: try fact.readBytes("secret", limit: PreSharedKey.byteCount))
+                cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
             case nil: break
             }
         }

@@ -6,10 +6,10 @@ struct EnumCounters<Case: CaseIterable & RawRepresentable<Int>>: ~Copyable, @unc
 
     init() {
         counters = .allocate(capacity: Case.allCases.count)
-        for each in Case.allCases { (counters + each.rawValue).initialize(to: Atomic(0)) }
+        for enumCase in Case.allCases { (counters + enumCase.rawValue).initialize(to: Atomic(0)) }
     }
 
     deinit { counters.deallocate() }
 
-    subscript(each: Case) -> UnsafeMutablePointer<Atomic<UInt64>> { counters + each.rawValue }
+    subscript(enumCase: Case) -> UnsafeMutablePointer<Atomic<UInt64>> { counters + enumCase.rawValue }
 }

@@ -4,9 +4,9 @@ import TLS
 /// The protocol settings of one listener: TLS, HTTP/2, the PROXY protocol and the HTTPS redirect.
 package final class ListenerSettings: @unchecked Sendable {
     /// The hash of the listener's name, by which routes match it, or 0 for an unnamed listener.
-    let name: UInt64
+    let nameHash: UInt64
     /// The TLS configuration, or nil for a plaintext listener.
-    let server: TLSServerContext?
+    let tlsServer: TLSServerContext?
     /// Complete header field lines that are added to every response.
     let addedFields: UnsafeRawBufferPointer
     /// If nonzero, every request is redirected to the same URL over HTTPS on this port.
@@ -15,18 +15,18 @@ package final class ListenerSettings: @unchecked Sendable {
     /// expected.
     let proxies: [IPNetwork]
     /// Whether clients may use HTTP/2, negotiated by ALPN over TLS or with prior knowledge over plaintext.
-    let takesHTTP2: Bool
+    let acceptsHTTP2: Bool
 
     package init(
-        name: String = "", server: TLSServerContext? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
-        proxies: [IPNetwork] = [], takesHTTP2: Bool = false
+        name: String = "", tlsServer: TLSServerContext? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
+        proxies: [IPNetwork] = [], acceptsHTTP2: Bool = false
     ) {
-        self.name = name.isEmpty ? 0 : StableHash.hash(name)
-        self.server = server
+        self.nameHash = name.isEmpty ? 0 : StableHash.hash(name)
+        self.tlsServer = tlsServer
         self.redirectPort = redirectPort
         self.proxies = proxies
-        self.takesHTTP2 = server?.speaksHTTP2 ?? takesHTTP2
-        self.addedFields = UnsafeRawBufferPointer(copied(Array(addedFields.utf8)))
+        self.acceptsHTTP2 = tlsServer?.supportsHTTP2 ?? acceptsHTTP2
+        self.addedFields = UnsafeRawBufferPointer(allocateCopy(Array(addedFields.utf8)))
     }
 
     deinit { addedFields.deallocate() }
@@ -34,9 +34,9 @@ package final class ListenerSettings: @unchecked Sendable {
     package static let plain = ListenerSettings()
 
     /// Whether another node can take over this listener's connections from their TCP state alone.
-    var arePortable: Bool { server == nil && proxies.isEmpty }
+    var allowsMigration: Bool { tlsServer == nil && proxies.isEmpty }
 
-    func believe(_ peer: IPAddress) -> Bool { proxies.isEmpty || proxies.contains { $0.contains(peer) } }
+    func allowsPeer(_ peer: IPAddress) -> Bool { proxies.isEmpty || proxies.contains { $0.contains(peer) } }
 }
 
 /// The settings of all listeners, keyed by listening address or port.
@@ -56,7 +56,7 @@ package struct ListenerSettingsMap: Sendable {
     package mutating func set(_ settings: ListenerSettings?, port: UInt16) { ports.updateValue(settings, forKey: port) }
 
     package func settings(at address: SocketAddress) -> ListenerSettings? {
-        if let own = addresses[address] { return own }
+        if let exactMatch = addresses[address] { return exactMatch }
         if let port = ports[address.port] { return port }
         return .plain
     }

@@ -32,7 +32,7 @@ package final class LoopbackProvider: VirtualIPProvider {
 
     package var fence: AddressFence { .lease }
     package var hasCarrier: Bool { true }
-    package var followsLease: Bool { false }
+    package var needsLeaseUpdates: Bool { false }
 
     /// Listens on all configured ports of `address`. Throws only if none can be opened, so that one port in use does
     /// not take down the others.
@@ -40,7 +40,7 @@ package final class LoopbackProvider: VirtualIPProvider {
         guard address.isIPv4, address.isLoopback else {
             throw VirtualIPError(
                 "\(address) is not in 127.0.0.0/8",
-                cure: "use an address in that range, or set virtualAddress.provider to netlink")
+                hint: "use an address in that range, or set virtualAddress.provider to netlink")
         }
         if !held.contains(address) { held.append(address) }
         let failures = openMissing(on: address)
@@ -54,14 +54,14 @@ package final class LoopbackProvider: VirtualIPProvider {
 
     package func announce(_ address: IPAddress) {}
 
-    package func hold(_ hold: IngressBlock, for addresses: [IPAddress]) {}
+    package func blockIngress(_ hold: IngressBlock, for addresses: [IPAddress]) {}
 
     package func release(_ address: IPAddress) {
         held.removeAll { $0 == address }
         close { $0.ip == address }
     }
 
-    package func lost(of held: [IPAddress]) -> [IPAddress] { [] }
+    package func lostAddresses(among held: [IPAddress]) -> [IPAddress] { [] }
 
     package func configure(addresses: [IPAddress], ports: [UInt16]) {
         guard ports != self.ports else { return }
@@ -79,7 +79,7 @@ package final class LoopbackProvider: VirtualIPProvider {
                 openListeners[endpoint] = try listeners.open(endpoint)
             } catch {
                 let failure = VirtualIPError(
-                    "cannot serve \(endpoint): \(SystemError.message(for: error.code))", cure: error.cure)
+                    "cannot serve \(endpoint): \(SystemError.message(for: error.code))", hint: error.hint)
                 Log.error("vip: \(failure)")
                 failures.append(failure)
             }

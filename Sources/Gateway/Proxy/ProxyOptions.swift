@@ -12,56 +12,57 @@ package struct ProxyOptions: Sendable {
     /// Whether worker n is pinned to CPU n, modulo the number of CPUs.
     package var pinsWorkers: Bool
     package var limits: ProxyLimits
-    package var pauses: ProxyTimings
+    package var timings: ProxyTimings
     package var memory: MemoryLimits
     package var engine: EngineKind
     package var accessLog: AccessLogOptions?
     /// Stores idle connections with the guard, so that they survive if this process is killed. Nil disables that.
-    package var custody: DescriptorStore?
+    package var descriptorStore: DescriptorStore?
     /// Publishes open connections to other nodes, so that they can be rebuilt if this machine dies. Nil disables that.
     package var sharing: ConnectionRecordPublisher?
     package var limiter: RateLimiter
     package var cache: ResponseCache
     /// The TLS server that authenticates other nodes when they fetch from this node's cache. If nil, there is no peer
     /// cache worker.
-    package var desk: TLSServerContext?
+    package var peerCacheServer: TLSServerContext?
 
     package init(
         workers: Int = 1, threadName: String = "worker", pinsWorkers: Bool = false, limits: ProxyLimits = .standard,
-        pauses: ProxyTimings = ProxyTimings(), memory: MemoryLimits = MemoryLimits(),
+        timings: ProxyTimings = ProxyTimings(), memory: MemoryLimits = MemoryLimits(),
         engine: EngineKind = .auto, accessLog: AccessLogOptions? = nil,
-        custody: DescriptorStore? = nil, sharing: ConnectionRecordPublisher? = nil, limiter: RateLimiter = RateLimiter(),
-        cache: ResponseCache = ResponseCache(), desk: TLSServerContext? = nil
+        descriptorStore: DescriptorStore? = nil, sharing: ConnectionRecordPublisher? = nil,
+        limiter: RateLimiter = RateLimiter(),
+        cache: ResponseCache = ResponseCache(), peerCacheServer: TLSServerContext? = nil
     ) {
         precondition(1...256 ~= workers, "1 to 256 workers")
         self.workers = workers
         self.threadName = threadName
         self.pinsWorkers = pinsWorkers
         self.limits = limits
-        self.pauses = pauses
+        self.timings = timings
         self.memory = memory
         self.engine = engine
         self.accessLog = accessLog
-        self.custody = custody
+        self.descriptorStore = descriptorStore
         self.sharing = sharing
         self.limiter = limiter
         self.cache = cache
-        self.desk = desk
+        self.peerCacheServer = peerCacheServer
     }
 
-    var ofWorker: ProxyOptions {
+    var forClientWorker: ProxyOptions {
         var options = self
-        options.desk = nil
+        options.peerCacheServer = nil
         return options
     }
 
     /// These options, adjusted for the worker that serves other nodes' cache fetches. Its connections are neither
     /// logged nor migrated.
-    var ofDesk: ProxyOptions {
+    var forPeerCacheWorker: ProxyOptions {
         var options = self
-        (options.accessLog, options.custody, options.sharing) = (nil, nil, nil)
-        options.limits = .desk
-        options.memory.hasSubmitRing = false
+        (options.accessLog, options.descriptorStore, options.sharing) = (nil, nil, nil)
+        options.limits = .peerCacheWorker
+        options.memory.usesAIO = false
         return options
     }
 }
@@ -76,28 +77,28 @@ package struct ProxyLimits: Sendable {
     package var streams: Int
     package var streamsPerConnection: Int
     /// The maximum number of backend connections per worker, including idle ones.
-    package var upstreamConnections: Int
+    package var backendConnections: Int
     package var idlePerBackend: Int
     /// The length of the kernel's accept queue for each worker's listening socket.
     package var backlog: Int32
 
     package init(
-        clients: Int, streams: Int = 65_536, streamsPerConnection: Int = 100, upstreamConnections: Int,
+        clients: Int, streams: Int = 65_536, streamsPerConnection: Int = 100, backendConnections: Int,
         idlePerBackend: Int, backlog: Int32 = 4096
     ) {
         self.clients = clients
         self.streams = streams
         self.streamsPerConnection = streamsPerConnection
-        self.upstreamConnections = upstreamConnections
+        self.backendConnections = backendConnections
         self.idlePerBackend = idlePerBackend
         self.backlog = backlog
     }
 
     /// The limits of the peer cache worker. Nodes open few connections, each with one request at a time.
     /// Unauthenticated peers can use up these slots until they are rejected, but never those of clients.
-    static let desk = ProxyLimits(clients: 256, streams: 1, upstreamConnections: 256, idlePerBackend: 64)
+    static let peerCacheWorker = ProxyLimits(clients: 256, streams: 1, backendConnections: 256, idlePerBackend: 64)
 
-    package static let standard = ProxyLimits(clients: 65_536, upstreamConnections: 32_768, idlePerBackend: 1024)
+    package static let standard = ProxyLimits(clients: 65_536, backendConnections: 32_768, idlePerBackend: 1024)
 }
 
 /// Internal timeouts and delays of the data path, as opposed to those configured for clients and upstreams.
@@ -106,48 +107,48 @@ package struct ProxyTimings: Sendable {
     /// response.
     package var linger: Nanoseconds
     /// How long a backend is avoided after a failed connect.
-    package var ejection: Nanoseconds
+    package var avoidance: Nanoseconds
     /// How long accepting is paused after the process has run out of descriptors or memory.
-    package var accept: Nanoseconds
+    package var acceptBackoff: Nanoseconds
     /// How long a backend connection is withheld from reuse after a response to HEAD, or a 204 or 304. If the backend
     /// wrongly sends a body, a delayed ACK can hold that body back for 40 ms.
-    package var rest: Nanoseconds
+    package var quarantine: Nanoseconds
     /// How long the node that owns a cache key has to send a first response or heartbeat, before this node goes to the
     /// backend itself.
-    package var owner: Nanoseconds
+    package var peerFirstResponse: Nanoseconds
     /// A fetch from another node fails when that node sends nothing for this long.
-    package var silence: Nanoseconds
+    package var peerIdle: Nanoseconds
     /// The idle time after which GOAWAY is sent to an HTTP/2 client that connected while its virtual address was moving
     /// to another node.
-    package var lull: Nanoseconds
+    package var lateClientIdle: Nanoseconds
     /// The time that a peer has to authenticate as a cluster node and start its request.
-    package var visitor: Nanoseconds
+    package var peerHandshake: Nanoseconds
     /// How long a draining worker still admits requests on open connections. The time is short because the worker gets
     /// no more configuration changes. After an upgrade, it ends before `gwnode upgrade` returns.
-    package var lastRequests: Nanoseconds
+    package var drainAdmission: Nanoseconds
 
     package init(
-        linger: Nanoseconds = .seconds(2), ejection: Nanoseconds = .seconds(5),
-        accept: Nanoseconds = .milliseconds(200), rest: Nanoseconds = .milliseconds(60),
-        owner: Nanoseconds = .milliseconds(20), silence: Nanoseconds = .milliseconds(400),
-        lull: Nanoseconds = .milliseconds(100), visitor: Nanoseconds = .seconds(1),
-        lastRequests: Nanoseconds = .seconds(1)
+        linger: Nanoseconds = .seconds(2), avoidance: Nanoseconds = .seconds(5),
+        acceptBackoff: Nanoseconds = .milliseconds(200), quarantine: Nanoseconds = .milliseconds(60),
+        peerFirstResponse: Nanoseconds = .milliseconds(20), peerIdle: Nanoseconds = .milliseconds(400),
+        lateClientIdle: Nanoseconds = .milliseconds(100), peerHandshake: Nanoseconds = .seconds(1),
+        drainAdmission: Nanoseconds = .seconds(1)
     ) {
         self.linger = linger
-        self.ejection = ejection
-        self.accept = accept
-        self.rest = rest
-        self.owner = owner
-        self.silence = silence
-        self.lull = lull
-        self.visitor = visitor
-        self.lastRequests = lastRequests
+        self.avoidance = avoidance
+        self.acceptBackoff = acceptBackoff
+        self.quarantine = quarantine
+        self.peerFirstResponse = peerFirstResponse
+        self.peerIdle = peerIdle
+        self.lateClientIdle = lateClientIdle
+        self.peerHandshake = peerHandshake
+        self.drainAdmission = drainAdmission
     }
 
     /// Scales `peerFirstResponse` with the Raft lease. Nodes that need a long lease are busy or far apart. They would
     /// always miss the default timeout, and each would then go to the backend itself.
     package init(amongNodesWith timing: RaftTiming) {
         self.init()
-        owner = max(owner, timing.lease / 2)
+        peerFirstResponse = max(peerFirstResponse, timing.leaseDuration / 2)
     }
 }

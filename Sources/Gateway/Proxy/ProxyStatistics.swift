@@ -9,20 +9,20 @@ package struct ProxyStatistics: Sendable {
     /// The number of final responses by status class, from 1xx (tunnels) to 5xx. Includes local responses.
     package var responses: [UInt64] = [0, 0, 0, 0, 0]
     package var retries: UInt64 = 0
-    package var cutShort: UInt64 = 0
+    package var truncatedResponses: UInt64 = 0
     /// The number of head and body bytes received from clients.
     package var bytesReceived: UInt64 = 0
     package var bytesSent: UInt64 = 0
     package var connectionsAccepted: UInt64 = 0
     /// The number of client connections that were refused because a limit was reached.
     package var connectionsRefused: UInt64 = 0
-    package var upstreamConnects: UInt64 = 0
+    package var backendConnects: UInt64 = 0
     /// The number of requests in flight, including tunnels.
     package var activeRequests: Int = 0
     package var clientConnections: Int = 0
     /// The number of backend connections that are currently open, including idle ones.
-    package var upstreamConnections: Int = 0
-    package var upstreamStreams: Int = 0
+    package var backendConnections: Int = 0
+    package var backendStreams: Int = 0
 
     /// The number of successful full TLS handshakes with clients. Resumed sessions are counted separately.
     package var handshakes: UInt64 = 0
@@ -32,25 +32,25 @@ package struct ProxyStatistics: Sendable {
     package var resumedBackendHandshakes: UInt64 = 0
     package var failedBackendHandshakes: UInt64 = 0
     /// The number of connections that were accepted with a valid PROXY header.
-    package var introductions: UInt64 = 0
-    package var refusedIntroductions: [ProxyHeaderError: UInt64] = [:]
+    package var proxyHeaders: UInt64 = 0
+    package var refusedProxyHeaders: [ProxyHeaderError: UInt64] = [:]
     /// The number of requests that arrived over HTTP/2. They are also included in `requests`.
     package var http2Requests: UInt64 = 0
     package var http2Connections: Int = 0
     /// The number of HTTP/2 connections that were closed by flood protection, by kind of flood.
     package var floods: [FloodKind: UInt64] = [:]
-    package var compressedFrom: UInt64 = 0
-    package var compressedTo: UInt64 = 0
+    package var compressionInputBytes: UInt64 = 0
+    package var compressionOutputBytes: UInt64 = 0
     /// The number of responses that were sent uncompressed because all compressors were in use.
-    package var uncompressed: UInt64 = 0
+    package var compressionsSkipped: UInt64 = 0
     package var cacheHits: UInt64 = 0
     package var cacheMisses: UInt64 = 0
     package var cachePasses: UInt64 = 0
     /// The number of cache misses in which the backend confirmed a stale response with a 304.
-    package var cacheRefreshes: UInt64 = 0
-    package var nodeFetchesDone: UInt64 = 0
-    package var nodeFetchesFailed: UInt64 = 0
-    package var cachedAnswers: Int = 0
+    package var cacheRevalidations: UInt64 = 0
+    package var peerFetchesSucceeded: UInt64 = 0
+    package var peerFetchesFailed: UInt64 = 0
+    package var cachedResponses: Int = 0
     package var cachedBytes: Int = 0
     package var moved = MovedConnectionCounts()
     package var rebuilt = RebuiltConnectionCounts()

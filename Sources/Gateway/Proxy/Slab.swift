@@ -17,7 +17,7 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
     package private(set) var count = 0
     private let free: UnsafeMutablePointer<UInt32>
     private var freeCount = 0
-    private var touched = 0
+    private var highWaterMark = 0
 
     /// Creates a slab whose slots are numbered from `firstIndex`, so that several slabs can share the index space of
     /// one engine.
@@ -42,19 +42,19 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
 
     /// Stores `element` in a free slot and returns its index, or nil if the slab is full.
     package mutating func insert(_ element: Element) -> Index? {
-        let place: Int
+        let offset: Int
         if freeCount > 0 {
             freeCount -= 1
-            place = Int(free[freeCount])
-        } else if touched < capacity {
-            place = touched
-            touched += 1
+            offset = Int(free[freeCount])
+        } else if highWaterMark < capacity {
+            offset = highWaterMark
+            highWaterMark += 1
         } else {
             return nil
         }
         count += 1
-        (elements + place).initialize(to: element)
-        return Index(firstIndex + UInt32(place))
+        (elements + offset).initialize(to: element)
+        return Index(firstIndex + UInt32(offset))
     }
 
     package mutating func remove(_ slot: Index) {
@@ -70,5 +70,5 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
     }
 
     /// The indices of all slots that have ever been used, including those that are free again.
-    package var touchedSlots: Range<UInt32> { firstIndex..<(firstIndex + UInt32(touched)) }
+    package var touchedSlots: Range<UInt32> { firstIndex..<(firstIndex + UInt32(highWaterMark)) }
 }

@@ -6,7 +6,7 @@ import Synchronization
 /// it up, and would later interrupt that thread's blocking calls.
 struct WorkerLauncher: Sendable {
     let handle: WorkerHandle
-    let peers: [WorkerHandle]
+    let allWorkers: [WorkerHandle]
     let options: ProxyOptions
     let table: RoutingTable
     let admission: ClientConnectionLimiter
@@ -14,7 +14,7 @@ struct WorkerLauncher: Sendable {
     let passwords: PasswordChecker
     let tokenKeys: JWKSFetcher
 
-    func run<E: Engine & ~Copyable>(_ engine: E.Type, _ answer: WorkerStartupResult) {
+    func run<E: Engine & ~Copyable>(_ engine: E.Type, _ result: WorkerStartupResult) {
         // Block SIGPIPE. Unlike send(2), splice(2) has no flag that suppresses it for a closed socket.
         var signals = sigset_t()
         sigemptyset(&signals)
@@ -24,13 +24,13 @@ struct WorkerLauncher: Sendable {
             // Each worker needs its own seed, so that their random choices differ.
             let seed = UInt64.random(in: 0 ... .max)
             var worker = try Worker<E>(
-                handle: handle, peers: peers, options: options, table: table, admission: admission,
+                handle: handle, allWorkers: allWorkers, options: options, table: table, admission: admission,
                 accessLog: accessLog, passwords: passwords, tokenKeys: tokenKeys, seed: seed)
-            answer.give(nil)
+            result.complete(nil)
             worker.run()
-            handle.hasEnded.store(true, ordering: .releasing)
+            handle.hasExited.store(true, ordering: .releasing)
         } catch {
-            answer.give(error)
+            result.complete(error)
         }
     }
 }
@@ -38,17 +38,17 @@ struct WorkerLauncher: Sendable {
 /// Lets the creator of a worker thread wait until the worker has initialized or failed.
 final class WorkerStartupResult: Sendable {
     private let error = Mutex<SystemError?>(nil)
-    private let isThere: WakeEvent
+    private let completed: WakeEvent
 
-    init() throws(SystemError) { isThere = try WakeEvent() }
+    init() throws(SystemError) { completed = try WakeEvent() }
 
-    func give(_ error: SystemError?) {
+    func complete(_ error: SystemError?) {
         self.error.withLock { $0 = error }
-        isThere.signal()
+        completed.signal()
     }
 
     func wait() -> SystemError? {
-        var event = pollfd(fd: isThere.raw, events: Int16(POLLIN), revents: 0)
+        var event = pollfd(fd: completed.raw, events: Int16(POLLIN), revents: 0)
         while poll(&event, 1, -1) < 0 && errno == EINTR {}
         return error.withLock { $0 }
     }

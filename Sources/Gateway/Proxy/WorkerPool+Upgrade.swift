@@ -14,7 +14,7 @@ extension WorkerPool {
     /// The addresses of the inherited sockets that no listener has claimed yet.
     package var inherited: Set<SocketAddress> { state.withLock { Set($0.inherited.keys) } }
 
-    package func dropInherited() {
+    package func closeUnusedInherited() {
         let sockets = state.withLock { state in
             defer { state.inherited = [:] }
             return state.inherited
@@ -27,7 +27,7 @@ extension WorkerPool {
         state.withLock { state in
             var shared: [SocketAddress: [Int32]] = [:]
             for (address, descriptors) in zip(state.addresses, state.listeners) where !descriptors.isEmpty {
-                if let address { shared[address, default: []] += descriptors.map { FileDescriptor.copy(of: $0) } }
+                if let address { shared[address, default: []] += descriptors.map { FileDescriptor.duplicate(of: $0) } }
             }
             return shared
         }
@@ -35,12 +35,12 @@ extension WorkerPool {
 
     /// Hands the listeners to the new process, and each connection as soon as it is idle. The workers exit when their
     /// remaining connections have ended, or at the deadline.
-    package func leaveToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
+    package func transferToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         state.withLock { state in
-            state.isLeftToNewProcess = true
+            state.isTransferredToNewProcess = true
             for index in state.listeners.indices { state.listeners[index] = [] }
-            for worker in workers { post(.leaveToNewProcess(departing, until: deadline), to: worker) }
-            desk?.post(.drain(until: deadline))
+            for worker in workers { post(.transferToNewProcess(departing, until: deadline), to: worker) }
+            peerCacheWorker?.post(.drain(until: deadline))
         }
     }
 
@@ -62,5 +62,5 @@ extension WorkerPool {
         }
     }
 
-    package var haveEnded: Bool { workers.allSatisfy { $0.hasEnded.load(ordering: .acquiring) } }
+    package var haveAllExited: Bool { workers.allSatisfy { $0.hasExited.load(ordering: .acquiring) } }
 }

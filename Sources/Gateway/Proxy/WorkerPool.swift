@@ -13,18 +13,18 @@ package final class WorkerPool: Sendable {
         var listeners = [[Int32]](repeating: [], count: ListenerID.maximum)
         /// The address of each listener, indexed by listener ID.
         var addresses = [SocketAddress?](repeating: nil, count: ListenerID.maximum)
-        var plan = ListenerSettingsMap()
+        var settingsMap = ListenerSettingsMap()
         var nextListener = 0
         var threads: [Thread] = []
         var isStopping = false
-        var isLeftToNewProcess = false
+        var isTransferredToNewProcess = false
         /// Listening sockets from the old process of an upgrade that no listener has claimed yet.
         var inherited: [SocketAddress: [Int32]] = [:]
     }
 
     let workers: [WorkerHandle]
     /// The worker that serves other nodes' cache fetches, or nil if peer fetches are disabled.
-    let desk: WorkerHandle?
+    let peerCacheWorker: WorkerHandle?
     /// The I/O engine that the workers use. It is never `auto`.
     package let engine: EngineKind
     private let backlog: Int32
@@ -44,8 +44,8 @@ package final class WorkerPool: Sendable {
         precondition(table.workers >= options.workers, "the routing table needs counters for every worker")
         for index in 0..<options.workers { handles.append(try WorkerHandle(index: index)) }
         workers = handles
-        desk = options.desk == nil ? nil : try WorkerHandle(index: options.workers)
-        let everyone = desk.map { handles + [$0] } ?? handles
+        peerCacheWorker = options.peerCacheServer == nil ? nil : try WorkerHandle(index: options.workers)
+        let allWorkers = peerCacheWorker.map { handles + [$0] } ?? handles
         backlog = options.limits.backlog
         sharing = options.sharing
         limiter = options.limiter
@@ -60,31 +60,33 @@ package final class WorkerPool: Sendable {
         let processors = sysconf(Int32(_SC_NPROCESSORS_ONLN))
         let admission = ClientConnectionLimiter(limit: options.limits.clients, seed: .random(in: 0 ... .max))
         engine = try options.engine.resolved()
-        let tell = { @Sendable [handles] (request: SuspendedRequest, verdict: CredentialVerdict) in
-            handles[request.worker].post(.proceed(request, .credential(verdict)))
+        let resumeWithVerdict = { @Sendable [handles] (request: SuspendedRequest, verdict: CredentialVerdict) in
+            handles[request.worker].post(.resume(request, .credential(verdict)))
         }
-        try passwords.start(tell)
-        try tokenKeys.start(tell)
-        tokenKeys.serve(table.issuers.values)
-        for (index, handle) in everyone.enumerated() {
+        try passwords.start(resumeWithVerdict)
+        try tokenKeys.start(resumeWithVerdict)
+        tokenKeys.setIssuers(table.issuers.values)
+        for (index, handle) in allWorkers.enumerated() {
             handle.oldestGeneration.store(table.generation, ordering: .relaxed)
             let processor = options.pinsWorkers ? Int32(index % processors) : nil
-            let isDesk = index == options.workers
+            let servesPeers = index == options.workers
             let start = WorkerLauncher(
-                handle: handle, peers: everyone, options: isDesk ? options.ofDesk : options.ofWorker, table: table,
-                admission: isDesk ? ClientConnectionLimiter(limit: ProxyLimits.desk.clients, seed: 0) : admission,
-                accessLog: isDesk ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys)
-            let answer = try WorkerStartupResult()
-            let engine = isDesk ? .epoll : engine
-            let thread = try Thread(name: isDesk ? "cache" : "\(options.threadName)-\(index)") {
+                handle: handle, allWorkers: allWorkers,
+                options: servesPeers ? options.forPeerCacheWorker : options.forClientWorker, table: table,
+                admission: servesPeers
+                    ? ClientConnectionLimiter(limit: ProxyLimits.peerCacheWorker.clients, seed: 0) : admission,
+                accessLog: servesPeers ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys)
+            let startupResult = try WorkerStartupResult()
+            let engine = servesPeers ? .epoll : engine
+            let thread = try Thread(name: servesPeers ? "cache" : "\(options.threadName)-\(index)") {
                 if let processor { _ = clinux_pin_thread(processor) }
                 switch engine {
-                case .ioUring: start.run(IOUringEngine.self, answer)
-                case .epoll, .auto: start.run(EpollEngine.self, answer)
+                case .ioUring: start.run(IOUringEngine.self, startupResult)
+                case .epoll, .auto: start.run(EpollEngine.self, startupResult)
                 }
             }
             state.withLock { $0.threads.append(thread) }
-            if let error = answer.wait() {
+            if let error = startupResult.wait() {
                 stop()
                 throw error
             }
@@ -97,15 +99,15 @@ package final class WorkerPool: Sendable {
     /// Makes the workers route new requests with `table`. In-flight requests keep their current table.
     package func publish(_ table: RoutingTable) {
         precondition(table.workers >= workers.count, "the routing table needs counters for every worker")
-        tokenKeys.serve(table.issuers.values)
+        tokenKeys.setIssuers(table.issuers.values)
         post(.publish(table))
-        desk?.post(.publish(table))
+        peerCacheWorker?.post(.publish(table))
     }
 
     /// The generation of the oldest routing table that any worker or request still uses. `RoutingTable.init` needs this
     /// value.
     package var oldestAdoptedGeneration: UInt64 {
-        (workers + [desk].compactMap(\.self)).reduce(UInt64.max) {
+        (workers + [peerCacheWorker].compactMap(\.self)).reduce(UInt64.max) {
             min($0, $1.oldestGeneration.load(ordering: .acquiring))
         }
     }
@@ -115,8 +117,8 @@ package final class WorkerPool: Sendable {
     /// - Parameters:
     ///   - descriptor: The connection's socket. The pool takes ownership of it.
     ///   - listener: The listener name hash from the peer's `HostConnectionPreface`.
-    package func serveNode(on descriptor: Int32, listener: UInt64) {
-        if desk?.mailbox.post(.takeVisitor(descriptor, listener: listener)) != true { close(descriptor) }
+    package func servePeer(on descriptor: Int32, listener: UInt64) {
+        if peerCacheWorker?.mailbox.post(.servePeer(descriptor, listener: listener)) != true { close(descriptor) }
     }
 
     /// Listens on `address` with one SO_REUSEPORT socket per worker, across which the kernel spreads connections.
@@ -126,12 +128,12 @@ package final class WorkerPool: Sendable {
     package func addListener(
         _ address: SocketAddress, options: Socket.ListenOptions = []
     ) throws(SystemError) -> (ListenerID, SocketAddress) {
-        guard let settings = state.withLock({ $0.plan.settings(at: address) }) else {
+        guard let settings = state.withLock({ $0.settingsMap.settings(at: address) }) else {
             throw SystemError("listen on", "\(address): the listener has no usable certificate", code: ENOKEY)
         }
-        let (descriptors, bound) = try openSockets(address, options.union(.sharedPort))
+        let (descriptors, bound) = try openSockets(address, options.union(.reusePort))
         let id = state.withLock { state -> ListenerID? in
-            guard !state.isStopping, !state.isLeftToNewProcess, let id = state.freeListener() else { return nil }
+            guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.freeListener() else { return nil }
             state.listeners[id.value] = descriptors
             state.addresses[id.value] = address
             // Post while holding the lock, so that no removal of this listener can overtake the command.
@@ -148,19 +150,21 @@ package final class WorkerPool: Sendable {
     }
 
     /// Applies listener settings to connections accepted from now on, on both existing and future listeners.
-    package func setSettings(_ plan: ListenerSettingsMap) {
+    package func setSettings(_ settingsMap: ListenerSettingsMap) {
         state.withLock { state in
-            state.plan = plan
+            state.settingsMap = settingsMap
             for index in state.listeners.indices where !state.listeners[index].isEmpty {
-                guard let address = state.addresses[index], let settings = plan.settings(at: address) else { continue }
+                guard let address = state.addresses[index], let settings = settingsMap.settings(at: address) else {
+                    continue
+                }
                 post(.setSettings(ListenerID(index), settings))
             }
         }
     }
 
     /// Resumes a request that was suspended for a rate limit decision.
-    package func proceed(_ request: SuspendedRequest, _ decision: RateLimitDecision) {
-        workers[request.worker].post(.proceed(request, .limit(decision)))
+    package func resume(_ request: SuspendedRequest, _ decision: RateLimitDecision) {
+        workers[request.worker].post(.resume(request, .rateLimit(decision)))
     }
 
     /// Stops listening.
@@ -169,30 +173,30 @@ package final class WorkerPool: Sendable {
     /// idle, or else after the response in flight, so that their clients reconnect to the next holder of the address.
     /// With `acceptsQueued`, each worker instead first accepts the connections in its accept queue, and all connections
     /// stay open.
-    package func removeListener(_ id: ListenerID, acceptsWaiting: Bool = false) {
+    package func removeListener(_ id: ListenerID, acceptsQueued: Bool = false) {
         state.withLock { state in
             let descriptors = state.listeners[id.value]
-            guard !descriptors.isEmpty, !state.isStopping, !state.isLeftToNewProcess else { return }
+            guard !descriptors.isEmpty, !state.isStopping, !state.isTransferredToNewProcess else { return }
             state.listeners[id.value] = []
-            if !acceptsWaiting {
+            if !acceptsQueued {
                 // The descriptors are still valid here, because the workers close them only on the command below.
                 for descriptor in descriptors { shutdown(descriptor, Int32(SHUT_RDWR)) }
             }
-            for worker in workers { post(acceptsWaiting ? .finishListener(id) : .removeListener(id), to: worker) }
+            for worker in workers { post(acceptsQueued ? .finishListener(id) : .removeListener(id), to: worker) }
         }
     }
 
     /// Prepares the clients of `addresses` for a move of those addresses: their next responses carry `Connection:
     /// close`. The set replaces that of any earlier call. With `closesIdle`, idle connections and tunnels are closed
     /// immediately.
-    package func retire(_ addresses: Set<IPAddress>, endsIdle: Bool) {
-        post(.retire(addresses, endsIdle: endsIdle))
+    package func retire(_ addresses: Set<IPAddress>, closesIdle: Bool) {
+        post(.retire(addresses, closesIdle: closesIdle))
     }
 
     /// Makes the workers count the in-flight requests on connections to `addresses`, before those connections migrate.
     package func announceDeparture(from addresses: Set<IPAddress>) -> DepartingConnections {
         let departing = DepartingConnections(addresses: addresses, workers: workers.count)
-        post(.announce(departing))
+        post(.announceDeparture(departing))
         return departing
     }
 
@@ -201,19 +205,19 @@ package final class WorkerPool: Sendable {
     package func depart(_ departing: DepartingConnections) { post(.depart(departing)) }
 
     /// Ends a connection migration, whether or not the connections have left.
-    package func endDeparture() { post(.stayed) }
+    package func endDeparture() { post(.endDeparture) }
 
     /// Distributes migrated connections among the workers, which continue serving them.
-    package func takeIn(_ connections: [MigratedConnection]) {
+    package func adoptConnections(_ connections: [MigratedConnection]) {
         for (index, worker) in workers.enumerated() {
-            let own = stride(from: index, to: connections.count, by: workers.count).map { connections[$0] }
-            if !own.isEmpty { post(.takeIn(own), to: worker) }
+            let share = stride(from: index, to: connections.count, by: workers.count).map { connections[$0] }
+            if !share.isEmpty { post(.adoptConnections(share), to: worker) }
         }
     }
 
     /// Drops all connections to `addresses` without sending FIN or RST, so that their clients notice nothing. This is
     /// for addresses that moved away without an orderly migration, and whose connections another node has rebuilt.
-    package func abandon(_ addresses: Set<IPAddress>) { post(.abandon(addresses)) }
+    package func dropConnections(_ addresses: Set<IPAddress>) { post(.dropConnections(addresses)) }
 
     /// Stops the workers. They accept no more connections and close idle ones, and in-flight requests may finish until
     /// `deadline`. Returns when all threads have exited.
@@ -222,7 +226,7 @@ package final class WorkerPool: Sendable {
             guard !state.isStopping else { return [] }
             state.isStopping = true
             for worker in workers { post(.drain(until: deadline), to: worker) }
-            desk?.post(.drain(until: deadline))
+            peerCacheWorker?.post(.drain(until: deadline))
             return state.threads
         }
         for thread in threads { thread.join() }
@@ -240,7 +244,7 @@ package final class WorkerPool: Sendable {
         total.accessLogDropped = accessLog?.droppedLines ?? 0
         moves.add(to: &total.moved)
         total.rebuilt = rebuilt
-        total.cachedAnswers = cache.answerCount
+        total.cachedResponses = cache.responseCount
         total.cachedBytes = cache.byteCount
         return total
     }
@@ -254,7 +258,7 @@ package final class WorkerPool: Sendable {
     }
 
     /// The counts of connections that were rebuilt after another machine died.
-    package var rebuilt: RebuiltConnectionCounts { rebuilds.counts(sharing) }
+    package var rebuilt: RebuiltConnectionCounts { rebuilds.snapshot(sharing) }
 
     private func post(_ command: WorkerCommand) {
         for worker in workers { post(command, to: worker) }
@@ -274,7 +278,7 @@ package final class WorkerPool: Sendable {
                 let socket = try Socket.listen(on: bound, options: options, backlog: backlog)
                 // Accepted connections inherit both socket options.
                 Socket.setNoDelay(socket.raw)
-                Socket.limitUnsent(socket.raw)
+                Socket.limitUnsentBytes(socket.raw)
                 if bound.port == 0, let actual = Socket.localAddress(of: socket.raw) { bound.port = actual.port }
                 descriptors.append(socket.take())
             }

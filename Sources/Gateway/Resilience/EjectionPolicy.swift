@@ -38,7 +38,7 @@ package struct EjectionPolicy: Equatable, Sendable {
 
     /// Returns how many of `count` backends may be ejected at once. The result is rounded up to one, so that ejection
     /// also works in small upstreams, but one backend always remains.
-    func mostEjected(of count: Int) -> Int {
+    func maxEjected(of count: Int) -> Int {
         maximumPercent == 0 ? 0 : min(count - 1, max(1, count * maximumPercent / 100))
     }
 

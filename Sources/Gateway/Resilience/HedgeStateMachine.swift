@@ -11,23 +11,23 @@ package struct HedgeStateMachine: Sendable {
         /// Both backends have the request, and neither has responded.
         case racing
         /// At most one attempt is left, and the request will not be hedged again.
-        case over
+        case finished
     }
 
     package enum Event: Sendable {
         /// The complete request has been sent to the primary backend.
-        case sent
+        case primarySent
         /// The hedge delay has elapsed. `canHedge` is true if both the retry budget and another backend have capacity.
-        case delayed(mayAsk: Bool)
-        case secondConnected
+        case delayElapsed(canHedge: Bool)
+        case hedgeConnected
         /// The hedged attempt could not connect or lost its connection.
-        case secondFailed
+        case hedgeFailed
         /// The hedged attempt got a response. `isFailure` marks one that is not worth forwarding while the primary
         /// backend may still respond.
-        case secondAnswered(isFailure: Bool)
-        case firstAnswered
+        case hedgeResponded(isFailure: Bool)
+        case primaryResponded
         /// The primary attempt failed and would have to be retried elsewhere.
-        case firstFailed
+        case primaryFailed
         /// The client has its response or has disconnected.
         case ended
     }
@@ -36,11 +36,11 @@ package struct HedgeStateMachine: Sendable {
         case none
         /// Start the hedge timer, and report `delayElapsed` when it fires.
         case arm
-        case askSecond
-        case sendToSecond
-        case dropSecond
+        case connectHedge
+        case sendHedge
+        case cancelHedge
         /// Abandon the primary attempt and continue with the hedged one.
-        case replaceFirst
+        case promoteHedge
     }
 
     package private(set) var phase = Phase.unused
@@ -53,46 +53,49 @@ package struct HedgeStateMachine: Sendable {
         case .armed: whenArmed(event)
         case .connecting: whenConnecting(event)
         case .racing: whenRacing(event)
-        case .over: .none
+        case .finished: .none
         }
     }
 
     private mutating func whenUnused(_ event: Event) -> Action {
         switch event {
-        case .sent: go(to: .armed, .arm)
-        case .delayed, .secondConnected, .secondFailed, .secondAnswered, .firstAnswered, .firstFailed, .ended: .none
+        case .primarySent: transition(to: .armed, .arm)
+        case .delayElapsed, .hedgeConnected, .hedgeFailed, .hedgeResponded, .primaryResponded, .primaryFailed, .ended:
+            .none
         }
     }
 
     private mutating func whenArmed(_ event: Event) -> Action {
         switch event {
-        case .sent: .arm
-        case .delayed(let mayAsk): mayAsk ? go(to: .connecting, .askSecond) : go(to: .over, .none)
+        case .primarySent: .arm
+        case .delayElapsed(let canHedge):
+            canHedge ? transition(to: .connecting, .connectHedge) : transition(to: .finished, .none)
         // The retry becomes the new primary attempt, and can be hedged in turn.
-        case .firstFailed: go(to: .unused, .none)
-        case .firstAnswered, .ended: go(to: .over, .none)
-        case .secondConnected, .secondFailed, .secondAnswered: .none
+        case .primaryFailed: transition(to: .unused, .none)
+        case .primaryResponded, .ended: transition(to: .finished, .none)
+        case .hedgeConnected, .hedgeFailed, .hedgeResponded: .none
         }
     }
 
     private mutating func whenConnecting(_ event: Event) -> Action {
         switch event {
-        case .secondConnected: go(to: .racing, .sendToSecond)
+        case .hedgeConnected: transition(to: .racing, .sendHedge)
         // A hedge that is still connecting cannot replace a failed primary attempt, which is retried in the usual way.
-        case .secondFailed, .firstAnswered, .firstFailed, .ended: go(to: .over, .dropSecond)
-        case .sent, .delayed, .secondAnswered: .none
+        case .hedgeFailed, .primaryResponded, .primaryFailed, .ended: transition(to: .finished, .cancelHedge)
+        case .primarySent, .delayElapsed, .hedgeResponded: .none
         }
     }
 
     private mutating func whenRacing(_ event: Event) -> Action {
         switch event {
-        case .secondAnswered(isFailure: false), .firstFailed: go(to: .over, .replaceFirst)
-        case .secondAnswered(isFailure: true), .secondFailed, .firstAnswered, .ended: go(to: .over, .dropSecond)
-        case .sent, .delayed, .secondConnected: .none
+        case .hedgeResponded(isFailure: false), .primaryFailed: transition(to: .finished, .promoteHedge)
+        case .hedgeResponded(isFailure: true), .hedgeFailed, .primaryResponded, .ended:
+            transition(to: .finished, .cancelHedge)
+        case .primarySent, .delayElapsed, .hedgeConnected: .none
         }
     }
 
-    private mutating func go(to next: Phase, _ action: Action) -> Action {
+    private mutating func transition(to next: Phase, _ action: Action) -> Action {
         phase = next
         return action
     }

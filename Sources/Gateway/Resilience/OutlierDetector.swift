@@ -29,7 +29,7 @@ package struct OutlierDetector: Sendable {
         var ejections = 0
         var until = Instant.zero
         /// The backend's counts at the start of the current interval.
-        var tally: BackendStats?
+        var stats: BackendStats?
     }
 
     private var records: [UInt32: Record] = [:]
@@ -41,7 +41,7 @@ package struct OutlierDetector: Sendable {
     /// one.
     ///
     /// - Parameter backends: The number of backends to which the limit on ejections applies.
-    package mutating func failed(
+    package mutating func recordFailure(
         _ backend: UInt32, inARow count: Int, last: PassiveFailure, among backends: Int, _ policy: EjectionPolicy,
         at now: Instant
     ) -> Ejection? {
@@ -53,35 +53,36 @@ package struct OutlierDetector: Sendable {
 
     /// Compares the backends' failure rates over the interval that ends now, and ejects outliers, the worst first. The
     /// first call only starts the first interval.
-    package mutating func compare(_ tallies: [BackendStats], _ policy: EjectionPolicy, at now: Instant) -> [Ejection] {
+    package mutating func compare(_ allStats: [BackendStats], _ policy: EjectionPolicy, at now: Instant) -> [Ejection] {
         // Comparisons only run on failures. Discard an interval that includes a long time without any, because its
         // successes would hide the current failures.
-        let isWhole = nextComparison.map { now - $0 < policy.interval } ?? false
+        let isIntervalValid = nextComparison.map { now - $0 < policy.interval } ?? false
         nextComparison = now + policy.interval
-        let parts = tallies.map { tally -> BackendStats in
-            let earlier = records[tally.backend]?.tally
-            records[tally.backend, default: Record()].tally = tally
+        let deltas = allStats.map { stats -> BackendStats in
+            let earlier = records[stats.backend]?.stats
+            records[stats.backend, default: Record()].stats = stats
             return BackendStats(
-                backend: tally.backend, requests: max(0, tally.requests - (earlier?.requests ?? tally.requests)),
-                failures: max(0, tally.failures - (earlier?.failures ?? tally.failures)))
+                backend: stats.backend, requests: max(0, stats.requests - (earlier?.requests ?? stats.requests)),
+                failures: max(0, stats.failures - (earlier?.failures ?? stats.failures)))
         }
-        let known = Set(tallies.map(\.backend))
+        let known = Set(allStats.map(\.backend))
         records = records.filter { known.contains($0.key) }
-        guard isWhole, policy.excessPercent > 0 else { return [] }
-        let all = parts.reduce(into: (requests: 0, failures: 0)) { sum, part in
-            sum.requests += part.requests
-            sum.failures += part.failures
+        guard isIntervalValid, policy.excessPercent > 0 else { return [] }
+        let total = deltas.reduce(into: (requests: 0, failures: 0)) { sum, delta in
+            sum.requests += delta.requests
+            sum.failures += delta.failures
         }
-        let worst = parts.sorted { $0.failurePercent > $1.failurePercent }
-        return worst.compactMap { part in
+        let worstFirst = deltas.sorted { $0.failurePercent > $1.failurePercent }
+        return worstFirst.compactMap { delta in
             let others = BackendStats(
-                backend: part.backend, requests: all.requests - part.requests, failures: all.failures - part.failures)
-            guard part.requests >= policy.minimumRequests, others.requests >= policy.minimumRequests,
-                part.failurePercent > others.failurePercent + policy.excessPercent
+                backend: delta.backend, requests: total.requests - delta.requests,
+                failures: total.failures - delta.failures)
+            guard delta.requests >= policy.minimumRequests, others.requests >= policy.minimumRequests,
+                delta.failurePercent > others.failurePercent + policy.excessPercent
             else { return nil }
             let cause = EjectionCause.excess(
-                percent: part.failurePercent, others: others.failurePercent, requests: part.requests)
-            return eject(part.backend, cause, among: tallies.count, policy, now)
+                percent: delta.failurePercent, others: others.failurePercent, requests: delta.requests)
+            return eject(delta.backend, cause, among: allStats.count, policy, now)
         }
     }
 
@@ -90,9 +91,9 @@ package struct OutlierDetector: Sendable {
     ) -> Ejection? {
         var record = records[backend] ?? Record()
         let ejected = records.values.count { $0.until > now }
-        guard record.until <= now, ejected < policy.mostEjected(of: backends) else { return nil }
-        let served = (now - record.until).count / max(1, policy.time.count)
-        record.ejections = max(0, record.ejections - Int(min(served, 1 << 20))) + 1
+        guard record.until <= now, ejected < policy.maxEjected(of: backends) else { return nil }
+        let healthyPeriods = (now - record.until).count / max(1, policy.time.count)
+        record.ejections = max(0, record.ejections - Int(min(healthyPeriods, 1 << 20))) + 1
         record.until = now + min(policy.time * UInt64(record.ejections), policy.maximumTime)
         records[backend] = record
         return Ejection(backend: backend, cause: cause, until: record.until)

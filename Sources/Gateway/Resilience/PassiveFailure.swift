@@ -7,8 +7,8 @@ package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
     case connectTimedOut
     case connectFailed(errno: Int32)
     /// The TCP connection was established, but the TLS handshake or certificate verification failed.
-    case notSecured(OutboundTLSFailure)
-    case closedBeforeReply
+    case tlsFailed(OutboundTLSFailure)
+    case closedBeforeResponse
     case responseTimedOut
     case invalidResponse(HTTPError)
     /// The backend responded with a status that counts as a failure.
@@ -16,7 +16,7 @@ package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
 
     /// The kind of a failure, without its details. The raw value indexes the counters, and `name` is the metric label.
     package enum Kind: Int, Hashable, Sendable, CaseIterable {
-        case connectRefused, connectTimeout, connectFailed, notSecured, closedWithoutResponse, responseTimeout,
+        case connectRefused, connectTimeout, connectFailed, tlsFailed, closedWithoutResponse, responseTimeout,
             invalidResponse, status
 
         package var name: String {
@@ -24,7 +24,7 @@ package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
             case .connectRefused: "connect-refused"
             case .connectTimeout: "connect-timeout"
             case .connectFailed: "connect-failed"
-            case .notSecured: "not-secured"
+            case .tlsFailed: "not-secured"
             case .closedWithoutResponse: "closed-without-response"
             case .responseTimeout: "response-timeout"
             case .invalidResponse: "invalid-response"
@@ -38,8 +38,8 @@ package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
         case .connectRefused: .connectRefused
         case .connectTimedOut: .connectTimeout
         case .connectFailed: .connectFailed
-        case .notSecured: .notSecured
-        case .closedBeforeReply: .closedWithoutResponse
+        case .tlsFailed: .tlsFailed
+        case .closedBeforeResponse: .closedWithoutResponse
         case .responseTimedOut: .responseTimeout
         case .invalidResponse: .invalidResponse
         case .status: .status
@@ -51,10 +51,10 @@ package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
         case .connectRefused: "connect refused"
         case .connectTimedOut: "connect timed out"
         case .connectFailed(let code): "connect failed: \(SystemError.message(for: code))"
-        case .notSecured(let fault): fault.description
-        case .closedBeforeReply: "closed the connection without a response"
+        case .tlsFailed(let error): error.description
+        case .closedBeforeResponse: "closed the connection without a response"
         case .responseTimedOut: "no response in time"
-        case .invalidResponse(let fault): "invalid response: \(fault.reason)"
+        case .invalidResponse(let error): "invalid response: \(error.reason)"
         case .status(let status): "status \(status)"
         }
     }

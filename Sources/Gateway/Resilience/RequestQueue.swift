@@ -18,7 +18,7 @@ package struct RequestQueue: Sendable {
     package var count: Int { waiters.count - head }
 
     /// Appends a request to the queue. Returns nil if `limit` requests are already queued.
-    package mutating func enter(worker: Int, request: RequestSlot, limit: Int) -> Waiter? {
+    package mutating func enqueue(worker: Int, request: RequestSlot, limit: Int) -> Waiter? {
         guard count < limit else { return nil }
         lastTicket += 1
         let waiter = Waiter(worker: worker, request: request, ticket: lastTicket)
@@ -27,18 +27,18 @@ package struct RequestQueue: Sendable {
     }
 
     /// Puts a waiter that was woken too early back into its original position, in ticket order.
-    package mutating func goBack(_ waiter: Waiter) {
-        let place = waiters[head...].firstIndex { $0.ticket > waiter.ticket } ?? waiters.count
-        if head > 0, place == head {
+    package mutating func requeue(_ waiter: Waiter) {
+        let position = waiters[head...].firstIndex { $0.ticket > waiter.ticket } ?? waiters.count
+        if head > 0, position == head {
             head -= 1
             waiters[head] = waiter
         } else {
-            waiters.insert(waiter, at: place)
+            waiters.insert(waiter, at: position)
         }
     }
 
     /// Removes and returns the oldest waiter, or nil if the queue is empty.
-    package mutating func call() -> Waiter? {
+    package mutating func dequeue() -> Waiter? {
         guard head < waiters.count else { return nil }
         head += 1
         let waiter = waiters[head - 1]
@@ -51,7 +51,7 @@ package struct RequestQueue: Sendable {
     }
 
     /// Removes a waiter that gives up. Returns false if it has already been dequeued.
-    package mutating func leave(_ ticket: UInt64) -> Bool {
+    package mutating func remove(_ ticket: UInt64) -> Bool {
         // Search from the front, because the waiters that give up are usually the oldest.
         guard let index = waiters[head...].firstIndex(where: { $0.ticket == ticket }) else { return false }
         waiters.remove(at: index)

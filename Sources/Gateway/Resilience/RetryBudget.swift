@@ -20,39 +20,39 @@ package struct RetryBudget: Sendable {
     }
 
     package static let window = Nanoseconds.seconds(10)
-    private static let half = window / 2
+    private static let halfWindow = window / 2
 
-    private var halfBegan: Instant
-    private var requestsAtBegin = 0
+    private var halfStartedAt: Instant
+    private var requestsAtHalfStart = 0
     private var retries = 0
     /// The number of requests in the previous half window.
-    private var earlierRequests = 0
-    private var earlierRetries = 0
+    private var previousRequests = 0
+    private var previousRetries = 0
 
-    package init(at now: Instant) { halfBegan = now }
+    package init(at now: Instant) { halfStartedAt = now }
 
     /// Takes one retry from the budget. Returns false if the budget is exhausted.
     ///
     /// - Parameter requests: The upstream's cumulative request count.
-    package mutating func take(_ settings: Settings, requests: Int, at now: Instant) -> Bool {
+    package mutating func tryWithdraw(_ settings: Settings, requests: Int, at now: Instant) -> Bool {
         advance(requests, to: now)
-        let recent = earlierRequests + max(0, requests - requestsAtBegin)
+        let recent = previousRequests + max(0, requests - requestsAtHalfStart)
         let minimum = settings.minimumPerSecond * Int(RetryBudget.window.seconds)
-        guard earlierRetries + retries < max(minimum, recent * settings.percent / 100) else { return false }
+        guard previousRetries + retries < max(minimum, recent * settings.percent / 100) else { return false }
         retries += 1
         return true
     }
 
     private mutating func advance(_ requests: Int, to now: Instant) {
-        let elapsed = now - halfBegan
-        guard elapsed >= RetryBudget.half else { return }
+        let elapsed = now - halfStartedAt
+        guard elapsed >= RetryBudget.halfWindow else { return }
         // More than half a window may have passed since the last call, so assume that the requests arrived evenly over
         // that time.
-        let since = Double(max(0, requests - requestsAtBegin))
-        earlierRequests = Int(since * RetryBudget.half.seconds / elapsed.seconds)
-        earlierRetries = elapsed < RetryBudget.window ? retries : 0
-        requestsAtBegin = requests
+        let newRequests = Double(max(0, requests - requestsAtHalfStart))
+        previousRequests = Int(newRequests * RetryBudget.halfWindow.seconds / elapsed.seconds)
+        previousRetries = elapsed < RetryBudget.window ? retries : 0
+        requestsAtHalfStart = requests
         retries = 0
-        halfBegan = now
+        halfStartedAt = now
     }
 }

@@ -7,7 +7,7 @@ package struct RetryPolicy: Equatable, Sendable {
     package var statuses: ServerErrorStatusSet
     /// The gRPC statuses after which a call that ended before its first response message is retried. By listing them,
     /// the operator declares such calls safe to repeat.
-    package var callStatuses: GRPCStatusSet
+    package var grpcStatuses: GRPCStatusSet
     /// The timeout for the response head of one attempt while retries remain. If nil, the upstream's response timeout
     /// applies.
     package var tryTimeout: Nanoseconds?
@@ -21,14 +21,14 @@ package struct RetryPolicy: Equatable, Sendable {
     package var waitForBackend: Nanoseconds
 
     package init(
-        statuses: ServerErrorStatusSet = [502, 503, 504], callStatuses: GRPCStatusSet = GRPCStatusSet(),
+        statuses: ServerErrorStatusSet = [502, 503, 504], grpcStatuses: GRPCStatusSet = GRPCStatusSet(),
         tryTimeout: Nanoseconds? = nil,
         backoff: Nanoseconds = .milliseconds(25), maximumBackoff: Nanoseconds = .milliseconds(250),
         budget: RetryBudget.Settings = RetryBudget.Settings(), hedgeDelay: Nanoseconds? = nil,
         waitForBackend: Nanoseconds = .seconds(1)
     ) {
         self.statuses = statuses
-        self.callStatuses = callStatuses
+        self.grpcStatuses = grpcStatuses
         self.tryTimeout = tryTimeout
         self.backoff = backoff
         self.maximumBackoff = maximumBackoff
@@ -43,7 +43,7 @@ package struct RetryPolicy: Equatable, Sendable {
 
     /// Returns the delay before a retry, counted from 1. The first retry goes to another backend immediately. Later
     /// ones use exponential backoff with full jitter, so that requests that failed together do not return together.
-    package func pause(before retry: Int, random: inout RandomSource) -> Nanoseconds {
+    package func backoffDelay(before retry: Int, random: inout RandomSource) -> Nanoseconds {
         guard retry > 1, backoff > .zero else { return .zero }
         let bound = min(backoff * (1 << UInt64(min(retry - 2, 20))), maximumBackoff)
         return Nanoseconds(random.next() % (bound.count + 1))
@@ -51,7 +51,7 @@ package struct RetryPolicy: Equatable, Sendable {
 
     /// Returns the delay before a retry at a backend that the request has already tried. It is never zero, because the
     /// cause of the failure needs a moment to clear.
-    package func pauseAtSameBackend(before retry: Int, random: inout RandomSource) -> Nanoseconds {
-        .milliseconds(10) + pause(before: retry + 1, random: &random)
+    package func backoffDelayForSameBackend(before retry: Int, random: inout RandomSource) -> Nanoseconds {
+        .milliseconds(10) + backoffDelay(before: retry + 1, random: &random)
     }
 }

@@ -11,8 +11,8 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// The number of requests that got no response, a late or invalid one, or one whose status indicates a backend
     /// failure.
     package let failures = Atomic<Int>(0)
-    package let failuresInARow = Atomic<Int>(0)
-    private let failureKinds = EnumCounters<PassiveFailure.Kind>()
+    package let consecutiveFailures = Atomic<Int>(0)
+    private let failuresByKind = EnumCounters<PassiveFailure.Kind>()
     package let ejections = Atomic<Int>(0)
     private let avoidedUntil = Atomic<UInt64>(0)
     private let ejectedUntil = Atomic<UInt64>(0)
@@ -25,16 +25,16 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// The bit pattern of the latency's `PeakEWMA`. Workers may overwrite each other's samples; later samples make up
     /// for the loss.
     private let latencyBits = Atomic<UInt64>(0)
-    private let latencyAt = Atomic<UInt64>(0)
+    private let latencyObservedAt = Atomic<UInt64>(0)
 
     init() {}
 
-    borrowing func noteUsable(since instant: Instant) { usableSince.store(instant.nanoseconds, ordering: .relaxed) }
+    borrowing func recordUsable(since instant: Instant) { usableSince.store(instant.nanoseconds, ordering: .relaxed) }
 
     /// Returns the time at which the backend last returned to service, after an ejection or otherwise. Slow start is
     /// measured from it.
     @inline(__always)
-    package borrowing func cameBack() -> Instant {
+    package borrowing func availableSince() -> Instant {
         let (usable, ejected) = (usableSince.load(ordering: .relaxed), ejectedUntil.load(ordering: .relaxed))
         return Instant(nanoseconds: max(usable, ejected))
     }
@@ -42,47 +42,47 @@ package struct BackendCounters: ~Copyable, Sendable {
     package borrowing func latency() -> PeakEWMA {
         PeakEWMA(
             nanoseconds: Double(bitPattern: latencyBits.load(ordering: .relaxed)),
-            observedAt: Instant(nanoseconds: latencyAt.load(ordering: .relaxed)))
+            observedAt: Instant(nanoseconds: latencyObservedAt.load(ordering: .relaxed)))
     }
 
     package borrowing func observe(_ latency: Nanoseconds, at now: Instant) {
         var average = self.latency()
         average.observe(latency, at: now)
         latencyBits.store(average.nanoseconds.bitPattern, ordering: .relaxed)
-        latencyAt.store(average.observedAt.nanoseconds, ordering: .relaxed)
+        latencyObservedAt.store(average.observedAt.nanoseconds, ordering: .relaxed)
     }
 
     /// Counts a failed request and returns the new number of consecutive failures.
     package borrowing func countFailure(_ failure: PassiveFailure) -> Int {
         failures.add(1, ordering: .relaxed)
-        failureKinds[failure.kind].pointee.add(1, ordering: .relaxed)
-        return failuresInARow.add(1, ordering: .relaxed).newValue
+        failuresByKind[failure.kind].pointee.add(1, ordering: .relaxed)
+        return consecutiveFailures.add(1, ordering: .relaxed).newValue
     }
 
     package borrowing func count(of kind: PassiveFailure.Kind) -> UInt64 {
-        failureKinds[kind].pointee.load(ordering: .relaxed)
+        failuresByKind[kind].pointee.load(ordering: .relaxed)
     }
 
     /// Whether a success would change the backend's state. Usually it would not, so the caller can skip writing to
     /// shared memory.
     @inline(__always)
-    package borrowing func hasFailed() -> Bool { failuresInARow.load(ordering: .relaxed) != 0 }
+    package borrowing func hasRecentFailure() -> Bool { consecutiveFailures.load(ordering: .relaxed) != 0 }
 
     /// Records a successful request whose attempt started at `instant`.
-    package borrowing func noteSuccess(since instant: Instant) {
-        noteReached(since: instant)
-        failuresInARow.store(isReachable() ? 0 : 1, ordering: .relaxed)
+    package borrowing func recordSuccess(since instant: Instant) {
+        recordReached(since: instant)
+        consecutiveFailures.store(isReachable() ? 0 : 1, ordering: .relaxed)
     }
 
     /// Marks the backend as unreachable, even if its upstream has no other backend.
-    package borrowing func noteUnreachable(at now: Instant) {
-        if failuresInARow.load(ordering: .relaxed) == 0 { failuresInARow.store(1, ordering: .relaxed) }
+    package borrowing func recordUnreachable(at now: Instant) {
+        if consecutiveFailures.load(ordering: .relaxed) == 0 { consecutiveFailures.store(1, ordering: .relaxed) }
         _ = unreachableSince.compareExchange(expected: 0, desired: now.nanoseconds, ordering: .relaxed)
     }
 
     /// Ends the backend's outage because an attempt that started at `instant` got a response. An attempt from before
     /// the outage proves nothing and is ignored.
-    package borrowing func noteReached(since instant: Instant) {
+    package borrowing func recordReached(since instant: Instant) {
         if instant.nanoseconds >= unreachableSince.load(ordering: .relaxed) {
             unreachableSince.store(0, ordering: .relaxed)
         }
@@ -91,7 +91,7 @@ package struct BackendCounters: ~Copyable, Sendable {
     package borrowing func isReachable() -> Bool { unreachableSince.load(ordering: .relaxed) == 0 }
 
     /// Returns the start of the backend's current outage, or zero while it is reachable.
-    package borrowing func outageBegin() -> Instant { Instant(nanoseconds: unreachableSince.load(ordering: .relaxed)) }
+    package borrowing func outageStart() -> Instant { Instant(nanoseconds: unreachableSince.load(ordering: .relaxed)) }
 
     /// Steers new requests away from an unreachable backend until `instant`, provided that its upstream has another
     /// backend.
@@ -101,17 +101,17 @@ package struct BackendCounters: ~Copyable, Sendable {
 
     /// Stops avoiding the backend because an active health check has reached it. An ejection stays in force, because
     /// the check does not show that requests succeed.
-    package borrowing func readmit() { avoidedUntil.store(0, ordering: .relaxed) }
+    package borrowing func stopAvoiding() { avoidedUntil.store(0, ordering: .relaxed) }
 
     /// Ejects a backend that fails requests until `instant`, regardless of what the active health checks report.
     package borrowing func eject(until instant: Instant) {
         ejectedUntil.store(instant.nanoseconds, ordering: .relaxed)
-        failuresInARow.store(isReachable() ? 0 : 1, ordering: .relaxed)
+        consecutiveFailures.store(isReachable() ? 0 : 1, ordering: .relaxed)
         ejections.add(1, ordering: .relaxed)
     }
 
     @inline(__always)
-    package borrowing func isPassedOver(at now: Instant) -> Bool {
+    package borrowing func isAvoided(at now: Instant) -> Bool {
         avoidedUntil.load(ordering: .relaxed) > now.nanoseconds
             || ejectedUntil.load(ordering: .relaxed) > now.nanoseconds
     }

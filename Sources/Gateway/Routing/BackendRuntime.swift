@@ -8,9 +8,9 @@ package final class BackendRuntime: Sendable {
     /// The reason why the backend was last avoided, for status reports. It is written rarely.
     private let lastFailure = Mutex<PassiveFailure?>(nil)
     private let lastEjection = Mutex<EjectionCause?>(nil)
-    private let failureLines = Mutex(LogThrottle())
+    private let failureLogLimiter = Mutex(LogThrottle())
     /// The backend's usability in the newest routing table.
-    private let standing = Mutex(Usability.out)
+    private let usability = Mutex(Usability.unusable)
 
     init() {
         let pointer = UnsafeMutablePointer<BackendCounters>.allocate(capacity: 1)
@@ -25,24 +25,24 @@ package final class BackendRuntime: Sendable {
 
     /// Whether a routing table sends requests to a backend.
     enum Usability {
-        case out
+        case unusable
         /// The backend gets requests although health checks cannot reach it, because they reach no other backend
         /// either.
-        case doubted
-        case well
+        case lastResort
+        case healthy
     }
 
     /// Records the backend's usability in a new routing table, and updates the counters if it has changed.
-    func note(_ standing: Usability, since now: Instant) {
-        let before = self.standing.withLock { known in
-            defer { known = standing }
-            return known
+    func record(_ usability: Usability, since now: Instant) {
+        let before = self.usability.withLock { current in
+            defer { current = usability }
+            return current
         }
-        if standing == before { return }
-        switch standing {
-        case .out: break
-        case .doubted: counters.pointee.noteUnreachable(at: now)
-        case .well: counters.pointee.noteUsable(since: now)
+        if usability == before { return }
+        switch usability {
+        case .unusable: break
+        case .lastResort: counters.pointee.recordUnreachable(at: now)
+        case .healthy: counters.pointee.recordUsable(since: now)
         }
     }
 
@@ -59,13 +59,13 @@ package final class BackendRuntime: Sendable {
 
     /// Rate-limits the log lines about this backend's failures. Returns the suffix for the next line, or nil if that
     /// line must be suppressed.
-    func nextFailureLine(at now: Instant) -> String? { failureLines.withLock { $0.next(at: now) } }
+    func failureLogSuffix(at now: Instant) -> String? { failureLogLimiter.withLock { $0.next(at: now) } }
 
     /// Returns the reason why the backend is currently avoided or ejected, or nil if it is neither.
     package func avoidance(at now: Instant) -> BackendAvoidance? {
         let end = counters.pointee.ejectionEnd()
         if end > now, let cause = lastEjection.withLock({ $0 }) { return .ejected(cause, remaining: end - now) }
-        guard counters.pointee.isPassedOver(at: now) else { return nil }
+        guard counters.pointee.isAvoided(at: now) else { return nil }
         return lastFailure.withLock { $0 }.map { .suspected($0) }
     }
 }

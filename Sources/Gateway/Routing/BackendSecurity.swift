@@ -34,7 +34,7 @@ package struct BackendSecurityTable: Sendable {
 
     /// - Parameter name: The backend's host name, if it has one.
     package func security(of upstream: Upstream, named name: String?) -> BackendSecurity {
-        guard let settings = upstream.tls?.naming(name) else { return .plain }
+        guard let settings = upstream.tls?.withDefaultServerName(name) else { return .plain }
         return bySettings[settings] ?? .unusable("its TLS files have not been loaded yet")
     }
 }

@@ -2,10 +2,10 @@ import Posix
 
 /// The compiled form of a `ClientPolicy` that workers read. The `RoutingTable` that holds it owns its memory.
 struct ClientRules {
-    let head: HeadLimits
-    let responseHead: HeadLimits
-    let bodyBytes: UInt64
-    let connectionsPerAddress: Int
+    let requestHeadLimits: HeadLimits
+    let responseHeadLimits: HeadLimits
+    let maxBodyBytes: UInt64
+    let maxConnectionsPerAddress: Int
     let timeouts: ClientTimeouts
     /// Whether a client that half-closes its connection still gets its response.
     let mayHalfClose: Bool
@@ -13,34 +13,34 @@ struct ClientRules {
     let trustedProxies: UnsafeBufferPointer<IPNetwork>
 
     init(_ policy: ClientPolicy) {
-        head = policy.limits.head
-        responseHead = policy.limits.responseHead
-        bodyBytes = policy.limits.bodyBytes
-        connectionsPerAddress = policy.limits.connectionsPerAddress ?? .max
+        requestHeadLimits = policy.limits.head
+        responseHeadLimits = policy.limits.responseHead
+        maxBodyBytes = policy.limits.bodyBytes
+        maxConnectionsPerAddress = policy.limits.connectionsPerAddress ?? .max
         timeouts = policy.timeouts
         mayHalfClose = policy.halfClose == .allow
         forwardedField = policy.forwardedField
-        trustedProxies = copied(policy.trustedProxies)
+        trustedProxies = allocateCopy(policy.trustedProxies)
     }
 
     private init(trustingAllIn settings: ClientRules) {
-        head = settings.head
-        responseHead = settings.responseHead
-        bodyBytes = settings.bodyBytes
-        connectionsPerAddress = .max
+        requestHeadLimits = settings.requestHeadLimits
+        responseHeadLimits = settings.responseHeadLimits
+        maxBodyBytes = settings.maxBodyBytes
+        maxConnectionsPerAddress = .max
         timeouts = settings.timeouts
         mayHalfClose = settings.mayHalfClose
         forwardedField = .xForwardedFor
-        trustedProxies = Self.all
+        trustedProxies = Self.allNetworks
     }
 
     // These networks match every address. They are never deallocated.
-    private nonisolated(unsafe) static let all = copied([
+    private nonisolated(unsafe) static let allNetworks = allocateCopy([
         IPNetwork(IPAddress(v4: 0), prefixLength: 0)!, IPNetwork(IPAddress(high: 0, low: 0), prefixLength: 0)!,
     ])
 
     /// The rules for peer cache connections: a peer has no connection limit, and its `X-Forwarded-For` is trusted.
-    var forNodes: ClientRules { ClientRules(trustingAllIn: self) }
+    var forPeers: ClientRules { ClientRules(trustingAllIn: self) }
 
     func deallocate() { trustedProxies.deallocate() }
 

@@ -12,31 +12,31 @@ struct RoutePlan {
 
         static let addresses = Features(rawValue: 1 << 0)
         static let cors = Features(rawValue: 1 << 1)
-        static let answer = Features(rawValue: 1 << 2)
+        static let localResponse = Features(rawValue: 1 << 2)
         static let split = Features(rawValue: 1 << 3)
         static let rewrite = Features(rawValue: 1 << 4)
         static let requestHeaders = Features(rawValue: 1 << 5)
         static let responseHeaders = Features(rawValue: 1 << 6)
         static let securityHeaders = Features(rawValue: 1 << 7)
         static let errorPages = Features(rawValue: 1 << 8)
-        static let unlogged = Features(rawValue: 1 << 9)
+        static let skipsAccessLog = Features(rawValue: 1 << 9)
         static let mirror = Features(rawValue: 1 << 10)
         /// At least one of the route's policies needs `RequestVariables`.
-        static let facts = Features(rawValue: 1 << 11)
+        static let variables = Features(rawValue: 1 << 11)
         static let rateLimits = Features(rawValue: 1 << 12)
         static let access = Features(rawValue: 1 << 13)
         static let compression = Features(rawValue: 1 << 14)
         static let cache = Features(rawValue: 1 << 15)
         /// The route is served even on a listener that redirects all other requests; see `Route.precedesRedirects`.
-        static let unredirected = Features(rawValue: 1 << 16)
+        static let bypassesListenerRedirect = Features(rawValue: 1 << 16)
 
         /// The features that affect the request that is sent to the backend.
-        static let requests: Features = [.rewrite, .requestHeaders, .access, .cache]
-        static let responses: Features = [
+        static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache]
+        static let affectingResponses: Features = [
             .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache,
         ]
         /// The features that process the body of the backend's response.
-        static let bodies: Features = [.compression, .cache]
+        static let affectingBodies: Features = [.compression, .cache]
     }
 
     private(set) var features: Features
@@ -44,20 +44,20 @@ struct RoutePlan {
     /// it is the first upstream.
     private(set) var target: Int32
     /// The maximum size of a request body.
-    let bodyBytes: UInt64
+    let maxBodyBytes: UInt64
     /// The start of the route's per-worker counters; see `RouteCounters`.
-    let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    let counters: UnsafeMutablePointer<Atomic<UInt64>>
     /// The number of segments in the route's path.
-    let segments: Int
+    let segmentCount: Int
 
     private(set) var addresses: UnsafePointer<ClientAddressRules>?
     private(set) var cors: UnsafePointer<CORSRules>?
-    private(set) var answer: UnsafePointer<RouteLocalResponse>?
+    private(set) var localResponse: UnsafePointer<RouteLocalResponse>?
     let split: UnsafePointer<WeightedSplit>?
     let rewrite: UnsafePointer<PathRewrite>?
     let requestHeaders: UnsafePointer<HeaderRules>?
     private(set) var responseHeaders: UnsafePointer<HeaderRules>?
-    private(set) var securityFields: UnsafePointer<SecurityHeaders>?
+    private(set) var securityHeaders: UnsafePointer<SecurityHeaders>?
     private(set) var errorPages: UnsafePointer<ErrorPages>?
     private(set) var mirror: UnsafePointer<MirrorRules>?
     private(set) var limits: UnsafePointer<RateLimitRules>?
@@ -74,97 +74,100 @@ struct RoutePlan {
     init(
         _ route: Route, path: String, targets: RouteTargetMap.RouteTargets, clients: ClientRules, runtime: RouteRuntime,
         limits: [String: RateLimitWithStats], providers: [AuthProvider], issuers: [String: JWTIssuer],
-        in memory: MemoryArena
+        in arena: MemoryArena
     ) {
         let behavior = route.behavior
-        var features: Features = behavior.accessLog ? [] : .unlogged
-        if route.precedesRedirects { features.insert(.unredirected) }
+        var features: Features = behavior.accessLog ? [] : .skipsAccessLog
+        if route.precedesRedirects { features.insert(.bypassesListenerRedirect) }
         /// Compiles a policy into the arena and sets its feature flag. Returns nil if the route does not use the
         /// policy.
-        func made<Policy>(
-            _ feature: Features, if isThere: Bool, needsFacts: (Policy) -> Bool = { _ in false }, _ make: () -> Policy
+        func compile<Policy>(
+            _ feature: Features, if isEnabled: Bool, needsVariables: (Policy) -> Bool = { _ in false },
+            _ make: () -> Policy
         ) -> UnsafePointer<Policy>? {
-            guard isThere else { return nil }
+            guard isEnabled else { return nil }
             let policy = make()
-            features.insert(needsFacts(policy) ? [feature, .facts] : feature)
-            return memory.copy(policy)
+            features.insert(needsVariables(policy) ? [feature, .variables] : feature)
+            return arena.copy(policy)
         }
-        addresses = made(.addresses, if: !behavior.allow.isEmpty || !behavior.deny.isEmpty) {
-            ClientAddressRules(allow: behavior.allow, deny: behavior.deny, in: memory)
+        addresses = compile(.addresses, if: !behavior.allow.isEmpty || !behavior.deny.isEmpty) {
+            ClientAddressRules(allow: behavior.allow, deny: behavior.deny, in: arena)
         }
         cors = behavior.cors.flatMap { cors in
-            made(.cors, if: true, needsFacts: { _ in true }) { CORSRules(cors, in: memory) }
+            compile(.cors, if: true, needsVariables: { _ in true }) { CORSRules(cors, in: arena) }
         }
-        answer = RouteLocalResponse(route.action, in: memory).map { memory.copy($0) }
-        if answer != nil { features.formUnion([.answer, .facts]) }
+        localResponse = RouteLocalResponse(route.action, in: arena).map { arena.copy($0) }
+        if localResponse != nil { features.formUnion([.localResponse, .variables]) }
         split = route.action.shares.flatMap { shares in
-            made(.split, if: shares.count > 1) { WeightedSplit(shares, targets: targets.upstreams, in: memory) }
+            compile(.split, if: shares.count > 1) { WeightedSplit(shares, targets: targets.upstreams, in: arena) }
         }
-        rewrite = made(.rewrite, if: behavior.rewrite != .none) {
-            PathRewrite(behavior.rewrite, of: path, in: memory)
+        rewrite = compile(.rewrite, if: behavior.rewrite != .none) {
+            PathRewrite(behavior.rewrite, of: path, in: arena)
         }
         var requestEdits = behavior.requestHeaders
         // On a route with `auth`, the access rules strip these identity headers instead.
         if behavior.auth.isEmpty { requestEdits.remove += behavior.foreignIdentityHeaders(of: providers) }
-        requestHeaders = made(.requestHeaders, if: requestEdits != .none, needsFacts: \.needsFacts) {
-            HeaderRules(requestEdits, in: memory)
+        requestHeaders = compile(.requestHeaders, if: requestEdits != .none, needsVariables: \.needsVariables) {
+            HeaderRules(requestEdits, in: arena)
         }
-        responseHeaders = made(.responseHeaders, if: behavior.responseHeaders != .none, needsFacts: \.needsFacts) {
-            HeaderRules(behavior.responseHeaders, in: memory)
+        responseHeaders = compile(
+            .responseHeaders, if: behavior.responseHeaders != .none, needsVariables: \.needsVariables
+        ) {
+            HeaderRules(behavior.responseHeaders, in: arena)
         }
-        securityFields = made(.securityHeaders, if: behavior.securityHeaders) {
-            SecurityHeaders(besides: behavior.responseHeaders, in: memory)
+        securityHeaders = compile(.securityHeaders, if: behavior.securityHeaders) {
+            SecurityHeaders(excluding: behavior.responseHeaders, in: arena)
         }
-        errorPages = made(.errorPages, if: !behavior.errors.isEmpty, needsFacts: { !$0.areFixed }) {
-            ErrorPages(behavior.errors, in: memory)
+        errorPages = compile(.errorPages, if: !behavior.errors.isEmpty, needsVariables: { !$0.areConstant }) {
+            ErrorPages(behavior.errors, in: arena)
         }
         mirror = behavior.mirror.flatMap { mirror in
-            made(.mirror, if: true) { MirrorRules(target: targets.mirror, percent: UInt32(mirror.percent)) }
+            compile(.mirror, if: true) { MirrorRules(target: targets.mirror, percent: UInt32(mirror.percent)) }
         }
-        access = made(.access, if: !behavior.auth.isEmpty, needsFacts: { $0.forward != nil }) {
-            AccessRules(behavior, providers, issuers, forwardTarget: targets.forward, in: memory)
+        access = compile(.access, if: !behavior.auth.isEmpty, needsVariables: { $0.forwardAuth != nil }) {
+            AccessRules(behavior, providers, issuers, forwardTarget: targets.forwardAuth, in: arena)
         }
         compression = behavior.compression.flatMap { compression in
-            made(.compression, if: true) { CompressionRules(compression, in: memory) }
+            compile(.compression, if: true) { CompressionRules(compression, in: arena) }
         }
         cache = behavior.cache.flatMap { cache in
-            made(.cache, if: !route.upstreams.isEmpty, needsFacts: { _ in true }) {
-                CacheRules(cache, of: route, targets: targets.upstreams, in: memory)
+            compile(.cache, if: !route.upstreams.isEmpty, needsVariables: { _ in true }) {
+                CacheRules(cache, of: route, targets: targets.upstreams, in: arena)
             }
         }
-        let own = behavior.rateLimits.compactMap { limits[$0] }
+        let routeLimits = behavior.rateLimits.compactMap { limits[$0] }
         // A concurrency limit requests variables, because only requests with variables get the cleanup that releases
         // the limit at their end.
-        self.limits = made(.rateLimits, if: !own.isEmpty, needsFacts: \.countsUnderWay) {
-            RateLimitRules(own, route: route.label, in: memory)
+        self.limits = compile(.rateLimits, if: !routeLimits.isEmpty, needsVariables: \.limitsConcurrency) {
+            RateLimitRules(routeLimits, route: route.label, in: arena)
         }
         self.features = features
         target = targets.upstreams.first ?? -1
-        bodyBytes = behavior.bodyBytes ?? clients.bodyBytes
-        cells = runtime.cells
-        segments = PathSegments.count(of: path)
+        maxBodyBytes = behavior.bodyBytes ?? clients.maxBodyBytes
+        counters = runtime.counters
+        segmentCount = PathSegments.count(of: path)
     }
 
-
-    static let refusalToNodes: UInt16 = 421
+    static let peerRefusalStatus: UInt16 = 421
     /// The response to a peer fetch that this node does not serve. It is never deallocated.
-    private nonisolated(unsafe) static let refusal = copied([RouteLocalResponse.given(refusalToNodes, nil)]).baseAddress
+    private nonisolated(unsafe) static let peerRefusal = allocateCopy([RouteLocalResponse.fixed(peerRefusalStatus, nil)]
+    ).baseAddress
 
     /// The plan for peer cache fetches, which only fetches and stores responses. The node that the client connected to
     /// applies access rules and per-client response changes.
-    var forNodes: RoutePlan {
+    var forPeers: RoutePlan {
         var plan = self
-        (plan.addresses, plan.cors, plan.responseHeaders, plan.securityFields) = (nil, nil, nil, nil)
+        (plan.addresses, plan.cors, plan.responseHeaders, plan.securityHeaders) = (nil, nil, nil, nil)
         (plan.mirror, plan.limits) = (nil, nil)
         if cache != nil, access == nil {
             // Error pages stay enabled, because a response that they replace must not enter the cache.
             plan.features.formIntersection([
-                .split, .rewrite, .requestHeaders, .errorPages, .facts, .compression, .cache,
+                .split, .rewrite, .requestHeaders, .errorPages, .variables, .compression, .cache,
             ])
-            plan.features.formUnion([.unlogged, .unredirected])
+            plan.features.formUnion([.skipsAccessLog, .bypassesListenerRedirect])
         } else {
-            plan.features = [.answer, .unlogged, .unredirected]
-            (plan.answer, plan.target, plan.errorPages) = (Self.refusal, -1, nil)
+            plan.features = [.localResponse, .skipsAccessLog, .bypassesListenerRedirect]
+            (plan.localResponse, plan.target, plan.errorPages) = (Self.peerRefusal, -1, nil)
         }
         return plan
     }

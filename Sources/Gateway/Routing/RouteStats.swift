@@ -9,22 +9,24 @@ package struct RouteStats: Sendable {
     package var abandoned: UInt64 = 0
     /// The sum of the times from request head to last response byte, excluding tunnels. `durationBuckets` is the
     /// histogram of those times.
-    package var duration = Nanoseconds.zero
-    package var durations = [UInt64](repeating: 0, count: RouteStats.bounds.count + 1)
+    package var totalDuration = Nanoseconds.zero
+    package var durationBuckets = [UInt64](repeating: 0, count: RouteStats.bucketBounds.count + 1)
 
     package init() {}
 
     /// The upper bounds of the duration histogram's buckets. There are few, because a gateway may have ten thousand
     /// routes.
-    package static let bounds: [Nanoseconds] = (0..<8).map { .milliseconds(1 << (2 * UInt64($0))) }
+    package static let bucketBounds: [Nanoseconds] = (0..<8).map { .milliseconds(1 << (2 * UInt64($0))) }
 
     package var requestCount: UInt64 { responses.reduce(abandoned, &+) }
 
-    fileprivate mutating func add(_ cells: RouteCounters) {
-        for index in responses.indices { responses[index] &+= cells[index] }
-        abandoned &+= cells[RouteCounters.offsetOfAbandoned]
-        duration = duration + Nanoseconds(cells[RouteCounters.offsetOfDuration])
-        for index in durations.indices { durations[index] &+= cells[RouteCounters.offsetOfDurations + index] }
+    fileprivate mutating func add(_ counters: RouteCounters) {
+        for index in responses.indices { responses[index] &+= counters[index] }
+        abandoned &+= counters[RouteCounters.offsetOfAbandoned]
+        totalDuration = totalDuration + Nanoseconds(counters[RouteCounters.offsetOfDuration])
+        for index in durationBuckets.indices {
+            durationBuckets[index] &+= counters[RouteCounters.offsetOfDurations + index]
+        }
     }
 }
 
@@ -35,24 +37,24 @@ struct RouteCounters {
     fileprivate static let offsetOfDuration = 6
     fileprivate static let offsetOfDurations = 7
 
-    private let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
     /// - Parameter base: The start of the counters that a `RouteRuntime` owns.
     @inline(__always)
-    init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) { cells = base + worker * RouteCounters.count }
+    init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) { counters = base + worker * RouteCounters.count }
 
-    fileprivate subscript(index: Int) -> UInt64 { cells[index].load(ordering: .relaxed) }
+    fileprivate subscript(index: Int) -> UInt64 { counters[index].load(ordering: .relaxed) }
 
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func count(status: UInt16, duration: Nanoseconds) {
         switch status / 100 {
-        case 0: return cells[RouteCounters.offsetOfAbandoned].increase()
-        case 1: return cells[0].increase()
-        case let digit: cells[min(Int(digit), 5) - 1].increase()
+        case 0: return counters[RouteCounters.offsetOfAbandoned].increase()
+        case 1: return counters[0].increase()
+        case let digit: counters[min(Int(digit), 5) - 1].increase()
         }
-        cells[RouteCounters.offsetOfDuration].increase(by: duration.count)
-        cells[RouteCounters.offsetOfDurations + RouteCounters.bucket(of: duration)].increase()
+        counters[RouteCounters.offsetOfDuration].increase(by: duration.count)
+        counters[RouteCounters.offsetOfDurations + RouteCounters.bucket(of: duration)].increase()
     }
 
     /// Returns the histogram bucket for a duration. Each bucket's bound is four times the previous one.
@@ -66,7 +68,7 @@ struct RouteCounters {
 /// Owns the per-worker counters of a route, which survive configuration changes.
 final class RouteRuntime: @unchecked Sendable {
     /// The start of the counters of all workers, which `RouteCounters` indexes by worker.
-    let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    let counters: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int
 
     /// - Parameter workers: The number of workers that serve clients. The peer cache worker gets an extra block of
@@ -75,19 +77,19 @@ final class RouteRuntime: @unchecked Sendable {
         self.workers = workers
         let count = (workers + 1) * RouteCounters.count
         let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
-        cells = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
-        for index in 0..<count { (cells + index).initialize(to: Atomic(0)) }
+        counters = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
+        for index in 0..<count { (counters + index).initialize(to: Atomic(0)) }
     }
 
     deinit {
-        cells.deinitialize(count: (workers + 1) * RouteCounters.count)
-        UnsafeMutableRawPointer(cells).deallocate()
+        counters.deinitialize(count: (workers + 1) * RouteCounters.count)
+        UnsafeMutableRawPointer(counters).deallocate()
     }
 
     /// The sum of the counters of all workers that serve clients.
-    var measures: RouteStats {
+    var stats: RouteStats {
         var total = RouteStats()
-        for worker in 0..<workers { total.add(RouteCounters(cells, worker: worker)) }
+        for worker in 0..<workers { total.add(RouteCounters(counters, worker: worker)) }
         return total
     }
 }

@@ -19,18 +19,18 @@ package final class RoutingTable: @unchecked Sendable {
     let clients: ClientRules
     let tracing: TracingRules
     let consumers: ConsumerDirectory
-    let owners: CacheOwners
+    let cacheOwners: CacheOwners
     /// One past the highest `BackendSlot.runtimeID` in use, for a worker's array of connection pools.
     package let runtimeIDBound: Int
     private let router: Router
     /// Retains the runtimes that the backend slots point to without a reference count.
     private let runtimes: [BackendRuntime]
     private let upstreamRuntimes: [UpstreamRuntime]
-    private let securing: [TLSClientContext]
+    private let tlsClients: [TLSClientContext]
     private let routeRuntimes: [RouteRuntime]
     private let limits: [String: RateLimitWithStats]
     let issuers: [String: JWTIssuer]
-    private let memory = MemoryArena()
+    private let arena = MemoryArena()
     /// The number of workers for which counters are allocated.
     let workers: Int
 
@@ -44,30 +44,30 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - isUsable: Whether a backend accepts requests, given its administrative mode and health verdict.
     package init(
         _ configuration: GatewayConfiguration, generation: UInt64, registry: inout RuntimeRegistry,
-        oldestAdopted: UInt64, now: Instant = .now(), securities: BackendSecurityTable = .none,
-        doubted: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, cacheNodes: CachePeers = .none,
+        oldestAdopted: UInt64, now: Instant = .now(), securityTable: BackendSecurityTable = .none,
+        lastResortBackends: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, cachePeers: CachePeers = .none,
         isUsable: (BackendKey) -> Bool
     ) {
         var runtimes: [BackendRuntime] = []
         var upstreamRuntimes: [UpstreamRuntime] = []
-        var securing: [TLSClientContext] = []
+        var tlsClients: [TLSClientContext] = []
         var bound = 0
         let tables = configuration.upstreams.enumerated().map { index, upstream in
-            let isNew = registry.measures(upstream: upstream.name) == nil
+            let isNew = registry.stats(upstream: upstream.name) == nil
             let upstreamRuntime = registry.upstream(upstream.name, generation: generation)
             upstreamRuntimes.append(upstreamRuntime)
             let slots = upstream.backends.map { backend -> BackendSlot in
                 let key = BackendKey(upstream: upstream.name, address: backend.address)
-                let security = securities.security(of: upstream, named: backend.name)
-                if let client = security.client, securing.last != client { securing.append(client) }
+                let security = securityTable.security(of: upstream, named: backend.name)
+                if let client = security.client, tlsClients.last != client { tlsClients.append(client) }
                 let (runtime, id) = registry.backend(key, generation: generation)
                 runtimes.append(runtime)
                 bound = max(bound, Int(id) + 1)
                 // The backends of a new upstream count as usable since time zero, so that they skip slow start.
                 let isUsable = isUsable(key) && security.isUsable
-                runtime.note(
-                    !isUsable ? .out : doubted.contains(key) ? .doubted : .well,
-                    since: isNew && !doubted.contains(key) ? .zero : now)
+                runtime.record(
+                    !isUsable ? .unusable : lastResortBackends.contains(key) ? .lastResort : .healthy,
+                    since: isNew && !lastResortBackends.contains(key) ? .zero : now)
                 return BackendSlot(
                     address: backend.address, weight: Int32(backend.weight),
                     isUsable: isUsable, isBackup: backend.isBackup, counters: runtime.counters,
@@ -76,37 +76,37 @@ package final class RoutingTable: @unchecked Sendable {
             }
             return UpstreamTable(
                 upstream, index: Int32(index), backends: slots, runtime: upstreamRuntime,
-                emptySince: upstreamRuntime.noteBackends(
+                emptySince: upstreamRuntime.recordBackendCount(
                     slots.count, areExpected: !upstream.names.isEmpty, at: now))
         }
         let routeRuntimes = configuration.routes.map { registry.route($0.label, generation: generation) }
         let limits = configuration.rateLimits.map { limit in
-            (limit.name, RateLimitWithStats(limit: limit, tally: registry.limit(limit.name, generation: generation)))
+            (limit.name, RateLimitWithStats(limit: limit, stats: registry.limit(limit.name, generation: generation)))
         }
         let issuers = configuration.authProviders.compactMap { provider in
             registry.issuer(of: provider, generation: generation).map { (provider.name, $0) }
         }
-        owners = CacheOwners(cacheNodes, of: configuration, in: memory) { key in
+        cacheOwners = CacheOwners(cachePeers, of: configuration, in: arena) { key in
             let (runtime, id) = registry.backend(key, generation: generation)
             runtimes.append(runtime)
             bound = max(bound, Int(id) + 1)
             return (runtime.counters, id)
         }
-        securing += cacheNodes.members.map(\.client)
+        tlsClients += cachePeers.members.map(\.tlsClient)
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation
         self.consumers = consumers
         self.runtimes = runtimes
         self.upstreamRuntimes = upstreamRuntimes
-        self.securing = securing
+        self.tlsClients = tlsClients
         self.routeRuntimes = routeRuntimes
         self.limits = Dictionary(limits) { first, _ in first }
         self.issuers = Dictionary(issuers) { first, _ in first }
         workers = registry.workers
         runtimeIDBound = bound
         upstreamNames = configuration.upstreams.map(\.name)
-        let plan = RouteTargetMap(configuration)
-        targets = copied(tables + plan.copies.map { tables[Int($0.upstream)].overridden(by: $0.policy) })
+        let targetMap = RouteTargetMap(configuration)
+        targets = allocateCopy(tables + targetMap.overrides.map { tables[Int($0.upstream)].overridden(by: $0.policy) })
         upstreams = UnsafeBufferPointer(rebasing: targets[..<tables.count])
         clients = ClientRules(configuration.clients)
         tracing = TracingRules(configuration.tracing)
@@ -115,13 +115,13 @@ package final class RoutingTable: @unchecked Sendable {
             for path in route.paths {
                 plans.append(
                     RoutePlan(
-                        route, path: path, targets: plan.targets[index], clients: clients,
+                        route, path: path, targets: targetMap.targets[index], clients: clients,
                         runtime: routeRuntimes[index], limits: self.limits,
-                        providers: configuration.authProviders, issuers: self.issuers, in: memory))
+                        providers: configuration.authProviders, issuers: self.issuers, in: arena))
             }
         }
-        self.plans = copied(plans)
-        router = Router(configuration.routes, rateLimits: configuration.rateLimits, in: memory)
+        self.plans = allocateCopy(plans)
+        router = Router(configuration.routes, rateLimits: configuration.rateLimits, in: arena)
     }
 
     deinit {
@@ -145,13 +145,14 @@ package final class RoutingTable: @unchecked Sendable {
     /// Maps a target of an older routing table to an index in `targets`: the copy of the named upstream with the same
     /// timeouts and retries, or else the upstream itself. Returns nil if the upstream no longer exists. This is too
     /// slow for the hot path.
-    func target(like former: UpstreamTable, of name: String) -> Int32? {
+    func target(matching previous: UpstreamTable, of name: String) -> Int32? {
         guard let upstream = upstreamNames.firstIndex(of: name) else { return nil }
-        let same = targets.firstIndex { target in
-            target.index == Int32(upstream) && target.timeouts == former.timeouts && target.retries == former.retries
-                && target.retry == former.retry
+        let equivalent = targets.firstIndex { target in
+            target.index == Int32(upstream) && target.timeouts == previous.timeouts
+                && target.retries == previous.retries
+                && target.retry == previous.retry
         }
-        return Int32(same ?? upstream)
+        return Int32(equivalent ?? upstream)
     }
 
     /// Selects the plan for a request, or returns nil if no route matches.
@@ -191,21 +192,22 @@ extension UpstreamTable {
                 weights: backends.map { $0.isBackup ? 0 : Int($0.weight) })
         }
         self.init(
-            index: index, timeouts: upstream.timeouts, introduces: upstream.proxyProtocol, retries: upstream.retries,
+            index: index, timeouts: upstream.timeouts, proxyProtocol: upstream.proxyProtocol, retries: upstream.retries,
             retry: upstream.retry,
             slowStart: upstream.slowStart,
             sticky: upstream.sticky.flatMap { StickySessionTable($0, upstream: upstream.name, backends: backends) },
             ejection: upstream.ejection,
-            limits: upstream.limits, roomPerBackend: upstream.limits.requestsPerBackend ?? .max, gate: runtime.gate,
+            limits: upstream.limits, maxRequestsPerBackend: upstream.limits.requestsPerBackend ?? .max,
+            gate: runtime.gate,
             algorithm: upstream.algorithm,
-            backends: copied(backends), emptySince: emptySince, slots: copied(slots),
-            cumulativeWeights: copied(cumulative),
-            cursor: runtime.cursor, cells: runtime.cells)
+            backends: allocateCopy(backends), emptySince: emptySince, lookupTable: allocateCopy(slots),
+            cumulativeWeights: allocateCopy(cumulative),
+            cursor: runtime.cursor, counters: runtime.counters)
     }
 
     fileprivate func deallocate() {
         backends.deallocate()
-        slots.deallocate()
+        lookupTable.deallocate()
         cumulativeWeights.deallocate()
         sticky?.deallocate()
     }

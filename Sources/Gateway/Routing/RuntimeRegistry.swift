@@ -22,22 +22,22 @@ package struct RuntimeRegistry: ~Copyable {
     private var issuers: [String: Entry<JWTIssuer>] = [:]
     private var freeIDs: [UInt32] = []
     private var nextID: UInt32 = 0
-    private let firstStep: Int
+    private let roundRobinOffset: Int
     let workers: Int
 
     /// - Parameters:
     ///   - roundRobinOffset: The position at which round robin starts. A different offset on each node keeps the nodes
     ///     from sending their first requests to the same backend.
     ///   - workers: The number of workers that serve clients.
-    package init(firstStep: Int, workers: Int) {
-        self.firstStep = firstStep
+    package init(roundRobinOffset: Int, workers: Int) {
+        self.roundRobinOffset = roundRobinOffset
         self.workers = workers
     }
 
     mutating func backend(_ key: BackendKey, generation: UInt64) -> (BackendRuntime, UInt32) {
-        if let held = backends[key] {
+        if let entry = backends[key] {
             backends[key]!.generation = generation
-            return (held.runtime, held.id)
+            return (entry.runtime, entry.id)
         }
         let id = freeIDs.popLast() ?? nextID
         if id == nextID { nextID += 1 }
@@ -47,12 +47,12 @@ package struct RuntimeRegistry: ~Copyable {
     }
 
     mutating func upstream(_ name: String, generation: UInt64) -> UpstreamRuntime {
-        if let held = upstreams[name] {
+        if let entry = upstreams[name] {
             upstreams[name]!.generation = generation
-            return held.runtime
+            return entry.runtime
         }
         // The peer cache worker needs a block of counters too.
-        let runtime = UpstreamRuntime(firstStep: firstStep, workers: workers + 1)
+        let runtime = UpstreamRuntime(roundRobinOffset: roundRobinOffset, workers: workers + 1)
         upstreams[name] = Entry(runtime: runtime, id: 0, generation: generation)
         return runtime
     }
@@ -65,30 +65,30 @@ package struct RuntimeRegistry: ~Copyable {
     }
 
     mutating func limit(_ name: String, generation: UInt64) -> RateLimitStats {
-        let tally = limits[name]?.runtime ?? RateLimitStats()
-        limits[name] = Entry(runtime: tally, id: 0, generation: generation)
-        return tally
+        let stats = limits[name]?.runtime ?? RateLimitStats()
+        limits[name] = Entry(runtime: stats, id: 0, generation: generation)
+        return stats
     }
 
     /// Returns the issuer for a JWT auth provider, or nil for any other kind of provider. A change of settings creates
     /// a new issuer.
     mutating func issuer(of provider: AuthProvider, generation: UInt64) -> JWTIssuer? {
-        guard case .token(let settings) = provider.kind else { return nil }
-        let known = issuers[provider.name]?.runtime
-        let issuer = known?.settings == settings ? known : nil
-        let present = issuer ?? JWTIssuer(name: provider.name, settings)
-        issuers[provider.name] = Entry(runtime: present, id: 0, generation: generation)
-        return present
+        guard case .jwt(let settings) = provider.kind else { return nil }
+        let existing = issuers[provider.name]?.runtime
+        let reusable = existing?.settings == settings ? existing : nil
+        let current = reusable ?? JWTIssuer(name: provider.name, settings)
+        issuers[provider.name] = Entry(runtime: current, id: 0, generation: generation)
+        return current
     }
 
     /// Returns the runtime of a backend that is in a current or recent routing table.
     package func runtime(_ key: BackendKey) -> BackendRuntime? { backends[key]?.runtime }
 
     /// Returns the statistics of an upstream that is in a current or recent routing table.
-    package func measures(upstream: String) -> UpstreamStats? { upstreams[upstream]?.runtime.measures }
+    package func stats(upstream: String) -> UpstreamStats? { upstreams[upstream]?.runtime.stats }
 
     /// Returns the statistics of a route that is in a current or recent routing table.
-    package func measures(route label: String) -> RouteStats? { routes[label]?.runtime.measures }
+    package func stats(route label: String) -> RouteStats? { routes[label]?.runtime.stats }
 
     /// Returns the number of requests that a rate limit has refused, or would have refused in a dry run.
     package func refusals(limit name: String) -> UInt64 {
@@ -104,14 +104,14 @@ package struct RuntimeRegistry: ~Copyable {
 
     /// Releases the runtimes that no routing table since `oldestAdopted` refers to and no request is using.
     mutating func sweep(oldestAdopted: UInt64) {
-        for (key, held) in backends where held.generation < oldestAdopted {
-            guard held.runtime.counters.pointee.activeRequests.load(ordering: .acquiring) == 0 else { continue }
+        for (key, entry) in backends where entry.generation < oldestAdopted {
+            guard entry.runtime.counters.pointee.activeRequests.load(ordering: .acquiring) == 0 else { continue }
             backends[key] = nil
-            freeIDs.append(held.id)
+            freeIDs.append(entry.id)
         }
-        for (name, held) in upstreams where held.generation < oldestAdopted { upstreams[name] = nil }
-        for (label, held) in routes where held.generation < oldestAdopted { routes[label] = nil }
-        for (name, held) in limits where held.generation < oldestAdopted { limits[name] = nil }
-        for (name, held) in issuers where held.generation < oldestAdopted { issuers[name] = nil }
+        for (name, entry) in upstreams where entry.generation < oldestAdopted { upstreams[name] = nil }
+        for (label, entry) in routes where entry.generation < oldestAdopted { routes[label] = nil }
+        for (name, entry) in limits where entry.generation < oldestAdopted { limits[name] = nil }
+        for (name, entry) in issuers where entry.generation < oldestAdopted { issuers[name] = nil }
     }
 }

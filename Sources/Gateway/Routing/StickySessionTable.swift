@@ -2,25 +2,25 @@ import Posix
 
 /// Maps sticky session cookies to the backends of one upstream. The `UpstreamTable` that holds it owns its memory.
 struct StickySessionTable {
-    let cookie: UnsafeBufferPointer<UInt8>
+    let cookieName: UnsafeBufferPointer<UInt8>
     /// The cookie value of each backend, in the upstream's order.
     private let tokens: UnsafeBufferPointer<StickyToken>
-    private let lines: UnsafeBufferPointer<UnsafeBufferPointer<UInt8>>
+    private let setCookieLines: UnsafeBufferPointer<UnsafeBufferPointer<UInt8>>
 
     /// Returns nil until the cluster has agreed on a secret for sticky cookies.
     init?(_ sessions: StickySessions, upstream: String, backends: [BackendSlot]) {
         if sessions.secret == nil { return nil }
-        cookie = copied(Array(sessions.cookie.utf8))
+        cookieName = allocateCopy(Array(sessions.cookie.utf8))
         let tokens = backends.map { sessions.token(upstream: upstream, backend: $0.address) }
-        self.tokens = copied(tokens)
-        lines = copied(tokens.map { copied(Array(sessions.fieldLine($0).utf8)) })
+        self.tokens = allocateCopy(tokens)
+        setCookieLines = allocateCopy(tokens.map { allocateCopy(Array(sessions.fieldLine($0).utf8)) })
     }
 
     func deallocate() {
-        cookie.deallocate()
+        cookieName.deallocate()
         tokens.deallocate()
-        for line in lines { line.deallocate() }
-        lines.deallocate()
+        for line in setCookieLines { line.deallocate() }
+        setCookieLines.deallocate()
     }
 
     /// Returns the index of the backend that the request's sticky cookie names, or -1 if there is no such cookie or the
@@ -32,7 +32,7 @@ struct StickySessionTable {
             let field = fields[index]
             guard field.known == .unknown, StickySessionTable.isCookie(source[field.name.range]) else { continue }
             let value = UnsafeRawBufferPointer(rebasing: source[field.value.range])
-            guard let token = StickyToken(cookie: UnsafeRawBufferPointer(cookie).bytes, in: value.bytes),
+            guard let token = StickyToken(cookie: UnsafeRawBufferPointer(cookieName).bytes, in: value.bytes),
                 let backend = tokens.firstIndex(of: token)
             else { continue }
             return Int32(backend)
@@ -42,7 +42,9 @@ struct StickySessionTable {
 
     /// Returns the `Set-Cookie` field line that binds a client to the backend.
     @inline(__always)
-    func line(_ backend: Int32) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(lines[Int(backend)]) }
+    func setCookieLine(_ backend: Int32) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(setCookieLines[Int(backend)])
+    }
 
     private static func isCookie(_ name: Slice<UnsafeRawBufferPointer>) -> Bool {
         let expected: StaticString = "cookie"

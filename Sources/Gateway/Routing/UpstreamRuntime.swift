@@ -7,28 +7,28 @@ final class UpstreamRuntime: @unchecked Sendable {
     /// The round-robin position, shared by all workers.
     let cursor: UnsafeMutablePointer<Atomic<Int>>
     /// The start of the counters of all workers, which `UpstreamCounters` indexes by worker.
-    let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    let counters: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int
     /// The retry budget and the outlier detector are locked only when a request fails.
-    private let budget = Mutex(RetryBudget(at: .now()))
+    private let retryBudget = Mutex(RetryBudget(at: .now()))
     private let outliers = Mutex(OutlierDetector())
     private let retriesRefused = Atomic<UInt64>(0)
     /// The time since which the upstream has had no backend. It is the distant future while it has one, and zero if it
     /// has never had or expected any.
-    private let inhabited = Mutex(Instant.zero)
+    private let emptySince = Mutex(Instant.zero)
     /// Queues requests while the upstream is at its limits or unreachable.
     let gate: UnsafeMutablePointer<UpstreamGate>
 
-    init(firstStep: Int, workers: Int) {
+    init(roundRobinOffset: Int, workers: Int) {
         self.workers = workers
         gate = .allocate(capacity: 1)
         gate.initialize(to: UpstreamGate())
         cursor = .allocate(capacity: 1)
-        cursor.initialize(to: Atomic(firstStep))
+        cursor.initialize(to: Atomic(roundRobinOffset))
         let count = workers * UpstreamCounters.count
         let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
-        cells = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
-        for index in 0..<count { (cells + index).initialize(to: Atomic(0)) }
+        counters = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
+        for index in 0..<count { (counters + index).initialize(to: Atomic(0)) }
     }
 
     deinit {
@@ -36,14 +36,14 @@ final class UpstreamRuntime: @unchecked Sendable {
         gate.deallocate()
         cursor.deinitialize(count: 1)
         cursor.deallocate()
-        cells.deinitialize(count: workers * UpstreamCounters.count)
-        UnsafeMutableRawPointer(cells).deallocate()
+        counters.deinitialize(count: workers * UpstreamCounters.count)
+        UnsafeMutableRawPointer(counters).deallocate()
     }
 
     /// Records the number of backends in a new routing table. If there are none, returns the time at which the last one
     /// was removed or the first ones were expected.
-    func noteBackends(_ count: Int, areExpected: Bool, at now: Instant) -> Instant {
-        inhabited.withLock { last in
+    func recordBackendCount(_ count: Int, areExpected: Bool, at now: Instant) -> Instant {
+        emptySince.withLock { last in
             if count > 0 {
                 last = .distantFuture
             } else if last == .distantFuture || last == .zero && areExpected {
@@ -54,36 +54,37 @@ final class UpstreamRuntime: @unchecked Sendable {
     }
 
     /// The sum of the counters of all workers.
-    var measures: UpstreamStats {
+    var stats: UpstreamStats {
         var total = UpstreamStats()
-        for worker in 0..<workers { total.add(UpstreamCounters(cells, worker: worker).snapshot) }
+        for worker in 0..<workers { total.add(UpstreamCounters(counters, worker: worker).snapshot) }
         total.retriesRefused = retriesRefused.load(ordering: .relaxed)
-        total.waiting = gate.pointee.waiting
+        total.queued = gate.pointee.queueLength
         total.refused = gate.pointee.refused.load(ordering: .relaxed)
-        total.waitedTooLong = gate.pointee.timedOut.load(ordering: .relaxed)
+        total.queueTimeouts = gate.pointee.timedOut.load(ordering: .relaxed)
         return total
     }
 
     /// Takes one retry from the retry budget. Returns false if the budget is exhausted.
     ///
     /// - Parameter active: The number of requests in flight at the upstream.
-    func takeRetry(_ settings: RetryBudget.Settings, active: Int, at now: Instant) -> Bool {
-        let finished = (0..<workers).reduce(0) { $0 + UpstreamCounters(cells, worker: $1).requests }
-        let isTaken = budget.withLock { $0.take(settings, requests: finished + active, at: now) }
-        if !isTaken { retriesRefused.add(1, ordering: .relaxed) }
-        return isTaken
+    func acquireRetry(_ settings: RetryBudget.Settings, active: Int, at now: Instant) -> Bool {
+        let finished = (0..<workers).reduce(0) { $0 + UpstreamCounters(counters, worker: $1).finishedRequests }
+        let isAllowed = retryBudget.withLock { $0.tryWithdraw(settings, requests: finished + active, at: now) }
+        if !isAllowed { retriesRefused.add(1, ordering: .relaxed) }
+        return isAllowed
     }
 
     /// Reports a failed request to the outlier detector and returns the resulting ejections. `backendStats` is called
     /// only when a comparison of failure rates is due.
     func ejections(
-        after failure: PassiveFailure, of backend: UInt32, inARow count: Int, among backends: Int,
-        _ policy: EjectionPolicy, at now: Instant, tallies: () -> [OutlierDetector.BackendStats]
+        after failure: PassiveFailure, of backend: UInt32, consecutiveFailures count: Int, among backends: Int,
+        _ policy: EjectionPolicy, at now: Instant, backendStats: () -> [OutlierDetector.BackendStats]
     ) -> [OutlierDetector.Ejection] {
         outliers.withLock { detector in
-            let one = detector.failed(backend, inARow: count, last: failure, among: backends, policy, at: now)
-            let several = detector.isComparisonDue(at: now) ? detector.compare(tallies(), policy, at: now) : []
-            return (one.map { [$0] } ?? []) + several
+            let consecutive = detector.recordFailure(
+                backend, inARow: count, last: failure, among: backends, policy, at: now)
+            let compared = detector.isComparisonDue(at: now) ? detector.compare(backendStats(), policy, at: now) : []
+            return (consecutive.map { [$0] } ?? []) + compared
         }
     }
 }

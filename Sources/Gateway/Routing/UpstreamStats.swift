@@ -15,9 +15,9 @@ package struct UpstreamStats: Equatable, Sendable {
     package var hedgesWon: UInt64 = 0
     /// The number of requests that are currently waiting in the upstream's queue. `refused` counts those that found the
     /// queue full.
-    package var waiting = 0
+    package var queued = 0
     package var refused: UInt64 = 0
-    package var waitedTooLong: UInt64 = 0
+    package var queueTimeouts: UInt64 = 0
     /// The number of requests that ended without a response, usually because the client disconnected.
     package var abandoned: UInt64 = 0
     /// The number of bytes received from clients, including heads and framing. Bytes are counted when their request
@@ -42,9 +42,9 @@ package struct UpstreamStats: Equatable, Sendable {
         retriesRefused &+= other.retriesRefused
         hedges &+= other.hedges
         hedgesWon &+= other.hedgesWon
-        waiting += other.waiting
+        queued += other.queued
         refused &+= other.refused
-        waitedTooLong &+= other.waitedTooLong
+        queueTimeouts &+= other.queueTimeouts
         abandoned &+= other.abandoned
         bytesReceived &+= other.bytesReceived
         bytesSent &+= other.bytesSent
@@ -66,59 +66,59 @@ struct UpstreamCounters {
     private static let offsetOfDurations = 11
     private static let offsetOfFailures = offsetOfDurations + HistogramCounters.count
 
-    private let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
     /// - Parameter base: The start of the counters that an `UpstreamRuntime` owns.
     @inline(__always)
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) {
-        cells = base + worker * UpstreamCounters.count
+        counters = base + worker * UpstreamCounters.count
     }
 
     @inline(__always)
-    func countRetry() { cells[UpstreamCounters.offsetOfRetries].increase() }
+    func countRetry() { counters[UpstreamCounters.offsetOfRetries].increase() }
 
-    func countHedge() { cells[UpstreamCounters.offsetOfHedges].increase() }
+    func countHedge() { counters[UpstreamCounters.offsetOfHedges].increase() }
 
-    func countHedgeWon() { cells[UpstreamCounters.offsetOfHedgesWon].increase() }
+    func countHedgeWon() { counters[UpstreamCounters.offsetOfHedgesWon].increase() }
 
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func count(
         status: UInt16, _ failure: FailureReason?, duration: Nanoseconds, bytesReceived: UInt64, bytesSent: UInt64
     ) {
-        cells[UpstreamCounters.offsetOfReceived].increase(by: bytesReceived)
-        cells[UpstreamCounters.offsetOfSent].increase(by: bytesSent)
-        if let failure { cells[UpstreamCounters.offsetOfFailures + failure.rawValue].increase() }
+        counters[UpstreamCounters.offsetOfReceived].increase(by: bytesReceived)
+        counters[UpstreamCounters.offsetOfSent].increase(by: bytesSent)
+        if let failure { counters[UpstreamCounters.offsetOfFailures + failure.rawValue].increase() }
         switch status / 100 {
-        case 0: return cells[UpstreamCounters.offsetOfAbandoned].increase()
-        case 1: return cells[0].increase()
-        case let digit: cells[min(Int(digit), 5) - 1].increase()
+        case 0: return counters[UpstreamCounters.offsetOfAbandoned].increase()
+        case 1: return counters[0].increase()
+        case let digit: counters[min(Int(digit), 5) - 1].increase()
         }
-        if failure?.isBackendsTime ?? true {
-            HistogramCounters(cells + UpstreamCounters.offsetOfDurations).record(duration)
+        if failure?.reflectsBackendLatency ?? true {
+            HistogramCounters(counters + UpstreamCounters.offsetOfDurations).record(duration)
         }
     }
 
-    var requests: Int {
-        let finished = (0..<5).reduce(cells[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)) {
-            $0 &+ cells[$1].load(ordering: .relaxed)
+    var finishedRequests: Int {
+        let finished = (0..<5).reduce(counters[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)) {
+            $0 &+ counters[$1].load(ordering: .relaxed)
         }
         return Int(finished)
     }
 
     var snapshot: UpstreamStats {
-        var measures = UpstreamStats()
-        for index in measures.responses.indices { measures.responses[index] = cells[index].load(ordering: .relaxed) }
-        measures.retries = cells[UpstreamCounters.offsetOfRetries].load(ordering: .relaxed)
-        measures.hedges = cells[UpstreamCounters.offsetOfHedges].load(ordering: .relaxed)
-        measures.hedgesWon = cells[UpstreamCounters.offsetOfHedgesWon].load(ordering: .relaxed)
-        measures.abandoned = cells[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)
-        measures.bytesReceived = cells[UpstreamCounters.offsetOfReceived].load(ordering: .relaxed)
-        measures.bytesSent = cells[UpstreamCounters.offsetOfSent].load(ordering: .relaxed)
-        measures.durations = HistogramCounters(cells + UpstreamCounters.offsetOfDurations).snapshot
-        for index in measures.failures.indices {
-            measures.failures[index] = cells[UpstreamCounters.offsetOfFailures + index].load(ordering: .relaxed)
+        var stats = UpstreamStats()
+        for index in stats.responses.indices { stats.responses[index] = counters[index].load(ordering: .relaxed) }
+        stats.retries = counters[UpstreamCounters.offsetOfRetries].load(ordering: .relaxed)
+        stats.hedges = counters[UpstreamCounters.offsetOfHedges].load(ordering: .relaxed)
+        stats.hedgesWon = counters[UpstreamCounters.offsetOfHedgesWon].load(ordering: .relaxed)
+        stats.abandoned = counters[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)
+        stats.bytesReceived = counters[UpstreamCounters.offsetOfReceived].load(ordering: .relaxed)
+        stats.bytesSent = counters[UpstreamCounters.offsetOfSent].load(ordering: .relaxed)
+        stats.durations = HistogramCounters(counters + UpstreamCounters.offsetOfDurations).snapshot
+        for index in stats.failures.indices {
+            stats.failures[index] = counters[UpstreamCounters.offsetOfFailures + index].load(ordering: .relaxed)
         }
-        return measures
+        return stats
     }
 }

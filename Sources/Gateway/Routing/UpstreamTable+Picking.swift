@@ -8,11 +8,11 @@ package enum BackendFallback: Equatable, Sendable {
     /// All reachable backends that the request has not tried are at their concurrency limit.
     case full
     /// The request has already tried every reachable backend.
-    case tried
+    case allTried
     /// The upstream has no backends, or all of its usable ones are unreachable.
     case unreachable(since: Instant)
     /// Every backend is disabled or unhealthy.
-    case nothing
+    case noneUsable
 }
 
 /// Load balancing. `pick` does not allocate, and the round-robin cursor is the only shared state that it writes.
@@ -26,93 +26,93 @@ extension UpstreamTable {
         preferred: Int32 = -1, clientHash: UInt64, random: inout RandomSource, tried: TriedBackends, now: Instant
     ) -> Int32? {
         if backends.isEmpty { return nil }
-        if preferred >= 0, isUsable(preferred, tried), isHome(preferred, now) { return preferred }
+        if preferred >= 0, isUsable(preferred, tried), keepsAffinity(preferred, now) { return preferred }
         let choice: Int32?
         switch algorithm {
-        case .roundRobin, .weighted: choice = nextInPeriod(&random, tried, now)
-        case .random: choice = drawn(&random, tried, now)
-        case .leastConnections: choice = leastLoaded(&random, tried, now)
-        case .leastRequestP2C: choice = betterOfTwo(&random, tried, now) { load(of: $0) }
-        case .peakEWMA: choice = betterOfTwo(&random, tried, now) { latencyCost(of: $0, at: now) }
-        case .ipHash: choice = hashed(clientHash, tried, now)
+        case .roundRobin, .weighted: choice = pickRoundRobin(&random, tried, now)
+        case .random: choice = pickWeightedRandom(&random, tried, now)
+        case .leastConnections: choice = pickLeastLoaded(&random, tried, now)
+        case .leastRequestP2C: choice = pickBetterOfTwo(&random, tried, now) { load(of: $0) }
+        case .peakEWMA: choice = pickBetterOfTwo(&random, tried, now) { latencyCost(of: $0, at: now) }
+        case .ipHash: choice = pickByHash(clientHash, tried, now)
         }
         if let choice { return choice }
         let start = algorithm == .ipHash ? mix(clientHash) : random.next()
-        return standIn(from: Int(start % UInt64(backends.count)), tried, now)
+        return firstAvailable(from: Int(start % UInt64(backends.count)), tried, now)
     }
 
     /// Scans for a backend when the algorithm has found none: a primary that is in slow start or was missed by chance,
     /// or else a backup.
-    private func standIn(from start: Int, _ tried: TriedBackends, _ now: Instant) -> Int32? {
-        primary(from: start) { isOpen($0, tried, now) }
+    private func firstAvailable(from start: Int, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        firstPreferringPrimary(from: start) { isAvailable($0, tried, now) }
     }
 
     /// Returns a backend that satisfies `predicate`, choosing a backup only if no primary does.
-    private func primary(from start: Int, where takes: (Int32) -> Bool) -> Int32? {
-        first(from: start) { !backends[Int($0)].isBackup && takes($0) }
-            ?? first(from: start) { backends[Int($0)].isBackup && takes($0) }
+    private func firstPreferringPrimary(from start: Int, where predicate: (Int32) -> Bool) -> Int32? {
+        firstBackend(from: start) { !backends[Int($0)].isBackup && predicate($0) }
+            ?? firstBackend(from: start) { backends[Int($0)].isBackup && predicate($0) }
     }
 
     @inline(__always)
-    private func first(from start: Int, where takes: (Int32) -> Bool) -> Int32? {
+    private func firstBackend(from start: Int, where predicate: (Int32) -> Bool) -> Int32? {
         for step in 0..<backends.count {
             let candidate = Int32((start + step) % backends.count)
-            if takes(candidate) { return candidate }
+            if predicate(candidate) { return candidate }
         }
         return nil
     }
 
-
     @inline(__always)
     private func isUsable(_ index: Int32, _ tried: TriedBackends) -> Bool {
         let slot = backends[Int(index)]
-        return slot.isUsable && !tried.contains(index) && hasRoom(slot)
+        return slot.isUsable && !tried.contains(index) && hasCapacity(slot)
     }
 
     @inline(__always)
-    private func hasRoom(_ slot: BackendSlot) -> Bool {
-        slot.counters.pointee.activeRequests.load(ordering: .relaxed) < roomPerBackend
+    private func hasCapacity(_ slot: BackendSlot) -> Bool {
+        slot.counters.pointee.activeRequests.load(ordering: .relaxed) < maxRequestsPerBackend
     }
 
     @inline(__always)
-    private func isOpen(_ index: Int32, _ tried: TriedBackends, _ now: Instant) -> Bool {
-        isUsable(index, tried) && !backends[Int(index)].counters.pointee.isPassedOver(at: now)
+    private func isAvailable(_ index: Int32, _ tried: TriedBackends, _ now: Instant) -> Bool {
+        isUsable(index, tried) && !backends[Int(index)].counters.pointee.isAvoided(at: now)
     }
 
     /// Whether the algorithm may choose this backend: it is an available primary and, during slow start, wins its
     /// random draw.
     @inline(__always)
-    private func takes(_ index: Int32, _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Bool {
+    private func acceptsTurn(_ index: Int32, _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant)
+        -> Bool
+    {
         let slot = backends[Int(index)]
-        guard isOpen(index, tried, now), !slot.isBackup else { return false }
+        guard isAvailable(index, tried, now), !slot.isBackup else { return false }
         if slowStart == .zero { return true }
-        let start = slot.counters.pointee.cameBack()
-        return start == .zero || SlowStart.takes(after: now - start, of: slowStart, &random)
+        let start = slot.counters.pointee.availableSince()
+        return start == .zero || SlowStart.admits(after: now - start, of: slowStart, &random)
     }
 
     /// Whether sticky clients stay with this backend, since moving would lose their sessions. One failed request or a
     /// full backend is not enough to move them.
     @inline(__always)
-    func isHome(_ index: Int32, _ now: Instant) -> Bool {
+    func keepsAffinity(_ index: Int32, _ now: Instant) -> Bool {
         let slot = backends[Int(index)]
         return slot.isUsable && slot.counters.pointee.isReachable() && slot.counters.pointee.ejectionEnd() <= now
     }
 
-
-    private func nextInPeriod(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
-        guard slots.count > 0 else { return nil }
+    private func pickRoundRobin(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        guard lookupTable.count > 0 else { return nil }
         // Every usable primary appears at least once per period, so one period of steps visits them all.
-        for _ in 0..<slots.count {
+        for _ in 0..<lookupTable.count {
             let step = UInt(bitPattern: cursor.pointee.add(1, ordering: .relaxed).oldValue)
-            let choice = Int32(slots[Int(step % UInt(slots.count))])
-            if takes(choice, &random, tried, now) { return choice }
+            let choice = Int32(lookupTable[Int(step % UInt(lookupTable.count))])
+            if acceptsTurn(choice, &random, tried, now) { return choice }
         }
         return nil
     }
 
-    private func drawn(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+    private func pickWeightedRandom(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         guard let total = cumulativeWeights.last, total > 0 else { return nil }
-        for _ in 0..<UpstreamTable.draws {
+        for _ in 0..<UpstreamTable.maxDraws {
             let target = random.below(total)
             var low = 0
             var high = cumulativeWeights.count - 1
@@ -120,14 +120,14 @@ extension UpstreamTable {
                 let middle = (low + high) / 2
                 if cumulativeWeights[middle] > target { high = middle } else { low = middle + 1 }
             }
-            if takes(Int32(low), &random, tried, now) { return Int32(low) }
+            if acceptsTurn(Int32(low), &random, tried, now) { return Int32(low) }
         }
         return nil
     }
 
     /// Returns the backend with the fewest requests in flight relative to its weight. Ties are broken in round-robin
     /// order.
-    private func leastLoaded(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+    private func pickLeastLoaded(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         let count = backends.count
         var index = Int(UInt(bitPattern: cursor.pointee.add(1, ordering: .relaxed).oldValue) % UInt(count))
         var best: Int32?
@@ -136,7 +136,7 @@ extension UpstreamTable {
         for _ in 0..<count {
             let candidate = Int32(index)
             index = index + 1 == count ? 0 : index + 1
-            guard takes(candidate, &random, tried, now) else { continue }
+            guard acceptsTurn(candidate, &random, tried, now) else { continue }
             let slot = backends[Int(candidate)]
             let load = slot.counters.pointee.activeRequests.load(ordering: .relaxed) + 1
             // This compares load / weight < bestLoad / bestWeight without dividing.
@@ -152,20 +152,20 @@ extension UpstreamTable {
     /// Returns the cheaper of two random backends (Mitzenmacher, "The power of two choices", 2001). This balances
     /// almost as well as a full scan, and it keeps workers from all choosing the same backend at once.
     @inline(__always)
-    private func betterOfTwo(
+    private func pickBetterOfTwo(
         _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant, cost: (BackendSlot) -> Double
     ) -> Int32? {
-        guard let one = drawnEvenly(&random, tried, now) else { return nil }
-        guard let other = drawnEvenly(&random, tried, now, but: one) else { return one }
+        guard let one = pickUniformly(&random, tried, now) else { return nil }
+        guard let other = pickUniformly(&random, tried, now, excluding: one) else { return one }
         return cost(backends[Int(other)]) < cost(backends[Int(one)]) ? other : one
     }
 
-    private func drawnEvenly(
-        _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant, but excluded: Int32 = -1
+    private func pickUniformly(
+        _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant, excluding excluded: Int32 = -1
     ) -> Int32? {
-        for _ in 0..<UpstreamTable.draws {
+        for _ in 0..<UpstreamTable.maxDraws {
             let candidate = Int32(random.below(UInt32(backends.count)))
-            if candidate != excluded, takes(candidate, &random, tried, now) { return candidate }
+            if candidate != excluded, acceptsTurn(candidate, &random, tried, now) { return candidate }
         }
         return nil
     }
@@ -183,64 +183,65 @@ extension UpstreamTable {
 
     /// Looks up the client's backend in the Maglev table, and rehashes if that backend is unavailable. Only the clients
     /// of a lost backend move, and they return when it recovers.
-    private func hashed(_ clientHash: UInt64, _ tried: TriedBackends, _ now: Instant) -> Int32? {
-        guard slots.count > 0 else { return nil }
+    private func pickByHash(_ clientHash: UInt64, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        guard lookupTable.count > 0 else { return nil }
         var hash = clientHash
         // Seed the draws with the client's hash, so that a client does not flap while its backend is in slow start.
-        var own = RandomSource(seed: clientHash)
-        for _ in 0..<UpstreamTable.draws {
-            let choice = Int32(slots[Int(hash % UInt64(slots.count))])
-            if takes(choice, &own, tried, now) { return choice }
+        var clientRandom = RandomSource(seed: clientHash)
+        for _ in 0..<UpstreamTable.maxDraws {
+            let choice = Int32(lookupTable[Int(hash % UInt64(lookupTable.count))])
+            if acceptsTurn(choice, &clientRandom, tried, now) { return choice }
             hash = mix(hash)
         }
         return nil
     }
 
     /// The number of random draws or rehashes before the backends are scanned linearly.
-    private static let draws = 8
-
+    private static let maxDraws = 8
 
     /// Returns the remaining option for a request for which `pick` found no backend. Avoided backends are used here: a
     /// suspicion helps to choose among backends, but is never a reason to refuse service. This is too slow to call for
     /// every request.
-    package func remainder(from start: UInt64, tried: TriedBackends) -> BackendFallback {
+    package func fallback(from start: UInt64, tried: TriedBackends) -> BackendFallback {
         if backends.isEmpty { return .unreachable(since: emptySince) }
         let start = Int(start % UInt64(backends.count))
-        let reachable = primary(from: start) { isUsable($0, tried) && isReachable($0) }
+        let reachable = firstPreferringPrimary(from: start) { isUsable($0, tried) && isReachable($0) }
         if let reachable { return .suspected(reachable) }
-        let others = backends.indices.filter { backends[$0].isUsable && isReachable(Int32($0)) }
-        if !others.isEmpty { return others.allSatisfy { tried.contains(Int32($0)) } ? .tried : .full }
-        return outageBegin.map { .unreachable(since: $0) } ?? .nothing
+        let reachableBackends = backends.indices.filter { backends[$0].isUsable && isReachable(Int32($0)) }
+        if !reachableBackends.isEmpty {
+            return reachableBackends.allSatisfy { tried.contains(Int32($0)) } ? .allTried : .full
+        }
+        return outageStart.map { .unreachable(since: $0) } ?? .noneUsable
     }
 
     /// Returns a usable, untried backend regardless of its reachability, so that a request can probe it during an
     /// outage.
-    func unreachable(from start: UInt64, tried: TriedBackends) -> Int32? {
+    func backendToProbe(from start: UInt64, tried: TriedBackends) -> Int32? {
         if backends.isEmpty { return nil }
-        return primary(from: Int(start % UInt64(backends.count))) { isUsable($0, tried) }
+        return firstPreferringPrimary(from: Int(start % UInt64(backends.count))) { isUsable($0, tried) }
     }
 
     /// The time since which all usable backends have been unreachable. It is nil if one is reachable, or if there are
     /// backends but none is usable.
-    package var outageBegin: Instant? {
+    package var outageStart: Instant? {
         if backends.isEmpty { return emptySince }
-        var begin: Instant?
+        var latestStart: Instant?
         for backend in backends where backend.isUsable {
             if backend.counters.pointee.isReachable() { return nil }
-            begin = max(begin ?? .zero, backend.counters.pointee.outageBegin())
+            latestStart = max(latestStart ?? .zero, backend.counters.pointee.outageStart())
         }
-        return begin
+        return latestStart
     }
 
     private func isReachable(_ index: Int32) -> Bool { backends[Int(index)].counters.pointee.isReachable() }
 
     /// Whether a request whose last attempt went to `backend` has another untried backend available.
     func hasAlternative(to backend: Int32, _ tried: TriedBackends, _ now: Instant) -> Bool {
-        backends.indices.contains { Int32($0) != backend && isOpen(Int32($0), tried, now) }
+        backends.indices.contains { Int32($0) != backend && isAvailable(Int32($0), tried, now) }
     }
 
     /// Whether any reachable backend that the request has not tried is below its concurrency limit.
-    func hasRoom(_ tried: TriedBackends) -> Bool {
+    func hasCapacity(_ tried: TriedBackends) -> Bool {
         backends.indices.contains { isUsable(Int32($0), tried) && isReachable(Int32($0)) }
     }
 }

@@ -13,7 +13,7 @@ package struct UpstreamTable {
     package private(set) var timeouts: UpstreamTimeouts
     /// The version of the PROXY header to send to backends. If it is nil, none is sent and connections are shared
     /// between clients.
-    let introduces: ProxyHeaderVersion?
+    let proxyProtocol: ProxyHeaderVersion?
     /// The maximum number of attempts after the first one.
     package private(set) var retries: Int
     private(set) var retry: RetryPolicy
@@ -23,7 +23,7 @@ package struct UpstreamTable {
     let ejection: EjectionPolicy
     let limits: LoadLimits
     /// The per-backend concurrency limit from `limits`, or `Int.max` if there is none.
-    let roomPerBackend: Int
+    let maxRequestsPerBackend: Int
     /// The upstream's request queue, shared by all workers. It is used only if the upstream has limits or is
     /// unreachable.
     let gate: UnsafeMutablePointer<UpstreamGate>
@@ -32,13 +32,13 @@ package struct UpstreamTable {
     /// If the upstream has no backends, the time at which the last one was removed, or zero if it never had any.
     let emptySince: Instant
     /// The backend indices of one round-robin period or of the Maglev table. It is empty for the other algorithms.
-    let slots: UnsafeBufferPointer<UInt16>
+    let lookupTable: UnsafeBufferPointer<UInt16>
     /// The running totals of the backends' weights for the `random` algorithm. It is empty for the other algorithms.
     let cumulativeWeights: UnsafeBufferPointer<UInt32>
     /// The round-robin position, which all workers share and which survives configuration changes.
     let cursor: UnsafeMutablePointer<Atomic<Int>>
     /// The start of the upstream's per-worker counters; see `UpstreamCounters`.
-    let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
     func overridden(by route: RouteUpstreamOverrides) -> UpstreamTable {
         var table = self
@@ -57,7 +57,7 @@ package struct UpstreamTable {
 
     /// Each backend's request and failure counts, for outlier detection. This allocates, so do not use it on the hot
     /// path.
-    var tallies: [OutlierDetector.BackendStats] {
+    var outlierStats: [OutlierDetector.BackendStats] {
         backends.map { backend in
             OutlierDetector.BackendStats(
                 backend: backend.runtimeID, requests: backend.counters.pointee.requests.load(ordering: .relaxed),

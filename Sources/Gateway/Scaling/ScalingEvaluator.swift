@@ -26,20 +26,20 @@ package struct ScalingEvaluator: Sendable {
     private static let tolerance = 0.1
 
     private let policy: ScalingPolicy
-    private var least: SlidingWindowExtremum
-    private var most: SlidingWindowExtremum
-    private let begin: Instant
+    private var lowestDemand: SlidingWindowExtremum
+    private var highestDemand: SlidingWindowExtremum
+    private let startedAt: Instant
     private var lastChange: Instant
-    private var known: Int?
+    private var lastDesired: Int?
 
     package init(_ policy: ScalingPolicy, desired: Int?, now: Instant) {
         self.policy = policy
-        least = SlidingWindowExtremum(span: policy.rise, isBetter: <)
-        most = SlidingWindowExtremum(span: policy.fall, isBetter: >)
-        begin = now
+        lowestDemand = SlidingWindowExtremum(window: policy.scaleUpWindow, isMoreExtreme: <)
+        highestDemand = SlidingWindowExtremum(window: policy.scaleDownWindow, isMoreExtreme: >)
+        startedAt = now
         // The previous leader may have decided a moment ago, so start with a cooldown.
         lastChange = desired == nil ? .zero : now
-        known = desired
+        lastDesired = desired
     }
 
     /// Records a load observation and decides whether to scale.
@@ -47,37 +47,37 @@ package struct ScalingEvaluator: Sendable {
     /// - Parameter desired: The backend count that the cluster has agreed on, or nil before the first decision.
     /// - Returns: The new backend count to propose, or nil if no change is needed.
     package mutating func observe(_ load: ScalingLoad, desired: Int?, at now: Instant) -> Int? {
-        if desired != known {
-            known = desired
+        if desired != lastDesired {
+            lastDesired = desired
             lastChange = now
         }
-        let present = desired ?? load.backends
-        let wanted = wanted(for: load, present: present)
-        least.add(wanted, at: now)
-        most.add(wanted, at: now)
-        guard lastChange == .zero || now - lastChange >= policy.pause else { return nil }
-        if now - begin >= policy.rise, least.extreme > present { return least.extreme }
-        if now - begin >= policy.fall, most.extreme < present { return most.extreme }
+        let current = desired ?? load.backends
+        let demand = demand(for: load, current: current)
+        lowestDemand.add(demand, at: now)
+        highestDemand.add(demand, at: now)
+        guard lastChange == .zero || now - lastChange >= policy.cooldown else { return nil }
+        if now - startedAt >= policy.scaleUpWindow, lowestDemand.extremum > current { return lowestDemand.extremum }
+        if now - startedAt >= policy.scaleDownWindow, highestDemand.extremum < current { return highestDemand.extremum }
         return nil
     }
 
     /// Returns the number of backends that this observation alone calls for, clamped to the policy's minimum and
     /// maximum.
-    private func wanted(for load: ScalingLoad, present: Int) -> Int {
-        let wanted: Int
+    private func demand(for load: ScalingLoad, current: Int) -> Int {
+        let demand: Int
         switch policy.target {
-        case .requests(let each): wanted = (load.activeRequests + each - 1) / each
-        case .latency(let target): wanted = byLatency(load, target, present: present)
+        case .requests(let perBackend): demand = (load.activeRequests + perBackend - 1) / perBackend
+        case .latency(let target): demand = demandByLatency(load, target, current: current)
         }
-        return min(max(wanted, policy.minimum), policy.maximum)
+        return min(max(demand, policy.minimum), policy.maximum)
     }
 
     /// Scales the number of backends that served the load by the ratio of observed to target latency. The ratio is
     /// capped at 2 because latency does not grow linearly with load.
-    private func byLatency(_ load: ScalingLoad, _ target: Nanoseconds, present: Int) -> Int {
+    private func demandByLatency(_ load: ScalingLoad, _ target: Nanoseconds, current: Int) -> Int {
         guard let latency = load.latency else { return policy.minimum }
         let ratio = min(Double(latency.count) / Double(target.count), 2)
-        if abs(ratio - 1) <= Self.tolerance { return present }
+        if abs(ratio - 1) <= Self.tolerance { return current }
         return Int((Double(max(load.backends, 1)) * ratio).rounded(.up))
     }
 }
@@ -90,22 +90,22 @@ struct SlidingWindowExtremum: Sendable {
         let value: Int
     }
 
-    private let span: Nanoseconds
+    private let window: Nanoseconds
     private let sign: Int
     /// A monotonic queue, oldest first. Each entry is more extreme than all later ones, so the first is the extremum.
     private var entries: [Entry] = []
 
-    init(span: Nanoseconds, isBetter: (Int, Int) -> Bool) {
-        self.span = span
-        sign = isBetter(1, 0) ? 1 : -1
+    init(window: Nanoseconds, isMoreExtreme: (Int, Int) -> Bool) {
+        self.window = window
+        sign = isMoreExtreme(1, 0) ? 1 : -1
     }
 
     mutating func add(_ value: Int, at now: Instant) {
-        entries.removeAll { now - $0.at > span }
+        entries.removeAll { now - $0.at > window }
         while let last = entries.last, last.value * sign <= value * sign { entries.removeLast() }
         entries.append(Entry(at: now, value: value))
     }
 
     /// The minimum or maximum in the window. `add` must have been called at least once.
-    var extreme: Int { entries[0].value }
+    var extremum: Int { entries[0].value }
 }

@@ -15,23 +15,23 @@ package struct ScalingPolicy: Equatable, Sendable {
     /// The maximum number of backends, from `minimum` to `maxBackends`.
     package var maximum: Int
     /// How long the load must need more backends before scaling up. The configuration key is "rise".
-    package var rise: Nanoseconds
+    package var scaleUpWindow: Nanoseconds
     /// How long the load must need fewer backends before scaling down. The configuration key is "fall".
-    package var fall: Nanoseconds
+    package var scaleDownWindow: Nanoseconds
     /// The minimum time between two scaling decisions. The configuration key is "pause".
-    package var pause: Nanoseconds
+    package var cooldown: Nanoseconds
 
     package init(
-        target: Target, minimum: Int = 1, maximum: Int, rise: Nanoseconds = .seconds(3),
-        fall: Nanoseconds = .seconds(300), pause: Nanoseconds = .seconds(15)
+        target: Target, minimum: Int = 1, maximum: Int, scaleUpWindow: Nanoseconds = .seconds(3),
+        scaleDownWindow: Nanoseconds = .seconds(300), cooldown: Nanoseconds = .seconds(15)
     ) {
         self.target = target
         self.minimum = minimum
         self.maximum = maximum
-        self.rise = rise
-        self.fall = fall
-        self.pause = pause
+        self.scaleUpWindow = scaleUpWindow
+        self.scaleDownWindow = scaleDownWindow
+        self.cooldown = cooldown
     }
 
-    package static let most = GatewayConfiguration.Limit.backendsPerUpstream
+    package static let maxBackends = GatewayConfiguration.Limit.backendsPerUpstream
 }

@@ -10,7 +10,7 @@ extension StatusSources {
         }
         var durations = LatencyHistogram()
         for member in directory.members {
-            let sample = liveSample(of: member.id)?.upstreams.first { $0.name == upstream.name }
+            let sample = trafficSample(of: member.id)?.upstreams.first { $0.name == upstream.name }
             if let sample { durations.add(sample.durations) }
         }
         let usable = upstream.backends.count { backend in

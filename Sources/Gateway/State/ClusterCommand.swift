@@ -12,12 +12,12 @@ package enum ClusterCommand: Equatable, Sendable {
     case virtualAddressesMoved(VirtualAddressRecord)
     case describeMember(MemberRecord, at: WallTime)
     /// Removes all health reports from these nodes, because the nodes are gone.
-    case forgetReports(of: [NodeID], at: WallTime)
+    case removeHealthReports(of: [NodeID], at: WallTime)
     case changeMember(MemberChange)
     /// Deletes the records of removed members once they have left the Raft membership.
-    case forgetMembers([NodeID], at: WallTime)
+    case cleanUpMembers([NodeID], at: WallTime)
     /// Requests a leadership transfer. Only the leader of the term in which the entry was appended acts on it.
-    case moveLeadership(LeadershipTransferRequest)
+    case transferLeadership(LeadershipTransferRequest)
     case register(RegistrationChange)
     case deregister(RegistrationRemoval)
     /// Removes the registrations with these serial numbers, which were not renewed in time.
@@ -26,11 +26,11 @@ package enum ClusterCommand: Equatable, Sendable {
     case rotateTicketKeys(TicketKeyring.Entry)
     /// Sets the sticky session secret for upstreams that do not configure their own. Only the first such command takes
     /// effect.
-    case keepStickySecret(String, at: WallTime)
+    case setStickySecret(String, at: WallTime)
     case decideScaling(ScalingDecision)
     case acknowledgeScaling(ScalingAcknowledgement)
     case changeLoan(AddressLoanChange)
-    case changeNames(ResolvedBackendsChange)
+    case changeResolvedBackends(ResolvedBackendsChange)
     case changeConsumer(ConsumerChange)
     case purgeCache(CachePurgeChange)
     case changeCertificates(CertificateChange)
@@ -42,7 +42,7 @@ package enum ClusterCommand: Equatable, Sendable {
     package enum Limit {
         package static let sourceBytes = JSON5Parser.Limit.bytes
         /// The maximum size of a configuration text at feature level 1.
-        package static let releasedSourceBytes = 1 << 20
+        package static let legacySourceBytes = 1 << 20
         package static let backends = 100_000
         package static let nameBytes = 256
         /// The maximum size of the operator's description of a configuration change.
@@ -84,17 +84,17 @@ package struct ConfigurationChange: Equatable, Sendable {
         self.virtualAddresses = virtualAddresses
         self.spreadsAddresses = spreadsAddresses
         self.expectedRevision = expectedRevision
-        self.author = author.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
-        self.message = message.cutOff(atBytes: ClusterCommand.Limit.messageBytes)
+        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+        self.message = message.truncated(toBytes: ClusterCommand.Limit.messageBytes)
         self.at = at
     }
 
     /// The feature level that the message or the size of this change requires, or nil if level 1 suffices. Keys in the
     /// text may require a higher level, which only the parser can determine.
-    package var need: FeatureLevelRequirement? {
-        if !message.isEmpty { return FeatureLevelRequirement(level: .second, what: "a message") }
-        if source.utf8.count > ClusterCommand.Limit.releasedSourceBytes {
-            return FeatureLevelRequirement(level: .second, what: "a gateway file of more than 1 MiB")
+    package var levelRequirement: FeatureLevelRequirement? {
+        if !message.isEmpty { return FeatureLevelRequirement(level: .second, feature: "a message") }
+        if source.utf8.count > ClusterCommand.Limit.legacySourceBytes {
+            return FeatureLevelRequirement(level: .second, feature: "a gateway file of more than 1 MiB")
         }
         return nil
     }
@@ -120,7 +120,7 @@ package struct BackendModeChange: Equatable, Sendable {
     package init(backend: BackendKey, mode: BackendMode, author: String, at: WallTime) {
         self.backend = backend
         self.mode = mode
-        self.author = author.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
         self.at = at
     }
 }

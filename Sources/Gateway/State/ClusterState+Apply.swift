@@ -11,19 +11,19 @@ extension ClusterState {
         case .leaderElected(let record): apply(record)
         case .virtualAddressesMoved(let record): apply(record)
         case .describeMember(let record, let time): describe(record, at: time)
-        case .forgetReports(let nodes, let time): forgetReports(of: nodes, at: time)
+        case .removeHealthReports(let nodes, let time): removeHealthReports(of: nodes, at: time)
         case .changeMember(let change): apply(change)
-        case .forgetMembers(let nodes, let time): forgetMembers(nodes, at: time)
-        case .moveLeadership(let move): apply(move)
+        case .cleanUpMembers(let nodes, let time): cleanUpMembers(nodes, at: time)
+        case .transferLeadership(let transfer): apply(transfer)
         case .register(let change): apply(change)
         case .deregister(let change): apply(change)
         case .expireRegistrations(let serials, let time): expireRegistrations(serials, at: time)
         case .rotateTicketKeys(let entry): ticketKeys.add(entry)
-        case .keepStickySecret(let secret, _): keep(secret)
+        case .setStickySecret(let secret, _): setStickySecret(secret)
         case .decideScaling(let decision): apply(decision)
         case .acknowledgeScaling(let acknowledgement): apply(acknowledgement)
         case .changeLoan(let change): apply(change)
-        case .changeNames(let change): apply(change)
+        case .changeResolvedBackends(let change): apply(change)
         case .changeConsumer(let change): apply(change)
         case .purgeCache(let change): apply(change)
         case .changeCertificates(let change): apply(change)
@@ -32,7 +32,7 @@ extension ClusterState {
         }
     }
 
-    private mutating func keep(_ secret: String) -> CommandOutcome {
+    private mutating func setStickySecret(_ secret: String) -> CommandOutcome {
         guard stickySecret == nil else { return .unchanged }
         stickySecret = secret
         return .applied
@@ -41,7 +41,7 @@ extension ClusterState {
     private mutating func raise(to level: FeatureLevel, author: String, at time: WallTime) -> CommandOutcome {
         guard self.level < level else { return .unchanged }
         self.level = level
-        journal.hasPlacesForEachGroup = level >= .second
+        journal.evictsByGroup = level >= .second
         journal.append(.levelRaised(level, author: author), at: time)
         return .applied
     }
@@ -50,25 +50,25 @@ extension ClusterState {
         if let expected = change.expectedRevision, expected != revision {
             return .refused(.revisionConflict(expected: expected, current: revision))
         }
-        if let configuration { keepForRollback(configuration) }
+        if let configuration { appendToHistory(configuration) }
         let record = ConfigurationRecord(
             revision: revision.next, source: change.source, virtualAddresses: change.virtualAddresses,
             spreadsAddresses: change.spreadsAddresses, author: change.author, message: change.message, at: change.at)
         configuration = record
-        withdrawRegistrations(configuredAs: change.backends)
-        withdrawNames(configuredAs: change.backends)
-        let known = backends
+        removeRegistrations(configuredAs: change.backends)
+        removeResolvedAddresses(configuredAs: change.backends)
+        let previousBackends = backends
         backends = [:]
-        for key in change.backends + registeredBackends + names.backends {
-            backends[key] = known[key] ?? BackendRecord()
+        for key in change.backends + registeredBackends + resolvedBackends.backends {
+            backends[key] = previousBackends[key] ?? BackendRecord()
         }
         journal.append(.configurationApplied(record.revision, author: change.author), at: change.at)
         return .configured(record.revision)
     }
 
-    private mutating func keepForRollback(_ record: ConfigurationRecord) {
+    private mutating func appendToHistory(_ record: ConfigurationRecord) {
         history.append(record)
-        let limit = level >= .second ? Limit.historyBytes : Limit.releasedHistoryBytes
+        let limit = level >= .second ? Limit.historyBytes : Limit.legacyHistoryBytes
         var bytes = history.reduce(0) { $0 + $1.source.utf8.count }
         while history.count > Limit.history || bytes > limit {
             bytes -= history.removeFirst().source.utf8.count
@@ -90,7 +90,7 @@ extension ClusterState {
     /// Applies a node's health verdicts. Verdicts for backends that a newer configuration has removed are ignored,
     /// because the reporting node had not seen that configuration yet.
     private mutating func apply(_ report: HealthReportChange) -> CommandOutcome {
-        if aims[report.node] == .removed { return .refused(.member(.removedBefore(report.node))) }
+        if desiredRoles[report.node] == .removed { return .refused(.member(.previouslyRemoved(report.node))) }
         var changed = false
         for change in report.changes where backends[change.backend] != nil {
             let verdict = change.verdict.status == .unknown ? nil : change.verdict
@@ -99,7 +99,7 @@ extension ClusterState {
         return changed ? .applied : .unchanged
     }
 
-    mutating func forgetReports(of nodes: [NodeID], at time: WallTime) -> CommandOutcome {
+    mutating func removeHealthReports(of nodes: [NodeID], at time: WallTime) -> CommandOutcome {
         var changed = false
         for key in backends.keys.sorted() {
             for node in nodes where setVerdict(nil, of: node, on: key, at: time) { changed = true }
@@ -114,8 +114,8 @@ extension ClusterState {
         let before = record.agreedVerdict.status
         record.reports.removeAll { $0.node == node }
         if let verdict {
-            let place = record.reports.firstIndex { node < $0.node } ?? record.reports.endIndex
-            record.reports.insert(HealthReport(node: node, verdict: verdict, since: time), at: place)
+            let index = record.reports.firstIndex { node < $0.node } ?? record.reports.endIndex
+            record.reports.insert(HealthReport(node: node, verdict: verdict, since: time), at: index)
         }
         backends[key] = record
         let after = record.agreedVerdict
@@ -153,13 +153,13 @@ extension ClusterState {
 
     /// Only records the transfer request in the journal. The leader of the entry's term starts the transfer when it
     /// applies the entry.
-    private mutating func apply(_ move: LeadershipTransferRequest) -> CommandOutcome {
-        journal.append(.leadershipMoveWanted(to: move.target, author: move.author), at: move.at)
+    private mutating func apply(_ transfer: LeadershipTransferRequest) -> CommandOutcome {
+        journal.append(.leadershipTransferRequested(to: transfer.target, author: transfer.author), at: transfer.at)
         return .applied
     }
 
     private mutating func describe(_ record: MemberRecord, at time: WallTime) -> CommandOutcome {
-        if aims[record.id] == .removed { return .refused(.member(.removedBefore(record.id))) }
+        if desiredRoles[record.id] == .removed { return .refused(.member(.previouslyRemoved(record.id))) }
         if members[record.id] == record { return .unchanged }
         if members[record.id] == nil && members.count == Limit.members {
             return .refused(.tooMany(what: "members", limit: Limit.members))

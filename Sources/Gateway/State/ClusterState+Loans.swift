@@ -10,7 +10,7 @@ extension ClusterState {
         }
         guard loans.apply(change) else { return .unchanged }
         switch change.to {
-        case .own: journal.append(.addressReturned(change.address), at: change.at)
+        case .withLeader: journal.append(.addressReturned(change.address), at: change.at)
         case .lent(let node): journal.append(.addressLent(change.address, to: node), at: change.at)
         case .recalled, .long, .short: break
         }

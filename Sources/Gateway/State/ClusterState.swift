@@ -14,7 +14,7 @@ package struct ClusterState: Equatable, Sendable {
     /// resolved from DNS names.
     package internal(set) var backends: [BackendKey: BackendRecord] = [:]
     package internal(set) var registrations = Registrations()
-    package internal(set) var names = ResolvedBackends()
+    package internal(set) var resolvedBackends = ResolvedBackends()
     package internal(set) var consumers = Consumers()
     package internal(set) var cachePurges = CachePurgeHistory()
     package internal(set) var issuerKeys = IssuerKeys()
@@ -25,7 +25,7 @@ package struct ClusterState: Equatable, Sendable {
     /// The virtual addresses that the leader has lent to other nodes, if addresses are spread over the cluster.
     package internal(set) var loans = AddressLoanTable()
     package internal(set) var members: [NodeID: MemberRecord] = [:]
-    package internal(set) var aims: [NodeID: DesiredRole] = [:]
+    package internal(set) var desiredRoles: [NodeID: DesiredRole] = [:]
     /// The members that should lead or hold virtual addresses only if no other member can.
     package internal(set) var drained: Set<NodeID> = []
     package internal(set) var ticketKeys = TicketKeyring()
@@ -43,7 +43,7 @@ package struct ClusterState: Equatable, Sendable {
         package static let historyBytes = 12 << 20
         /// The maximum total size of the history below `FeatureLevel.second`, where configuration texts are limited to
         /// a smaller size.
-        package static let releasedHistoryBytes = 4 << 20
+        package static let legacyHistoryBytes = 4 << 20
         package static let members = 64
         /// The maximum number of removed node IDs that are remembered to prevent their reuse.
         package static let removedMembers = 4096

@@ -28,14 +28,14 @@ package enum CommandRefusal: Error, Equatable, Sendable, CustomStringConvertible
     /// The change contains a value that exceeds the limits of the log format.
     case beyondLimit(BinaryDecodingError)
     /// The change needs a feature level that the listed members do not support.
-    case unknownToMembers(FeatureLevelRequirement, [String])
+    case unsupportedByMembers(FeatureLevelRequirement, [String])
 
     /// Whether the same command can succeed later without another change by the operator.
     package var isRetryable: Bool {
         switch self {
         case .member(let refusal): refusal.isRetryable
         case .revisionConflict, .keyConflict, .unknownBackend, .unknownUpstream, .staleTerm, .registration, .tooMany,
-            .consumer, .beyondLimit, .unknownToMembers:
+            .consumer, .beyondLimit, .unsupportedByMembers:
             false
         }
     }
@@ -60,10 +60,10 @@ package enum CommandRefusal: Error, Equatable, Sendable, CustomStringConvertible
             refusal.description
         case .tooMany(let what, let limit):
             "more than \(limit) \(what)"
-        case .beyondLimit(let fault):
-            "the cluster cannot store this change (\(fault.problem)); check the value, or make it smaller"
-        case .unknownToMembers(let need, let members):
-            "\(need.what) is not known to \(members.joined(separator: ", ")); start or upgrade these nodes first"
+        case .beyondLimit(let error):
+            "the cluster cannot store this change (\(error.problem)); check the value, or make it smaller"
+        case .unsupportedByMembers(let requirement, let members):
+            "\(requirement.feature) is not known to \(members.joined(separator: ", ")); start or upgrade these nodes first"
         }
     }
 }

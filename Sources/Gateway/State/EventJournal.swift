@@ -8,23 +8,23 @@ package struct EventJournal: Equatable, Sendable {
     /// Whether a full journal evicts from its largest event group, so that a flapping backend cannot push out an
     /// election. This is off at feature level 1, where older versions always evict the oldest entry, because equal logs
     /// must produce equal states.
-    var hasPlacesForEachGroup = false
+    var evictsByGroup = false
 
     package init() {}
 
     mutating func append(_ event: JournalEvent, at time: WallTime) {
-        if entries.count == ClusterState.Limit.journal { entries.remove(at: leastMissed) }
+        if entries.count == ClusterState.Limit.journal { entries.remove(at: evictionIndex) }
         entries.append(JournalEntry(sequence: nextSequence, at: time, event: event))
         nextSequence += 1
     }
 
     /// The index of the entry to evict: the oldest in the largest group if `evictsByGroup` is set, and the oldest
     /// overall otherwise.
-    private var leastMissed: Int {
-        guard hasPlacesForEachGroup else { return 0 }
+    private var evictionIndex: Int {
+        guard evictsByGroup else { return 0 }
         let counts = Dictionary(grouping: entries, by: \.event.group).mapValues(\.count)
-        let most = counts.values.max()
-        return entries.firstIndex { counts[$0.event.group] == most } ?? 0
+        let largestCount = counts.values.max()
+        return entries.firstIndex { counts[$0.event.group] == largestCount } ?? 0
     }
 }
 
@@ -51,7 +51,7 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     case memberRemoved(NodeID, author: String)
     case memberDrained(NodeID, author: String)
     case memberUndrained(NodeID, author: String)
-    case leadershipMoveWanted(to: NodeID?, author: String)
+    case leadershipTransferRequested(to: NodeID?, author: String)
     case backendRegistered(BackendKey, id: String)
     case backendDeregistered(BackendKey, id: String)
     case registrationExpired(BackendKey, id: String)
@@ -78,7 +78,8 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     var group: Group {
         switch self {
         case .leaderElected, .virtualAddressesTaken, .virtualAddressesReleased, .memberDescribed, .memberAdded,
-            .memberPromoted, .memberRemoved, .memberDrained, .memberUndrained, .leadershipMoveWanted, .addressLent,
+            .memberPromoted, .memberRemoved, .memberDrained, .memberUndrained, .leadershipTransferRequested,
+            .addressLent,
             .addressReturned, .levelRaised:
             .nodes
         case .configurationApplied, .backendModeChanged, .consumerChanged, .cachePurged, .certificateIssued,
@@ -105,7 +106,7 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberRemoved: "member-removed"
         case .memberDrained: "member-drained"
         case .memberUndrained: "member-undrained"
-        case .leadershipMoveWanted: "leadership-move-wanted"
+        case .leadershipTransferRequested: "leadership-move-wanted"
         case .backendRegistered: "backend-registered"
         case .backendDeregistered: "backend-deregistered"
         case .registrationExpired: "registration-expired"
@@ -150,12 +151,12 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
         case .scalingHookEnded(let upstream, let number, let result):
             "scaling hook of upstream \(upstream), decision \(number): \(result.text)"
         case .consumerChanged(let name, let event, let author): "consumer \(name) \(event.text) by \(author)"
-        case .cachePurged(let what, let author): "\(what) purged from the caches by \(author)"
+        case .cachePurged(let target, let author): "\(target) purged from the caches by \(author)"
         case .certificateIssued(let name): "new certificate for \(name)"
         case .certificateFailed(let name, let reason): "no new certificate for \(name): \(reason)"
         case .levelRaised(let level, let author):
             "feature level raised to \(level.rawValue) by \(author)"
-        case .leadershipMoveWanted(let node, let author):
+        case .leadershipTransferRequested(let node, let author):
             "leadership transfer to \(node.map { "node \($0)" } ?? "another node") requested by \(author)"
         }
     }

@@ -25,8 +25,10 @@ package struct BackendKey: Hashable, Comparable, Sendable, CustomStringConvertib
     /// Orders by upstream name, then by the numeric value of the address.
     package static func < (left: BackendKey, right: BackendKey) -> Bool {
         if left.upstream != right.upstream { return left.upstream < right.upstream }
-        let (one, two) = (left.address, right.address)
-        return (one.ip.high, one.ip.low, one.port) < (two.ip.high, two.ip.low, two.port)
+        let (leftAddress, rightAddress) = (left.address, right.address)
+        return (leftAddress.ip.high, leftAddress.ip.low, leftAddress.port) < (
+            rightAddress.ip.high, rightAddress.ip.low, rightAddress.port
+        )
     }
 
     package var description: String { "\(upstream) \(address)" }
@@ -57,7 +59,7 @@ package struct HealthVerdict: Equatable, Sendable {
 
     package init(_ status: HealthStatus, reason: String) {
         self.status = status
-        self.reason = reason.cutOff(atBytes: ClusterCommand.Limit.reasonBytes)
+        self.reason = reason.truncated(toBytes: ClusterCommand.Limit.reasonBytes)
     }
 
     package static let unknown = HealthVerdict(.unknown, reason: "not checked")
@@ -66,5 +68,5 @@ package struct HealthVerdict: Equatable, Sendable {
 extension String {
     /// This upstream name, truncated to the length that the replicated state can store. A route that gives its backend
     /// as `host:port` creates an upstream of that name, which can be three bytes too long.
-    var storedUpstreamName: String { cutOff(atBytes: ClusterCommand.Limit.nameBytes) }
+    var storedUpstreamName: String { truncated(toBytes: ClusterCommand.Limit.nameBytes) }
 }

@@ -7,14 +7,14 @@ extension ReplicatedState {
     /// Prepares the state for a restore with `voters` as the founding members. All other members are dropped and may
     /// rejoin under their old IDs, unless they had been removed. No node leads or holds an address afterwards. The same
     /// voters always produce the same state.
-    package mutating func beginAgain(with voters: [NodeID]) {
-        let absent = Set(cluster.members.keys).union(cluster.aims.keys).subtracting(voters).sorted()
-        for node in voters { cluster.aims[node] = nil }
+    package mutating func resetForRestore(with voters: [NodeID]) {
+        let absent = Set(cluster.members.keys).union(cluster.desiredRoles.keys).subtracting(voters).sorted()
+        for node in voters { cluster.desiredRoles[node] = nil }
         for node in absent {
             cluster.members[node] = nil
-            if cluster.aims[node] != .removed { cluster.aims[node] = nil }
+            if cluster.desiredRoles[node] != .removed { cluster.desiredRoles[node] = nil }
         }
-        _ = cluster.forgetReports(of: absent, at: cluster.journal.entries.last?.at ?? .now())
+        _ = cluster.removeHealthReports(of: absent, at: cluster.journal.entries.last?.at ?? .now())
         cluster.drained = []
         cluster.leader = nil
         cluster.virtualAddressHolder = nil
@@ -25,12 +25,12 @@ extension ReplicatedState {
 
     /// Returns the commands that leave `node` as the only desired member, given the current Raft `membership`.
     package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [ClusterCommand] {
-        let wanted = cluster.aims.filter { $0.value != .removed }.keys
-        let others = Set(membership.everyone).union(wanted).union(cluster.members.keys).subtracting([node])
-        func wish(_ wish: MemberChange.Request) -> ClusterCommand {
-            .changeMember(MemberChange(wish, author: "force-new-cluster", at: time))
+        let desiredMembers = cluster.desiredRoles.filter { $0.value != .removed }.keys
+        let others = Set(membership.allMembers).union(desiredMembers).union(cluster.members.keys).subtracting([node])
+        func request(_ request: MemberChange.Request) -> ClusterCommand {
+            .changeMember(MemberChange(request, author: "force-new-cluster", at: time))
         }
-        let promotion = cluster.aims[node] == .learner ? [wish(.promote(node))] : []
-        return promotion + others.sorted().map { wish(.remove($0)) }
+        let promotion = cluster.desiredRoles[node] == .learner ? [request(.promote(node))] : []
+        return promotion + others.sorted().map { request(.remove($0)) }
     }
 }

@@ -26,7 +26,7 @@ package struct ReplicatedState: Equatable, Sendable {
 
 extension ReplicatedState {
     private static let formatVersion: UInt8 = 1
-    static let maxBytes = RaftLimits().snapshotBytes
+    static let maxBytes = RaftLimits().maxSnapshotBytes
 
     /// Encodes the state for a snapshot. Equal states produce identical bytes.
     ///

@@ -67,11 +67,12 @@ extension ClusterCommand {
     fileprivate var isDurableChange: Bool {
         switch self {
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,
-            .rotateTicketKeys, .keepStickySecret, .register, .deregister:
+            .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true
-        case .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .forgetReports, .changeMember,
-            .forgetMembers, .moveLeadership, .expireRegistrations, .decideScaling,
-            .acknowledgeScaling, .changeLoan, .changeNames, .purgeCache, .raiseLevel:
+        case .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .removeHealthReports,
+            .changeMember,
+            .cleanUpMembers, .transferLeadership, .expireRegistrations, .decideScaling,
+            .acknowledgeScaling, .changeLoan, .changeResolvedBackends, .purgeCache, .raiseLevel:
             false
         }
     }

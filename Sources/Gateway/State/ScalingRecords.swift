@@ -28,7 +28,7 @@ package struct ScalingHookResult: Equatable, Sendable {
 
     package init(hasSucceeded: Bool, text: String) {
         self.hasSucceeded = hasSucceeded
-        self.text = text.cutOff(atBytes: ClusterCommand.Limit.reasonBytes)
+        self.text = text.truncated(toBytes: ClusterCommand.Limit.reasonBytes)
     }
 }
 
@@ -77,11 +77,11 @@ package struct ScalingAcknowledgement: Equatable, Sendable {
 
 extension ClusterState {
     mutating func apply(_ decision: ScalingDecision) -> CommandOutcome {
-        let present = scaling.entries[decision.upstream]
-        guard (present?.number ?? 0) == decision.replaces, present?.desired != decision.desired else {
+        let existing = scaling.entries[decision.upstream]
+        guard (existing?.number ?? 0) == decision.replaces, existing?.desired != decision.desired else {
             return .unchanged
         }
-        if present == nil, scaling.entries.count == GatewayConfiguration.Limit.upstreams {
+        if existing == nil, scaling.entries.count == GatewayConfiguration.Limit.upstreams {
             // The table can only be full if it has records of removed upstreams, so evict the oldest decision.
             let oldest = scaling.entries.min { $0.value.number < $1.value.number }
             if let oldest { scaling.entries[oldest.key] = nil }

@@ -19,9 +19,9 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var state: [UInt8]
 
     /// The maximum size of a backup file, which leaves room for the header and the key-value store.
-    package static let byteLimit = ReplicatedState.maxBytes + 2 * KeyValueStore.Limit.totalBytes
+    package static let maxFileBytes = ReplicatedState.maxBytes + 2 * KeyValueStore.Limit.totalBytes
     private static let title = "gwnode snapshot 1"
-    private static let headLimit = 4 << 10
+    private static let maxHeaderBytes = 4 << 10
     private static let stateBytesKey = "state-bytes"
     private static let stateChecksumKey = "state-checksum"
 
@@ -63,17 +63,18 @@ package struct SnapshotArchive: Equatable, Sendable {
         guard bytes.starts(with: "\(Self.title)\n".utf8) else {
             throw ArchiveError("not a gwnode backup; use a file written by `gwnode snapshot save`")
         }
-        guard let end = Self.endOfHead(bytes) else { throw ArchiveError("the file is damaged; use another copy") }
-        let head: ChecksummedTextFile
+        guard let end = Self.endOfHeader(bytes) else { throw ArchiveError("the file is damaged; use another copy") }
+        let header: ChecksummedTextFile
         do throws(BinaryDecodingError) {
-            head = try ChecksummedTextFile.decode(Array(bytes[..<end]), title: Self.title)
-            cluster = try head.value("cluster")
-            takenAt = try head.value("taken-at")
+            header = try ChecksummedTextFile.decode(Array(bytes[..<end]), title: Self.title)
+            cluster = try header.value("cluster")
+            takenAt = try header.value("taken-at")
         } catch {
             throw ArchiveError("the file is damaged (\(error.problem)); use another copy")
         }
         func number(_ key: String) throws(ArchiveError) -> UInt64 {
-            guard let text = try? head.value(key), let number = UInt64(text), number <= RaftCodingLimits.largestNumber else {
+            guard let text = try? header.value(key), let number = UInt64(text), number <= RaftCodingLimits.maxNumber
+            else {
                 throw ArchiveError("the file is damaged ('\(key)' is missing); use another copy")
             }
             return number
@@ -90,7 +91,7 @@ package struct SnapshotArchive: Equatable, Sendable {
                 "the file is incomplete or damaged: \(state.count) bytes of state instead of \(expected); use another copy"
             )
         }
-        guard (try? head.value(Self.stateChecksumKey)) == String(checksum, radix: 16) else {
+        guard (try? header.value(Self.stateChecksumKey)) == String(checksum, radix: 16) else {
             throw ArchiveError("the file is damaged: wrong checksum; use another copy")
         }
     }
@@ -107,10 +108,10 @@ package struct SnapshotArchive: Equatable, Sendable {
     }
 
     /// Returns the offset just past the checksum line, which is the last line of the header.
-    private static func endOfHead(_ bytes: [UInt8]) -> Int? {
-        let mark = Array("\nchecksum ".utf8)
-        let head = bytes.prefix(headLimit)
-        guard let start = head.firstRange(of: mark)?.upperBound else { return nil }
-        return head[start...].firstIndex(of: 0x0a).map { $0 + 1 }
+    private static func endOfHeader(_ bytes: [UInt8]) -> Int? {
+        let marker = Array("\nchecksum ".utf8)
+        let header = bytes.prefix(maxHeaderBytes)
+        guard let start = header.firstRange(of: marker)?.upperBound else { return nil }
+        return header[start...].firstIndex(of: 0x0a).map { $0 + 1 }
     }
 }

@@ -46,8 +46,9 @@ package struct TicketKeyring: Equatable, Sendable {
 extension TicketKeyring.Entry: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
-        guard let key = SessionTicketKey(bytes: try reader.readBytes("ticket key", limit: SessionTicketKey.byteCount)) else {
-            throw .invalid(what: "ticket key", offset: offset)
+        guard let key = SessionTicketKey(bytes: try reader.readBytes("ticket key", limit: SessionTicketKey.byteCount))
+        else {
+            throw .invalid(label: "ticket key", offset: offset)
         }
         self.init(key: key, at: try reader.read())
     }

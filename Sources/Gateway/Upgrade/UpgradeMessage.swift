@@ -8,9 +8,9 @@ package enum UpgradeMessage: Equatable, Sendable {
     case hello(pid: Int32)
     case prepared(version: String)
     case refused(String)
-    case begins
-    case serves
-    case proven
+    case consensusStarted
+    case serving
+    case stable
 
     // The old process sends these messages.
     case offer(UpgradeOffer)
@@ -47,9 +47,9 @@ package enum UpgradeMessage: Equatable, Sendable {
         case .refused(let reason):
             writer.write(UInt8(3))
             writer.write(String(decoding: reason.utf8.prefix(Limit.text / 4), as: UTF8.self))
-        case .begins: writer.write(UInt8(4))
-        case .serves: writer.write(UInt8(5))
-        case .proven: writer.write(UInt8(6))
+        case .consensusStarted: writer.write(UInt8(4))
+        case .serving: writer.write(UInt8(5))
+        case .stable: writer.write(UInt8(6))
         case .offer(let offer):
             writer.write(UInt8(7))
             offer.write(to: &writer)
@@ -73,11 +73,11 @@ package enum UpgradeMessage: Equatable, Sendable {
         try reader.expectVersion(Self.version)
         switch try reader.read(UInt8.self) {
         case 1: self = .hello(pid: try reader.read())
-        case 2: self = .prepared(version: try reader.readText("version", limit: Limit.text))
-        case 3: self = .refused(try reader.readText("reason", limit: Limit.text))
-        case 4: self = .begins
-        case 5: self = .serves
-        case 6: self = .proven
+        case 2: self = .prepared(version: try reader.readString("version", limit: Limit.text))
+        case 3: self = .refused(try reader.readString("reason", limit: Limit.text))
+        case 4: self = .consensusStarted
+        case 5: self = .serving
+        case 6: self = .stable
         case 7: self = .offer(try UpgradeOffer(from: &reader))
         case 8:
             let ip = IPAddress(high: try reader.read(), low: try reader.read())
@@ -85,11 +85,11 @@ package enum UpgradeMessage: Equatable, Sendable {
         case 9: self = .state(try UpgradeResumeState(from: &reader))
         case 10:
             self = .connections(
-                unread: try reader.readList("connections", limit: DescriptorChannel.descriptors) {
+                unread: try reader.readList("connections", limit: DescriptorChannel.maxDescriptors) {
                     reader throws(BinaryDecodingError) in
-                    try reader.readBytes("received bytes", limit: DescriptorChannel.bytes)
+                    try reader.readBytes("received bytes", limit: DescriptorChannel.maxBytes)
                 })
-        default: throw .invalid(what: "message kind", offset: 1)
+        default: throw .invalid(label: "message kind", offset: 1)
         }
         try reader.finish()
     }

@@ -6,7 +6,7 @@ import VirtualIP
 /// compatible with them.
 package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     /// The settings that an upgrade cannot change, each with its key in the node file.
-    package var fixed: [Setting]
+    package var fixedSettings: [Setting]
     package var workers: UInt32
     /// The `GuardCommand.version` of the guard that the new process inherits, or 0 if there is no guard.
     package var guardVersion: UInt8
@@ -17,10 +17,10 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     }
 
     package init(_ node: NodeConfiguration, workers: Int, guardVersion: UInt8) {
-        fixed = [
+        fixedSettings = [
             Setting(name: "cluster", value: node.cluster), Setting(name: "node.id", value: "\(node.node.id)"),
             Setting(name: "dataDirectory", value: node.dataDirectory),
-            Setting(name: "peers", value: node.ownPeer.map { "\($0.raft)" } ?? ""),
+            Setting(name: "peers", value: node.localPeer.map { "\($0.raft)" } ?? ""),
             Setting(name: "admin", value: "\(node.admin)"),
             Setting(name: "virtualAddress", value: "\(node.virtualAddress)"),
         ]
@@ -30,13 +30,14 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
 
     /// Returns the reason why a process with the settings `newOffer` cannot take over from the sender of this offer, or
     /// nil if it can.
-    package func obstacle(for own: UpgradeOffer) -> String? {
-        for setting in fixed where !own.fixed.contains(setting) {
+    package func incompatibility(for newOffer: UpgradeOffer) -> String? {
+        for setting in fixedSettings where !newOffer.fixedSettings.contains(setting) {
             return "\(setting.name) in the node file differs from the running node (\(setting.value)), which needs a "
                 + "restart: drain the node, then restart it"
         }
-        if own.workers < workers {
-            return "there would be \(own.workers) workers instead of \(workers), but each worker holds a share of the "
+        if newOffer.workers < workers {
+            return
+                "there would be \(newOffer.workers) workers instead of \(workers), but each worker holds a share of the "
                 + "pending connections: drain the node, then restart it"
         }
         if guardVersion != 0 && guardVersion != GuardCommand.version {
@@ -47,17 +48,17 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        fixed = try reader.readList("settings", limit: 64) { reader throws(BinaryDecodingError) in
+        fixedSettings = try reader.readList("settings", limit: 64) { reader throws(BinaryDecodingError) in
             Setting(
-                name: try reader.readText("name", limit: UpgradeMessage.Limit.text),
-                value: try reader.readText("value", limit: UpgradeMessage.Limit.text))
+                name: try reader.readString("name", limit: UpgradeMessage.Limit.text),
+                value: try reader.readString("value", limit: UpgradeMessage.Limit.text))
         }
         workers = try reader.read()
         guardVersion = try reader.read()
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(list: fixed) { writer, setting in
+        writer.write(list: fixedSettings) { writer, setting in
             writer.write(setting.name)
             writer.write(setting.value)
         }

@@ -4,12 +4,12 @@ package enum BinaryDecodingError: Error, Equatable, Sendable, CustomStringConver
     case unknownVersion(UInt8)
     case unknownLevel(UInt8)
     case truncated(offset: Int)
-    case invalid(what: String, offset: Int)
+    case invalid(label: String, offset: Int)
     /// The input at this offset is wrong. `expected` describes what would have been valid.
     case unexpected(at: Int, expected: String)
     /// A string or byte array is longer than `limit` bytes.
-    case tooLong(what: String, limit: Int, offset: Int)
-    case tooMany(what: String, limit: Int, offset: Int)
+    case tooLong(label: String, limit: Int, offset: Int)
+    case tooMany(label: String, limit: Int, offset: Int)
     case trailingBytes(offset: Int)
 
     /// The offset of the first invalid byte.
@@ -27,10 +27,10 @@ package enum BinaryDecodingError: Error, Equatable, Sendable, CustomStringConver
         case .unknownVersion(let version): "format version \(version) is unknown to this version of gwnode"
         case .unknownLevel(let level): "feature level \(level) is unknown to this version of gwnode"
         case .truncated: "unexpected end of data"
-        case .invalid(let what, _): "invalid \(what)"
+        case .invalid(let label, _): "invalid \(label)"
         case .unexpected(_, let expected): "expected \(expected)"
-        case .tooLong(let what, let limit, _): "\(what) of more than \(limit) bytes"
-        case .tooMany(let what, let limit, _): "more than \(limit) \(what)"
+        case .tooLong(let label, let limit, _): "\(label) of more than \(limit) bytes"
+        case .tooMany(let label, let limit, _): "more than \(limit) \(label)"
         case .trailingBytes: "unexpected trailing data"
         }
     }

@@ -21,7 +21,7 @@ package struct BinaryReader {
 
     /// Consumes `count` bytes and returns the offset of the first one.
     @usableFromInline
-    mutating func take(_ count: Int) throws(BinaryDecodingError) -> Int {
+    mutating func advance(_ count: Int) throws(BinaryDecodingError) -> Int {
         guard count <= remaining else { throw .truncated(offset: end) }
         defer { offset += count }
         return offset
@@ -31,23 +31,23 @@ package struct BinaryReader {
     package mutating func read<Number: FixedWidthInteger>(
         _: Number.Type = Number.self
     ) throws(BinaryDecodingError) -> Number {
-        let start = try take(MemoryLayout<Number>.size)
+        let start = try advance(MemoryLayout<Number>.size)
         return bytes.withUnsafeBytes {
             Number(littleEndian: $0.loadUnaligned(fromByteOffset: start, as: Number.self))
         }
     }
 
     /// Reads a 64-bit number that must not exceed `limit`. Errors refer to it as `label`.
-    package mutating func read(upTo limit: UInt64, _ what: String) throws(BinaryDecodingError) -> UInt64 {
+    package mutating func read(upTo limit: UInt64, _ label: String) throws(BinaryDecodingError) -> UInt64 {
         let start = offset
         let value = try read(UInt64.self)
-        guard value <= limit else { throw .unexpected(at: start, expected: "\(what) up to \(limit)") }
+        guard value <= limit else { throw .unexpected(at: start, expected: "\(label) up to \(limit)") }
         return value
     }
 
-    package mutating func readFlag(_ what: String) throws(BinaryDecodingError) -> Bool {
+    package mutating func readBool(_ label: String) throws(BinaryDecodingError) -> Bool {
         let value = try read(UInt8.self)
-        guard value <= 1 else { throw .invalid(what: what, offset: offset - 1) }
+        guard value <= 1 else { throw .invalid(label: label, offset: offset - 1) }
         return value == 1
     }
 
@@ -57,32 +57,32 @@ package struct BinaryReader {
     }
 
     /// Reads a length-prefixed UTF-8 string of at most `limit` bytes. Errors refer to it as `label`.
-    package mutating func readText(_ what: String, limit: Int) throws(BinaryDecodingError) -> String {
-        let count = try readCount(what, limit: limit, BinaryDecodingError.tooLong)
+    package mutating func readString(_ label: String, limit: Int) throws(BinaryDecodingError) -> String {
+        let count = try readCount(label, limit: limit, BinaryDecodingError.tooLong)
         let start = offset
         guard let text = String(validating: bytes[start..<start + count], as: UTF8.self) else {
-            throw .invalid(what: what, offset: start)
+            throw .invalid(label: label, offset: start)
         }
         offset += count
         return text
     }
 
     /// Reads a length-prefixed array of at most `limit` bytes. Errors refer to it as `label`.
-    package mutating func readBytes(_ what: String, limit: Int) throws(BinaryDecodingError) -> [UInt8] {
-        try readRaw(try readCount(what, limit: limit, BinaryDecodingError.tooLong))
+    package mutating func readBytes(_ label: String, limit: Int) throws(BinaryDecodingError) -> [UInt8] {
+        try readRaw(try readCount(label, limit: limit, BinaryDecodingError.tooLong))
     }
 
     package mutating func readRaw(_ count: Int) throws(BinaryDecodingError) -> [UInt8] {
-        let start = try take(count)
+        let start = try advance(count)
         return Array(bytes[start..<start + count])
     }
 
     /// Reads a count-prefixed list of at most `limit` elements.
     @inlinable
     package mutating func readList<Element>(
-        _ what: String, limit: Int, _ element: (inout BinaryReader) throws(BinaryDecodingError) -> Element
+        _ label: String, limit: Int, _ element: (inout BinaryReader) throws(BinaryDecodingError) -> Element
     ) throws(BinaryDecodingError) -> [Element] {
-        let count = try readCount(what, limit: limit, BinaryDecodingError.tooMany)
+        let count = try readCount(label, limit: limit, BinaryDecodingError.tooMany)
         var list: [Element] = []
         for _ in 0..<count { list.append(try element(&self)) }
         return list
@@ -90,26 +90,26 @@ package struct BinaryReader {
 
     @inlinable
     package mutating func readList<Element: BinaryCodable>(
-        of _: Element.Type = Element.self, _ what: String, limit: Int
+        of _: Element.Type = Element.self, _ label: String, limit: Int
     ) throws(BinaryDecodingError) -> [Element] {
-        try readList(what, limit: limit, Element.init(from:))
+        try readList(label, limit: limit, Element.init(from:))
     }
 
     @inlinable
     package mutating func readOptional<Value: BinaryCodable>(
-        of _: Value.Type = Value.self, _ what: String
+        of _: Value.Type = Value.self, _ label: String
     ) throws(BinaryDecodingError) -> Value? {
-        try readFlag(what) ? try read(Value.self) : nil
+        try readBool(label) ? try read(Value.self) : nil
     }
 
-    package mutating func readWord<Value: RawRepresentable<String>>(
-        of _: Value.Type = Value.self, _ what: String
+    package mutating func readEnum<Value: RawRepresentable<String>>(
+        of _: Value.Type = Value.self, _ label: String
     ) throws(BinaryDecodingError) -> Value {
         let start = offset
-        guard let word = Value(rawValue: try readText(what, limit: 64)) else {
-            throw .invalid(what: what, offset: start)
+        guard let value = Value(rawValue: try readString(label, limit: 64)) else {
+            throw .invalid(label: label, offset: start)
         }
-        return word
+        return value
     }
 
     package mutating func expectVersion(_ version: UInt8) throws(BinaryDecodingError) {
@@ -125,11 +125,11 @@ package struct BinaryReader {
     /// least one byte.
     @usableFromInline
     mutating func readCount(
-        _ what: String, limit: Int, _ excess: (String, Int, Int) -> BinaryDecodingError
+        _ label: String, limit: Int, _ makeError: (String, Int, Int) -> BinaryDecodingError
     ) throws(BinaryDecodingError) -> Int {
         let start = offset
         let count = Int(try read(UInt32.self))
-        guard count <= limit else { throw excess(what, limit, start) }
+        guard count <= limit else { throw makeError(label, limit, start) }
         guard count <= remaining else { throw .truncated(offset: end) }
         return count
     }

@@ -53,7 +53,7 @@ package struct BinaryWriter {
     /// Overwrites four bytes that were already written, to fill in a length or checksum that is only known at the end.
     package mutating func patch(_ value: UInt32, at offset: Int) {
         withUnsafeBytes(of: value.littleEndian) { source in
-            for (step, byte) in source.enumerated() { content[offset + step] = byte }
+            for (index, byte) in source.enumerated() { content[offset + index] = byte }
         }
     }
 }

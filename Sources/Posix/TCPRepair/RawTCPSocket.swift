@@ -5,13 +5,13 @@ import Glibc
 /// address, alongside the kernel's TCP stack. Requires CAP_NET_RAW.
 package final class RawTCPSocket {
     /// The size of the receive buffer. The kernel charges more for each segment than its length.
-    private static let bufferBytes = 8 << 20
+    private static let receiveBufferBytes = 8 << 20
 
     package let local: IPAddress
     private let descriptor: FileDescriptor
 
     /// - Parameter receives: If false, the socket is send-only and drops all incoming segments.
-    package init(at local: IPAddress, hears: Bool = true) throws(SystemError) {
+    package init(at local: IPAddress, receives: Bool = true) throws(SystemError) {
         let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(local.isIPv4 ? AF_INET : AF_INET6, type, Int32(IPPROTO_TCP))
         guard raw >= 0 else { throw SystemError("open a raw socket") }
@@ -20,10 +20,10 @@ package final class RawTCPSocket {
         guard SocketAddress(ip: local, port: 0).withSockaddr({ bind(raw, $0, $1) }) == 0 else {
             throw SystemError("bind a raw socket to", "\(local)")
         }
-        if hears {
-            try? Socket.enlarge(raw, .receiving, toHold: Self.bufferBytes)
+        if receives {
+            try? Socket.enlarge(raw, .receiving, toHold: Self.receiveBufferBytes)
         } else {
-            try Socket.ignoreArrivals(raw)
+            try Socket.dropIncomingPackets(raw)
         }
     }
 
@@ -52,8 +52,8 @@ package final class RawTCPSocket {
         }
         guard count >= 0, let peer = SocketAddress(storage)?.ip else { return nil }
         // A raw socket delivers IPv4 packets with their IP header and IPv6 packets without it.
-        let header = local.isIPv4 && count > 0 ? Int(buffer[0] & 0xf) * 4 : 0
-        guard header <= min(count, buffer.count) else { return (0..<0, 0, peer) }
-        return (header..<min(count, buffer.count), count - header, peer)
+        let headerLength = local.isIPv4 && count > 0 ? Int(buffer[0] & 0xf) * 4 : 0
+        guard headerLength <= min(count, buffer.count) else { return (0..<0, 0, peer) }
+        return (headerLength..<min(count, buffer.count), count - headerLength, peer)
     }
 }

@@ -3,7 +3,7 @@
 /// `TCPRepairSocket` captures and restores it. Sequence numbers follow RFC 9293 and wrap around.
 package struct TCPConnectionImage: Equatable, Sendable {
     /// The maximum number of queued bytes in each direction. A connection with more is not migrated.
-    package static let queueLimit = 1 << 20
+    package static let maxQueueBytes = 1 << 20
 
     package struct Options: Hashable, Sendable {
         package var maximumSegmentSize: UInt32
@@ -40,14 +40,14 @@ package struct TCPConnectionImage: Equatable, Sendable {
     package struct Windows: Equatable, Sendable {
         package var sendWL1: UInt32
         package var send: UInt32
-        package var largest: UInt32
+        package var maxWindow: UInt32
         package var receive: UInt32
         package var receiveUpdatedAt: UInt32
 
-        package init(sendWL1: UInt32, send: UInt32, largest: UInt32, receive: UInt32, receiveUpdatedAt: UInt32) {
+        package init(sendWL1: UInt32, send: UInt32, maxWindow: UInt32, receive: UInt32, receiveUpdatedAt: UInt32) {
             self.sendWL1 = sendWL1
             self.send = send
-            self.largest = largest
+            self.maxWindow = maxWindow
             self.receive = receive
             self.receiveUpdatedAt = receiveUpdatedAt
         }
@@ -83,7 +83,7 @@ package struct TCPConnectionImage: Equatable, Sendable {
     }
 
     /// Returns bytes that the application read from the socket but did not process to the front of `unread`.
-    package mutating func putBack(_ bytes: [UInt8]) {
+    package mutating func prependUnread(_ bytes: [UInt8]) {
         unread = bytes + unread
         receiveSequence &-= UInt32(bytes.count)
     }

@@ -22,7 +22,7 @@ package final class TCPRepairSocket {
     private let unsent: ArraySlice<UInt8>
 
     /// Returns the error that prevents this process from using TCP repair mode, or nil if the mode is available.
-    package static func obstacle() -> SystemError? {
+    package static func unavailabilityReason() -> SystemError? {
         do throws(SystemError) {
             let probe = try Socket.open(family: AF_INET)
             try Socket.set(probe.raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
@@ -39,12 +39,12 @@ package final class TCPRepairSocket {
     package init(capturing descriptor: consuming FileDescriptor) throws(SystemError) {
         let raw = descriptor.raw
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
-        let information = try Self.information(raw)
-        guard information.tcpi_state == Self.established else { throw SystemError("move a connection", code: ENOTCONN) }
+        let info = try Self.tcpInfo(raw)
+        guard info.tcpi_state == Self.established else { throw SystemError("move a connection", code: ENOTCONN) }
         guard let local = Socket.localAddress(of: raw), let peer = Socket.peerAddress(of: raw) else {
             throw SystemError("move a connection")
         }
-        let options = try Self.options(raw, information)
+        let options = try Self.options(raw, info)
         let windows = try Self.get(raw, TCP_REPAIR_WINDOW, tcp_repair_window())
         let (received, unread) = try Self.contents(of: .receive, raw, count: Self.count(raw, UInt(FIONREAD)))
         let outstanding = try Self.count(raw, UInt(TIOCOUTQ))
@@ -52,7 +52,8 @@ package final class TCPRepairSocket {
         image = TCPConnectionImage(
             local: local, peer: peer, options: options,
             windows: .init(
-                sendWL1: windows.snd_wl1, send: windows.snd_wnd, largest: windows.max_window, receive: windows.rcv_wnd,
+                sendWL1: windows.snd_wl1, send: windows.snd_wnd, maxWindow: windows.max_window,
+                receive: windows.rcv_wnd,
                 receiveUpdatedAt: windows.rcv_wup),
             sendSequence: written &- UInt32(unacknowledged.count), unacknowledged: unacknowledged,
             unsentCount: min(try Self.count(raw, UInt(SIOCOUTQNSD)), unacknowledged.count),
@@ -71,10 +72,10 @@ package final class TCPRepairSocket {
         guard image.local.withSockaddr({ bind(raw, $0, $1) }) == 0 else {
             throw SystemError("bind", image.local.description)
         }
-        try Socket.ignoreArrivals(raw)
+        try Socket.dropIncomingPackets(raw)
         try Self.setSequence(image.receiveSequence, of: .receive, raw)
         try Self.setSequence(image.sendSequence, of: .send, raw)
-        try Self.limitSegments(raw, to: image.options.maximumSegmentSize)
+        try Self.setMaxSegmentSize(raw, to: image.options.maximumSegmentSize)
         guard image.peer.withSockaddr({ connect(raw, $0, $1) }) == 0 else {
             throw SystemError("restore the connection from", image.peer.description)
         }
@@ -82,7 +83,7 @@ package final class TCPRepairSocket {
         try Self.fill(.receive, raw, with: image.unread[...])
         try Self.fill(.send, raw, with: image.unacknowledged.dropLast(image.unsentCount))
         let windows = tcp_repair_window(
-            snd_wl1: image.windows.sendWL1, snd_wnd: image.windows.send, max_window: image.windows.largest,
+            snd_wl1: image.windows.sendWL1, snd_wnd: image.windows.send, max_window: image.windows.maxWindow,
             rcv_wnd: image.windows.receive, rcv_wup: image.windows.receiveUpdatedAt)
         try Self.set(raw, TCP_REPAIR_WINDOW, windows)
         self.image = image
@@ -95,12 +96,12 @@ package final class TCPRepairSocket {
     package func resume() throws(SystemError) -> FileDescriptor {
         guard let socket = descriptor.take() else { preconditionFailure("resumed twice") }
         let raw = socket.raw
-        try Self.heedArrivals(raw)
+        try Self.acceptIncomingPackets(raw)
         let mode = image.unacknowledged.isEmpty ? TCP_REPAIR_OFF_NO_WP : TCP_REPAIR_OFF
         try Self.endRepair(raw, mode)
         Socket.setNoDelay(raw)
         try Self.write(unsent, raw)
-        Socket.limitUnsent(raw)
+        Socket.limitUnsentBytes(raw)
         return socket
     }
 
@@ -122,7 +123,7 @@ package final class TCPRepairSocket {
 
     /// Reads the sequence state of a live connection by briefly entering repair mode. Call this only while there is
     /// nothing to send.
-    package static func position(of raw: Int32) throws(SystemError) -> SequenceState {
+    package static func sequenceState(of raw: Int32) throws(SystemError) -> SequenceState {
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         defer { try? endRepair(raw, TCP_REPAIR_OFF_NO_WP) }
         return SequenceState(
@@ -147,20 +148,19 @@ package final class TCPRepairSocket {
 
     // MARK: Capture
 
-    private static func information(_ raw: Int32) throws(SystemError) -> tcp_info {
-        var information = tcp_info()
+    private static func tcpInfo(_ raw: Int32) throws(SystemError) -> tcp_info {
+        var info = tcp_info()
         var length = socklen_t(MemoryLayout<tcp_info>.size)
-        guard getsockopt(raw, Int32(IPPROTO_TCP), TCP_INFO, &information, &length) == 0 else {
+        guard getsockopt(raw, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else {
             throw SystemError("move a connection")
         }
-        return information
+        return info
     }
 
-    private static func options(_ raw: Int32, _ information: tcp_info) throws(SystemError) -> TCPConnectionImage.Options
-    {
-        func has(_ option: Int32) -> Bool { Int32(information.tcpi_options) & option != 0 }
+    private static func options(_ raw: Int32, _ info: tcp_info) throws(SystemError) -> TCPConnectionImage.Options {
+        func has(_ option: Int32) -> Bool { Int32(info.tcpi_options) & option != 0 }
         let scales = TCPConnectionImage.WindowScales(
-            sending: information.tcpi_snd_wscale, receiving: information.tcpi_rcv_wscale)
+            sending: info.tcpi_snd_wscale, receiving: info.tcpi_rcv_wscale)
         return TCPConnectionImage.Options(
             maximumSegmentSize: UInt32(clamping: try get(raw, TCP_MAXSEG, Int32(0))),
             windowScales: has(TCPI_OPT_WSCALE) ? scales : nil,
@@ -173,11 +173,11 @@ package final class TCPRepairSocket {
         of queue: Queue, _ raw: Int32, count: Int
     ) throws(SystemError) -> (UInt32, [UInt8]) {
         let sequence = try sequence(of: queue, raw)
-        guard count <= TCPConnectionImage.queueLimit else { throw SystemError("move a connection", code: EMSGSIZE) }
+        guard count <= TCPConnectionImage.maxQueueBytes else { throw SystemError("move a connection", code: EMSGSIZE) }
         if count == 0 { return (sequence, []) }
         var bytes = [UInt8](repeating: 0, count: count)
-        let taken = retryingOnInterrupt { recv(raw, &bytes, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)) }
-        guard taken == count else { throw SystemError("move a connection", code: taken < 0 ? errno : EMSGSIZE) }
+        let peeked = retryingOnInterrupt { recv(raw, &bytes, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)) }
+        guard peeked == count else { throw SystemError("move a connection", code: peeked < 0 ? errno : EMSGSIZE) }
         return (sequence, bytes)
     }
 
@@ -194,7 +194,7 @@ package final class TCPRepairSocket {
 
     // MARK: Restore
 
-    private static func heedArrivals(_ raw: Int32) throws(SystemError) {
+    private static func acceptIncomingPackets(_ raw: Int32) throws(SystemError) {
         do throws(SystemError) { try Socket.set(raw, SOL_SOCKET, SO_DETACH_FILTER, 0) } catch {
             // A socket that was captured on this machine has no filter to detach.
             if error.code != ENOENT { throw error }
@@ -209,10 +209,10 @@ package final class TCPRepairSocket {
     /// Sets the MSS, which `connect` uses to size segments. An MSS that is set later through the repair options only
     /// takes effect when the path changes, so segments would have the default size of 536 bytes (RFC 9293 section
     /// 3.7.1).
-    private static func limitSegments(_ raw: Int32, to bytes: UInt32) throws(SystemError) {
-        let accepted: ClosedRange<UInt32> = 88...32767
+    private static func setMaxSegmentSize(_ raw: Int32, to bytes: UInt32) throws(SystemError) {
+        let validRange: ClosedRange<UInt32> = 88...32767
         try Socket.set(
-            raw, Int32(IPPROTO_TCP), TCP_MAXSEG, Int32(min(max(bytes, accepted.lowerBound), accepted.upperBound)))
+            raw, Int32(IPPROTO_TCP), TCP_MAXSEG, Int32(min(max(bytes, validRange.lowerBound), validRange.upperBound)))
     }
 
     private static func set(_ options: TCPConnectionImage.Options, _ raw: Int32) throws(SystemError) {
@@ -244,8 +244,8 @@ package final class TCPRepairSocket {
 
     /// Writes all of `bytes` or throws. The socket buffers are enlarged if necessary.
     private static func write(_ bytes: ArraySlice<UInt8>, _ raw: Int32) throws(SystemError) {
-        let piece = 32 << 10
-        if bytes.count > piece {
+        let chunkSize = 32 << 10
+        if bytes.count > chunkSize {
             try Socket.enlarge(raw, .sending, toHold: 2 * bytes.count)
             try Socket.enlarge(raw, .receiving, toHold: 2 * bytes.count)
         }
@@ -253,7 +253,7 @@ package final class TCPRepairSocket {
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { bytes in
                 retryingOnInterrupt {
-                    Glibc.send(raw, bytes.baseAddress!, min(bytes.count, piece), Int32(MSG_NOSIGNAL))
+                    Glibc.send(raw, bytes.baseAddress!, min(bytes.count, chunkSize), Int32(MSG_NOSIGNAL))
                 }
             }
             guard count > 0 else { throw SystemError("restore a connection's queues") }

@@ -7,13 +7,13 @@ import Posix
 package enum RaftCodingLimits {
     /// The bound on log indexes, node IDs and similar counters. At a million per second, reaching it takes a hundred
     /// thousand years.
-    package static let largestNumber: UInt64 = 1 << 62
+    package static let maxNumber: UInt64 = 1 << 62
     /// The bound on terms. It exceeds `maxNumber` so that a cluster can still hold elections after a bogus term has
     /// pushed it that far.
-    package static let largestTerm: UInt64 = 1 << 63
-    package static let commandBytes = 4 << 20
+    package static let maxTerm: UInt64 = 1 << 63
+    package static let maxCommandBytes = 4 << 20
     /// The maximum number of nodes in each list of a `Membership`.
-    package static let members = 64
+    package static let maxMembers = 64
 }
 
 extension BinaryWriter {
@@ -38,7 +38,7 @@ extension BinaryWriter {
     package mutating func write(_ state: HardState) {
         write(state.term)
         write(state.vote)
-        write(state.promised)
+        write(state.promisedTerm)
     }
 
     package mutating func write(_ membership: Membership) {
@@ -72,11 +72,11 @@ extension BinaryWriter {
 
 extension BinaryReader {
     package mutating func readTerm() throws(BinaryDecodingError) -> Term {
-        Term(try read(upTo: RaftCodingLimits.largestTerm, "a term"))
+        Term(try read(upTo: RaftCodingLimits.maxTerm, "a term"))
     }
 
     package mutating func readLogIndex() throws(BinaryDecodingError) -> LogIndex {
-        LogIndex(try read(upTo: RaftCodingLimits.largestNumber, "a log index"))
+        LogIndex(try read(upTo: RaftCodingLimits.maxNumber, "a log index"))
     }
 
     package mutating func readNodeID() throws(BinaryDecodingError) -> NodeID {
@@ -87,7 +87,7 @@ extension BinaryReader {
     }
 
     package mutating func readOptionalNodeID() throws(BinaryDecodingError) -> NodeID? {
-        let number = try read(upTo: RaftCodingLimits.largestNumber, "a node id")
+        let number = try read(upTo: RaftCodingLimits.maxNumber, "a node id")
         return number == 0 ? nil : NodeID(number)
     }
 
@@ -100,7 +100,7 @@ extension BinaryReader {
     }
 
     package mutating func readHardState() throws(BinaryDecodingError) -> HardState {
-        HardState(term: try readTerm(), vote: try readOptionalNodeID(), promised: try readTerm())
+        HardState(term: try readTerm(), vote: try readOptionalNodeID(), promisedTerm: try readTerm())
     }
 
     package mutating func readMembership() throws(BinaryDecodingError) -> Membership {
@@ -112,8 +112,8 @@ extension BinaryReader {
     private mutating func readMembers() throws(BinaryDecodingError) -> [NodeID] {
         let start = offset
         let count = Int(try read(UInt8.self))
-        guard count <= RaftCodingLimits.members else {
-            throw .unexpected(at: start, expected: "at most \(RaftCodingLimits.members) members")
+        guard count <= RaftCodingLimits.maxMembers else {
+            throw .unexpected(at: start, expected: "at most \(RaftCodingLimits.maxMembers) members")
         }
         var members: [NodeID] = []
         for _ in 0..<count {
@@ -135,7 +135,7 @@ extension BinaryReader {
             return LogEntry(term: term, index: index, payload: .noop)
         case 1:
             let id = try readProposalID()
-            let bytes = try readBytes("command", limit: RaftCodingLimits.commandBytes)
+            let bytes = try readBytes("command", limit: RaftCodingLimits.maxCommandBytes)
             return LogEntry(term: term, index: index, payload: .command(id, bytes))
         case 2:
             return LogEntry(term: term, index: index, payload: .membership(try readMembership()))

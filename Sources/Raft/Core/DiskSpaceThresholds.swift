@@ -2,22 +2,22 @@
 /// entries. Identical machines fill up at the same time, so without that reserve no leader could be elected.
 enum DiskSpaceThresholds {
     /// A leader accepts a proposal only if this many bytes remain free afterwards.
-    static let command = 2 << 20
+    static let minForProposals = 2 << 20
     /// Below this many free bytes the disk is reported as full, although small commands may still fit.
-    static let full = command + (256 << 10)
+    static let reportedAsFull = minForProposals + (256 << 10)
     /// A follower accepts commands from the leader only if this many bytes remain free afterwards.
-    static let entries = 1 << 20
+    static let minForAppends = 1 << 20
 }
 
 extension Raft {
     /// Returns whether this node can write `entries` and still has disk space for votes afterwards.
-    func hasRoom(for entries: ArraySlice<LogEntry>) -> Bool {
-        guard room < .max, entries.contains(where: \.isCommand) else { return true }
-        return entries.reduce(DiskSpaceThresholds.entries) { $0 + $1.weight } <= room
+    func hasDiskSpace(for entries: ArraySlice<LogEntry>) -> Bool {
+        guard freeLogBytes < .max, entries.contains(where: \.isCommand) else { return true }
+        return entries.reduce(DiskSpaceThresholds.minForAppends) { $0 + $1.size } <= freeLogBytes
     }
 
-    mutating func use(_ entries: ArraySlice<LogEntry>) {
-        if room < .max { room -= entries.reduce(0) { $0 + $1.weight } }
+    mutating func chargeDiskSpace(_ entries: ArraySlice<LogEntry>) {
+        if freeLogBytes < .max { freeLogBytes -= entries.reduce(0) { $0 + $1.size } }
     }
 }
 
@@ -28,5 +28,5 @@ extension LogEntry {
 }
 
 extension WriteTicket {
-    var bytes: Int { entries.reduce(0) { $0 + $1.weight } }
+    var bytes: Int { entries.reduce(0) { $0 + $1.size } }
 }

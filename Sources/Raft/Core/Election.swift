@@ -15,17 +15,17 @@ struct ElectionCampaign: Hashable, Sendable {
     /// The time at which the request is resent to voters that have not granted their vote.
     var retryAt: Instant
     /// The time after which no earlier leader can still hold a lease, according to the granting voters.
-    var leaseFreeAt = Instant.zero
+    var oldLeaseEnd = Instant.zero
     /// The newest term in which a granting voter was leader or heard from one. Nil if one of the voters restarted so
     /// recently that it may have forgotten a leader whose grants are still valid.
-    var newestLed: Term? = .zero
+    var newestLeaderTerm: Term? = .zero
 }
 
 /// Leader election (Raft paper section 5.2) with pre-vote (Raft thesis section 9.6).
 extension Raft {
     /// Whether this node may start an election. A removed voter may do so until it knows that its removal is committed,
     /// because the others may need its log to commit that entry (Raft thesis section 4.2.2).
-    var mayCampaign: Bool { log.givesVote(to: id, from: commit) }
+    var mayCampaign: Bool { log.includesVoter(id: id, since: commit) }
 
     mutating func tickElection() {
         if now >= electionDeadline {
@@ -34,7 +34,7 @@ extension Raft {
                 startPreVote()
             } else {
                 // The last vote is not durable yet. Campaigning with a disk that slow would only drive up the term.
-                electionDeadline = drawElectionDeadline()
+                electionDeadline = randomElectionDeadline()
             }
         } else if let campaign, now >= campaign.retryAt {
             requestVotes()
@@ -47,13 +47,13 @@ extension Raft {
             // The next leader relies on a former leader dropping its borrowed resources. See
             // `LeaderState.formerLeader`.
             if leadership != nil { borrowed = nil }
-            leadership.map { failWaitingReads($0, leader: leader) }
+            leadership.map { failUnconfirmedReads($0, leader: leader) }
             leadership = nil
             campaign = nil
-            electionDeadline = drawElectionDeadline()
+            electionDeadline = randomElectionDeadline()
         }
         if term > self.term {
-            hardState = HardState(term: term, vote: nil, promised: livingPromise?.term ?? .zero)
+            hardState = HardState(term: term, vote: nil, promisedTerm: activePromise?.term ?? .zero)
             following = FollowerState(matched: commit)
         }
         self.leader = leader
@@ -61,7 +61,7 @@ extension Raft {
 
     mutating func startPreVote() {
         campaign = ElectionCampaign(kind: .preVote, attempt: random.next(), granted: [id], retryAt: now)
-        electionDeadline = drawElectionDeadline()
+        electionDeadline = randomElectionDeadline()
         requestVotes()
         countVotes()
     }
@@ -70,7 +70,7 @@ extension Raft {
         becomeFollower(in: term.next, of: nil)
         hardState.vote = id
         campaign = ElectionCampaign(kind: .vote, attempt: random.next(), retryAt: now)
-        electionDeadline = drawElectionDeadline()
+        electionDeadline = randomElectionDeadline()
         requestVotes()
     }
 
@@ -78,8 +78,8 @@ extension Raft {
         guard var campaign else { return }
         // The other voters get proof of the leader's death at about the same time, so a quick retry saves an election
         // timeout.
-        let isUrgent = contact.isGone && now - contact.at < timing.electionMaximum
-        campaign.retryAt = now + (isUrgent ? timing.evidenceStagger / 2 : timing.heartbeat)
+        let isUrgent = contact.isGone && now - contact.at < timing.maxElectionTimeout
+        campaign.retryAt = now + (isUrgent ? timing.campaignStagger / 2 : timing.heartbeatInterval)
         self.campaign = campaign
         let request = VoteRequest(
             term: term, attempt: campaign.attempt, last: log.last, releasedThrough: releasedThrough)
@@ -93,35 +93,35 @@ extension Raft {
 
     /// Replies to a pre-vote without changing any local state, not even the election deadline (hashicorp/raft#609).
     mutating func handlePreVoteRequest(_ request: VoteRequest, from sender: NodeID) {
-        let granted = request.term >= term && request.last >= log.last && !hearsLeader(knowing: request)
+        let granted = request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
         let reply = VoteReply(term: term, attempt: request.attempt, granted: granted, contact: contactAge)
         send(.preVoteReply(reply), to: sender)
     }
 
     mutating func handleVoteRequest(_ request: VoteRequest, from sender: NodeID) {
-        guard request.term >= term, !hearsLeader(knowing: request) else {
-            return refuse(request, from: sender)
+        guard request.term >= term, !mayHaveLiveLeader(given: request) else {
+            return rejectVote(request, from: sender)
         }
         if request.term > term { becomeFollower(in: request.term, of: nil) }
         let mayVote = leader == nil && (hardState.vote == nil || hardState.vote == sender)
-        guard mayVote, request.last >= log.last else { return refuse(request, from: sender) }
+        guard mayVote, request.last >= log.last else { return rejectVote(request, from: sender) }
         hardState.vote = sender
-        electionDeadline = drawElectionDeadline()
-        following.owedVote = PendingVote(candidate: sender, attempt: request.attempt)
-        sendOwedVote()
+        electionDeadline = randomElectionDeadline()
+        following.pendingVote = PendingVote(candidate: sender, attempt: request.attempt)
+        sendPendingVote()
     }
 
-    private mutating func refuse(_ request: VoteRequest, from sender: NodeID) {
+    private mutating func rejectVote(_ request: VoteRequest, from sender: NodeID) {
         let reply = VoteReply(term: term, attempt: request.attempt, granted: false, contact: contactAge)
         send(.voteReply(reply), to: sender)
     }
 
     /// Sends the reply for a granted vote once the vote is durable.
-    mutating func sendOwedVote() {
-        guard let owed = following.owedVote, writes.durableHardState == hardState else { return }
-        following.owedVote = nil
-        let reply = VoteReply(term: term, attempt: owed.attempt, granted: true, contact: contactAge)
-        send(.voteReply(reply), to: owed.candidate)
+    mutating func sendPendingVote() {
+        guard let pending = following.pendingVote, writes.durableHardState == hardState else { return }
+        following.pendingVote = nil
+        let reply = VoteReply(term: term, attempt: pending.attempt, granted: true, contact: contactAge)
+        send(.voteReply(reply), to: pending.candidate)
     }
 
     mutating func handleVoteReply(_ reply: VoteReply, kind: ElectionCampaign.Kind, from sender: NodeID) {
@@ -130,7 +130,7 @@ extension Raft {
     }
 
     /// Counts the candidate's vote for itself once that vote is durable, as for any other voter.
-    mutating func countOwnVote() {
+    mutating func countLocalVote() {
         guard campaign?.kind == .vote, campaign?.granted.contains(id) == false else { return }
         guard writes.durableHardState == hardState else { return }
         countGrant(of: id, contact: contactAge)
@@ -139,9 +139,10 @@ extension Raft {
     private mutating func countGrant(of voter: NodeID, contact: LeaderContactAge) {
         guard var campaign else { return }
         campaign.granted.insert(voter)
-        campaign.leaseFreeAt = max(campaign.leaseFreeAt, leaseFree(after: contact) ?? .zero)
-        let remembers = contact.memory >= timing.leaseGuard * 2
-        campaign.newestLed = remembers ? campaign.newestLed.map { max($0, contact.newest) } : nil
+        campaign.oldLeaseEnd = max(campaign.oldLeaseEnd, leaseEnd(after: contact) ?? .zero)
+        let knowsRecentLeaders = contact.uptime >= timing.leaseWaitTime * 2
+        campaign.newestLeaderTerm =
+            knowsRecentLeaders ? campaign.newestLeaderTerm.map { max($0, contact.newestLeaderTerm) } : nil
         self.campaign = campaign
         countVotes()
     }
@@ -153,19 +154,19 @@ extension Raft {
         case .vote:
             // Unless its own vote is durable, this node could crash and win the same term a second time.
             guard campaign.granted.contains(id) else { return }
-            let heardNewest = contact.term != nil && contact.term == campaign.newestLed
-            becomeLeader(claimableFrom: max(now, campaign.leaseFreeAt), after: heardNewest ? contact.leader : nil)
+            let knowsLastLeader = contact.term != nil && contact.term == campaign.newestLeaderTerm
+            becomeLeader(claimableFrom: max(now, campaign.oldLeaseEnd), after: knowsLastLeader ? contact.leader : nil)
         }
     }
 
     private mutating func becomeLeader(claimableFrom: Instant, after formerLeader: NodeID?) {
         campaign = nil
-        newestLed = term
+        newestLeaderTerm = term
         leader = id
         leadership = LeaderState(
             log: log, commit: commit, self: id, claimableFrom: claimableFrom, formerLeader: formerLeader, now: now)
         appendAsLeader(.noop)
-        leadership?.heartbeatWanted = true
+        leadership?.needsHeartbeat = true
     }
 
     /// Reports that the host has proof that the process of `node` is dead, not merely silent. If `node` was the leader,
@@ -194,8 +195,8 @@ extension Raft {
             leader = nil
             campaignSoon(after: node, steps: 0)
         } else if campaign == nil, let stagger = stagger(after: node) {
-            let votable = max(contact.at + timing.leaseGuard, livingPromise?.until ?? .zero)
-            electionDeadline = min(electionDeadline, max(self.now, votable) + stagger)
+            let votingResumesAt = max(contact.at + timing.leaseWaitTime, activePromise?.until ?? .zero)
+            electionDeadline = min(electionDeadline, max(self.now, votingResumesAt) + stagger)
         }
     }
 
@@ -207,6 +208,6 @@ extension Raft {
             return
         }
         guard let stagger = stagger(after: node) else { return }
-        electionDeadline = min(electionDeadline, now + stagger + timing.evidenceStagger * steps)
+        electionDeadline = min(electionDeadline, now + stagger + timing.campaignStagger * steps)
     }
 }

@@ -9,15 +9,15 @@ struct FollowerState: Hashable, Sendable {
     var acknowledged: LogIndex
     /// The index that the next append reply must cover. The leader is waiting for that reply even if the index was
     /// reported before.
-    var owedAcknowledgement: LogIndex?
+    var pendingAcknowledgement: LogIndex?
     /// The stamp of the newest heartbeat round that this node has replied to.
-    var answered = HeartbeatStamp.never
-    var owedVote: PendingVote?
+    var lastHeartbeat = HeartbeatStamp.never
+    var pendingVote: PendingVote?
     /// The send time of a long-lease request that will be granted as soon as the promise is durable.
-    var owedGrant: Instant?
-    var receiving: IncomingSnapshot?
+    var pendingLongLeaseGrant: Instant?
+    var incomingSnapshot: IncomingSnapshot?
     /// The last snapshot that could not be installed, and the time after which it is accepted again.
-    var refusedSnapshot: RejectedSnapshot?
+    var rejectedSnapshot: RejectedSnapshot?
 
     init(matched: LogIndex) {
         self.matched = matched
@@ -46,7 +46,7 @@ extension Raft {
         }
         guard leadership == nil else { return false }
         becomeFollower(in: term, of: sender)
-        noteContact(with: sender)
+        recordContact(with: sender)
         return true
     }
 
@@ -55,9 +55,9 @@ extension Raft {
     mutating func handleHeartbeat(_ heartbeat: Heartbeat, from sender: NodeID) {
         guard accepts(leaderOf: heartbeat.term, sender) else { return }
         commit(through: min(heartbeat.commit, following.matched))
-        guard heartbeat.stamp > following.answered else { return }
-        following.answered = heartbeat.stamp
-        take(heartbeat.grant, round: heartbeat.stamp.round)
+        guard heartbeat.stamp > following.lastHeartbeat else { return }
+        following.lastHeartbeat = heartbeat.stamp
+        handleGrant(heartbeat.grant, round: heartbeat.stamp.round)
         sendHeartbeatReply(to: sender)
     }
 
@@ -65,7 +65,8 @@ extension Raft {
 
     var heartbeatReply: HeartbeatReply {
         HeartbeatReply(
-            term: term, stamp: following.answered, matched: min(following.matched, writes.durable), borrower: statement)
+            term: term, stamp: following.lastHeartbeat, matched: min(following.matched, writes.durable),
+            borrower: report)
     }
 
     mutating func handleAppendRequest(_ request: AppendRequest, from sender: NodeID) {
@@ -77,7 +78,7 @@ extension Raft {
             entries = entries.drop { $0.index <= commit }
             previous = LogPosition(term: log.term(at: commit) ?? .zero, index: commit)
             if let first = entries.first, first.index != commit.next { return }
-        } else if !log.holds(previous) {
+        } else if !log.contains(previous) {
             let hint = log.lastPosition(atOrBefore: previous.index, term: previous.term)
             let outcome = AppendReply.Outcome.conflict(rejected: previous.index, hint: hint)
             return send(.appendReply(AppendReply(term: term, outcome: outcome)), to: sender)
@@ -85,7 +86,7 @@ extension Raft {
         guard store(entries) else { return }
         let matched = LogIndex(previous.index.number + UInt64(entries.count))
         following.matched = max(following.matched, matched)
-        following.owedAcknowledgement = max(following.owedAcknowledgement ?? .zero, following.matched)
+        following.pendingAcknowledgement = max(following.pendingAcknowledgement ?? .zero, following.matched)
         commit(through: min(request.commit, following.matched))
     }
 
@@ -95,19 +96,19 @@ extension Raft {
     /// - Returns: False if there is not enough disk space. The log is then unchanged, and the leader will resend the
     ///   entries.
     private mutating func store(_ entries: ArraySlice<LogEntry>) -> Bool {
-        guard let start = entries.firstIndex(where: { !log.holds($0.position) }) else { return true }
-        guard hasRoom(for: entries[start...]) else { return false }
-        use(entries[start...])
+        guard let start = entries.firstIndex(where: { !log.contains($0.position) }) else { return true }
+        guard hasDiskSpace(for: entries[start...]) else { return false }
+        chargeDiskSpace(entries[start...])
         let first = entries[start].index
         if first <= log.last.index {
             writes.truncated(from: first)
-            for entry in log.truncate(from: first) { failIfOwn(entry) }
+            for entry in log.truncate(from: first) { failIfLocalProposal(entry) }
         }
         for entry in entries[start...] { log.append(entry) }
         return true
     }
 
-    private mutating func failIfOwn(_ entry: LogEntry) {
+    private mutating func failIfLocalProposal(_ entry: LogEntry) {
         if case .command(let proposal, _) = entry.payload, proposal.node == id { fail(proposal, .superseded) }
     }
 
@@ -115,9 +116,9 @@ extension Raft {
     mutating func acknowledgeAppends() {
         guard let leader else { return }
         let durable = min(following.matched, writes.durable)
-        let isOwed = following.owedAcknowledgement.map { durable >= $0 } ?? false
-        guard isOwed || durable > following.acknowledged else { return }
-        if isOwed { following.owedAcknowledgement = nil }
+        let isAwaited = following.pendingAcknowledgement.map { durable >= $0 } ?? false
+        guard isAwaited || durable > following.acknowledged else { return }
+        if isAwaited { following.pendingAcknowledgement = nil }
         following.acknowledged = durable
         send(.appendReply(AppendReply(term: term, outcome: .matched(durable))), to: leader)
     }

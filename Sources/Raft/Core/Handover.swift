@@ -18,11 +18,12 @@ extension Raft {
     package mutating func transferLeadership(to target: NodeID?, at now: Instant) throws(LeadershipTransferError) {
         advanceClock(to: now)
         guard let leadership else { throw .notLeader(leader: leader) }
-        guard leadership.handover == nil else { throw .alreadyUnderWay }
-        guard let nextLeader = target ?? closestVoter, nextLeader != id, membership.voters.contains(nextLeader) else {
+        guard leadership.handover == nil else { throw .alreadyInProgress }
+        guard let nextLeader = target ?? mostUpToDateVoter, nextLeader != id, membership.voters.contains(nextLeader)
+        else {
             throw .noTarget
         }
-        let deadline = self.now + timing.electionMaximum
+        let deadline = self.now + timing.maxElectionTimeout
         self.leadership?.handover = LeadershipHandover(target: nextLeader, deadline: deadline)
         continueHandover()
     }
@@ -32,7 +33,7 @@ extension Raft {
     package mutating func stepDown(at now: Instant) {
         advanceClock(to: now)
         guard let leadership, !leadership.leaseSurrendered else { return }
-        let handover = LeadershipHandover(target: closestVoter, deadline: self.now + timing.electionMaximum)
+        let handover = LeadershipHandover(target: mostUpToDateVoter, deadline: self.now + timing.maxElectionTimeout)
         self.leadership?.handover = handover
         surrenderLease()
     }
@@ -60,16 +61,16 @@ extension Raft {
         if now >= leadership.claimableFrom {
             releasedThrough = term
             for peer in leadership.peers { send(.leaseReleased(LeaseReleased(term: term)), to: peer.id) }
-            if let target = leadership.handover?.target { send(.campaignNow(TimeoutNow(term: term)), to: target) }
+            if let target = leadership.handover?.target { send(.timeoutNow(TimeoutNow(term: term)), to: target) }
         }
-        followOthers()
+        yieldLeadership()
     }
 
     /// Handles a transfer that has timed out. If the lease was already surrendered, this node steps down. Otherwise it
     /// aborts the transfer and remains leader.
-    mutating func endOverdue(_ handover: LeadershipHandover) {
+    mutating func endOverdueHandover(_ handover: LeadershipHandover) {
         if leadership?.leaseSurrendered == true {
-            followOthers()
+            yieldLeadership()
         } else {
             leadership?.handover = nil
         }
@@ -77,14 +78,14 @@ extension Raft {
 
     /// Becomes a follower and delays this node's next campaign, so that the other voters have time to elect one of
     /// themselves.
-    private mutating func followOthers() {
+    private mutating func yieldLeadership() {
         becomeFollower(in: term, of: nil)
-        electionDeadline = electionDeadline + timing.electionMaximum
+        electionDeadline = electionDeadline + timing.maxElectionTimeout
     }
 
-    mutating func handleCampaignNow(_ order: TimeoutNow, from sender: NodeID) {
-        guard order.term == term, leadership == nil, contact.leader == sender else { return }
-        releasedThrough = max(releasedThrough, order.term)
+    mutating func handleTimeoutNow(_ request: TimeoutNow, from sender: NodeID) {
+        guard request.term == term, leadership == nil, contact.leader == sender else { return }
+        releasedThrough = max(releasedThrough, request.term)
         guard mayCampaign, campaign?.kind != .vote else { return }
         startCampaign()
     }

@@ -16,11 +16,15 @@ package struct FastPathHeartbeat: Sendable {
 }
 
 extension Heartbeat {
-    package init(_ plain: FastPathHeartbeat) { self.init(term: plain.term, stamp: plain.stamp, commit: plain.index) }
+    package init(_ heartbeat: FastPathHeartbeat) {
+        self.init(term: heartbeat.term, stamp: heartbeat.stamp, commit: heartbeat.index)
+    }
 }
 
 extension HeartbeatReply {
-    package init(_ plain: FastPathHeartbeat) { self.init(term: plain.term, stamp: plain.stamp, matched: plain.index) }
+    package init(_ heartbeat: FastPathHeartbeat) {
+        self.init(term: heartbeat.term, stamp: heartbeat.stamp, matched: heartbeat.index)
+    }
 }
 
 /// The fast path for heartbeats and replies that only confirm liveness. It bypasses `tick`, `step` and `ready`, which
@@ -37,21 +41,24 @@ extension Raft {
 
     /// Returns the current lease and deadline. The method changes nothing. It is `mutating` only so that a class that
     /// stores the core need not copy it for the call.
-    package mutating func pulse() -> HeartbeatState { HeartbeatState(lease: lease, deadline: nextDeadline) }
+    package mutating func heartbeatState() -> HeartbeatState { HeartbeatState(lease: lease, deadline: nextDeadline) }
 
     /// Starts the next heartbeat round and passes its heartbeats to `send`, provided that there is no other work.
     ///
     /// - Parameter lease: The lease from the latest `heartbeatState()`.
     /// - Returns: False if the regular path is needed. In that case only the clock may have advanced.
-    package mutating func beat(at now: Instant, by lease: Lease?, _ send: (FastPathHeartbeat, NodeID) -> Void) -> Bool {
-        guard leadership?.isDue(at: now, last: log.last.index, commit: commit) == true, membership.joining.isEmpty,
-            borrowed == nil, hardState.promised == .zero
+    package mutating func sendFastHeartbeats(
+        at now: Instant, under lease: Lease?, _ send: (FastPathHeartbeat, NodeID) -> Void
+    ) -> Bool {
+        guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
+            membership.joining.isEmpty,
+            borrowed == nil, hardState.promisedTerm == .zero
         else { return false }
         advanceClock(to: now)
         // A valid lease implies check-quorum, because it requires acknowledgements within an even shorter time.
-        guard lease.map({ self.now < $0.validUntil }) == true || hearsQuorum else { return false }
-        let (term, commit, next) = (self.term, self.commit, self.now + timing.heartbeat)
-        leadership?.beginRound(at: self.now, next: next) { stamp, peer in
+        guard lease.map({ self.now < $0.validUntil }) == true || hasActiveQuorum else { return false }
+        let (term, commit, next) = (self.term, self.commit, self.now + timing.heartbeatInterval)
+        leadership?.startRound(at: self.now, next: next) { stamp, peer in
             send(FastPathHeartbeat(term: term, stamp: stamp, index: commit), peer)
         }
         return true
@@ -59,24 +66,24 @@ extension Raft {
 
     /// Handles a heartbeat that only confirms liveness and returns the reply. Returns nil, without processing the
     /// heartbeat, if it needs the regular path.
-    package mutating func answer(
+    package mutating func handleFastHeartbeat(
         _ heartbeat: FastPathHeartbeat, from sender: NodeID, at now: Instant
     ) -> FastPathHeartbeat? {
-        guard heartbeat.term == term, leader == sender, heartbeat.stamp > following.answered,
-            heartbeat.index <= commit, wish == nil, borrowed == nil, hardState.promised == .zero,
+        guard heartbeat.term == term, leader == sender, heartbeat.stamp > following.lastHeartbeat,
+            heartbeat.index <= commit, borrowerRequest == nil, borrowed == nil, hardState.promisedTerm == .zero,
             plausibility.claims.isEmpty
         else { return nil }
         advanceClock(to: now)
-        noteContact(with: sender)
-        following.answered = heartbeat.stamp
+        recordContact(with: sender)
+        following.lastHeartbeat = heartbeat.stamp
         return FastPathHeartbeat(term: term, stamp: heartbeat.stamp, index: min(following.matched, writes.durable))
     }
 
     /// Handles a heartbeat reply that only confirms liveness. Returns false, without processing the reply, if it needs
     /// the regular path.
-    package mutating func confirm(_ answer: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool {
-        guard answer.term == term, plausibility.claims.isEmpty,
-            leadership?.confirm(answer, from: sender, at: max(now, self.now)) == true
+    package mutating func handleFastReply(_ reply: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool {
+        guard reply.term == term, plausibility.claims.isEmpty,
+            leadership?.handleFastReply(reply, from: sender, at: max(now, self.now)) == true
         else { return false }
         advanceClock(to: now)
         return true
@@ -87,24 +94,25 @@ extension Raft {
 extension LeaderState {
     /// Returns whether a heartbeat round is due and nothing else is pending: all entries are committed, every member
     /// has them and knows the commit index, and no read or transfer is waiting.
-    fileprivate mutating func isDue(at now: Instant, last: LogIndex, commit: LogIndex) -> Bool {
-        guard now >= heartbeatDue, commit == last, handover == nil, waitingReads.isEmpty else { return false }
-        for position in peers.indices where !peers[position].isAtRest(last: last, commit: commit) { return false }
+    fileprivate mutating func canSendFastRound(at now: Instant, last: LogIndex, commit: LogIndex) -> Bool {
+        guard now >= heartbeatDue, commit == last, handover == nil, unconfirmedReads.isEmpty else { return false }
+        for position in peers.indices where !peers[position].isIdle(last: last, commit: commit) { return false }
         return true
     }
 
-    fileprivate mutating func beginRound(at now: Instant, next: Instant, _ send: (HeartbeatStamp, NodeID) -> Void) {
+    fileprivate mutating func startRound(at now: Instant, next: Instant, _ send: (HeartbeatStamp, NodeID) -> Void) {
         stamp = HeartbeatStamp(round: stamp.round + 1, sentAt: now)
         heartbeatDue = next
         for position in peers.indices { send(stamp, peers[position].id) }
     }
 
-    fileprivate mutating func confirm(_ answer: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool {
-        guard waitingReads.isEmpty, answer.stamp <= stamp else { return false }
+    fileprivate mutating func handleFastReply(_ reply: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool
+    {
+        guard unconfirmedReads.isEmpty, reply.stamp <= stamp else { return false }
         for position in peers.indices where peers[position].id == sender {
-            guard peers[position].matched == answer.index else { return false }
+            guard peers[position].matched == reply.index else { return false }
             peers[position].lastContact = now
-            peers[position].acknowledge(answer.stamp)
+            peers[position].acknowledge(reply.stamp)
             return true
         }
         return false
@@ -113,8 +121,8 @@ extension LeaderState {
 
 extension ReplicationProgress {
     /// Returns whether this member is fully up to date, is not being removed and has no loans.
-    fileprivate mutating func isAtRest(last: LogIndex, commit: LogIndex) -> Bool {
+    fileprivate mutating func isIdle(last: LogIndex, commit: LogIndex) -> Bool {
         guard case .replicate = mode else { return false }
-        return matched == last && sentCommit == commit && departure == nil && !lending.isActive
+        return matched == last && sentCommit == commit && removal == nil && !loans.isActive
     }
 }

@@ -10,7 +10,7 @@ struct LeaderState: Hashable, Sendable {
     var heartbeatDue: Instant
     /// Whether the next `ready()` must send a heartbeat round, for example because reads are waiting or this node was
     /// just elected.
-    var heartbeatWanted = true
+    var needsHeartbeat = true
     /// The deadline for sending the newest commit index to the members.
     var commitNoticeDue = Instant.distantFuture
     let electedAt: Instant
@@ -21,28 +21,30 @@ struct LeaderState: Hashable, Sendable {
     /// resources by `claimableFrom`.
     let formerLeader: NodeID?
     /// The latest time at which an earlier leader, or a previous process of this node, can have issued a grant.
-    var inheritedFrom: Instant
+    var lastInheritedGrantAt: Instant
     /// Whether this process took over the term's leadership from a previous process of the same node.
-    var isContinued = false
+    var isResumed = false
     /// Whether the lease was surrendered. A surrendered lease is never regained in the same term.
     var leaseSurrendered = false
     /// The index of the no-op entry that starts the term. No read is served before it is committed (etcd#7331).
-    let firstOfTerm: LogIndex
-    var uncommittedWeight: Int
+    let firstIndexOfTerm: LogIndex
+    var uncommittedSize: Int
     var handover: LeadershipHandover?
     var longLease: LongLease?
     /// The reads that are waiting for leadership to be confirmed, ordered by heartbeat round.
-    var waitingReads: [UnconfirmedRead] = []
+    var unconfirmedReads: [UnconfirmedRead] = []
 
     init(log: RaftLog, commit: LogIndex, self id: NodeID, claimableFrom: Instant, formerLeader: NodeID?, now: Instant) {
-        firstOfTerm = log.last.index.next
-        peers = log.membership.everyone.filter { $0 != id }.map { ReplicationProgress(id: $0, next: log.last.index.next) }
+        firstIndexOfTerm = log.last.index.next
+        peers = log.membership.allMembers.filter { $0 != id }.map {
+            ReplicationProgress(id: $0, next: log.last.index.next)
+        }
         heartbeatDue = now
         electedAt = now
         self.claimableFrom = claimableFrom
         self.formerLeader = formerLeader
-        inheritedFrom = claimableFrom
-        uncommittedWeight = log.entries(commit.next, through: log.last.index).reduce(0) { $0 + $1.weight }
+        lastInheritedGrantAt = claimableFrom
+        uncommittedSize = log.entries(commit.next, through: log.last.index).reduce(0) { $0 + $1.size }
     }
 
     /// Returns the leader's earliest deadline other than the next heartbeat round.
@@ -50,7 +52,7 @@ struct LeaderState: Hashable, Sendable {
         var deadline = commitNoticeDue
         if commit < last && claimableFrom > now { deadline = min(deadline, claimableFrom) }
         if let handover { deadline = min(deadline, handover.deadline) }
-        for peer in peers { deadline = min(deadline, peer.lending.nextEnd) }
+        for peer in peers { deadline = min(deadline, peer.loans.nextExpiry) }
         return deadline
     }
 
@@ -68,36 +70,36 @@ struct LeaderState: Hashable, Sendable {
 /// The leader's timers: heartbeats, check-quorum and other deadlines.
 extension Raft {
     mutating func tickLeader() {
-        forgetOldPromise()
-        guard hearsQuorum else { return becomeFollower(in: term, of: nil) }
-        if let handover = leadership?.handover, now >= handover.deadline { return endOverdue(handover) }
-        if let due = leadership?.heartbeatDue, now >= due { leadership?.heartbeatWanted = true }
+        clearExpiredPromise()
+        guard hasActiveQuorum else { return becomeFollower(in: term, of: nil) }
+        if let handover = leadership?.handover, now >= handover.deadline { return endOverdueHandover(handover) }
+        if let due = leadership?.heartbeatDue, now >= due { leadership?.needsHeartbeat = true }
         if let peers = leadership?.peers {
             for position in peers.indices where peers[position].isOverdue(at: now) {
                 leadership?.peers[position].probe(from: peers[position].matched.next)
             }
         }
-        dismissDeparted()
+        dropRemovedPeers()
         advanceCommit()
         continueMembershipChange()
-        serveWaitingReads()
+        serveConfirmedReads()
     }
 
     /// Whether a majority acknowledged a heartbeat that was sent within the minimum election timeout (check-quorum). A
     /// leader that can only send, or that is only reachable through other nodes, steps down (openraft#2080).
-    var hearsQuorum: Bool {
+    var hasActiveQuorum: Bool {
         guard let leadership else { return false }
         if leadership.peers.isEmpty { return true }
         let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id).sentAt }
         guard let acknowledged else { return false }
         if let end = longLeaseEnd, now < end { return true }
-        return now - max(acknowledged, leadership.electedAt) <= timing.electionMinimum
+        return now - max(acknowledged, leadership.electedAt) <= timing.minElectionTimeout
     }
 
-    mutating func sendWantedHeartbeats() {
-        guard var leadership, leadership.heartbeatWanted else { return }
-        leadership.heartbeatWanted = false
-        leadership.heartbeatDue = now + timing.heartbeat
+    mutating func sendHeartbeatsIfNeeded() {
+        guard var leadership, leadership.needsHeartbeat else { return }
+        leadership.needsHeartbeat = false
+        leadership.heartbeatDue = now + timing.heartbeatInterval
         leadership.stamp = HeartbeatStamp(round: leadership.stamp.round + 1, sentAt: now)
         for position in leadership.peers.indices { leadership.peers[position].sentCommit = commit }
         self.leadership = leadership
@@ -106,7 +108,7 @@ extension Raft {
             let heartbeat = Heartbeat(term: term, stamp: leadership.stamp, commit: commit, grant: grant)
             send(.heartbeat(heartbeat), to: peer.id)
         }
-        serveWaitingReads()
+        serveConfirmedReads()
     }
 
     mutating func handleHeartbeatReply(_ reply: HeartbeatReply, from sender: NodeID) {
@@ -114,9 +116,9 @@ extension Raft {
         guard let sent = leadership?.stamp, reply.stamp <= sent else { return }
         leadership?.peers[position].lastContact = now
         leadership?.peers[position].acknowledge(reply.stamp)
-        if let statement = reply.borrower { leadership?.peers[position].lending.heard(statement, at: now) }
-        leadership?.peers[position].heard(matched: reply.matched)
-        noteMatch(reply.matched, of: position, byAppend: false)
-        serveWaitingReads()
+        if let report = reply.borrower { leadership?.peers[position].loans.handleReport(report, at: now) }
+        leadership?.peers[position].detectRestart(matched: reply.matched)
+        recordMatch(reply.matched, of: position, byAppend: false)
+        serveConfirmedReads()
     }
 }

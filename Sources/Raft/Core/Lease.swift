@@ -28,40 +28,43 @@ extension Raft {
             return longLeaseEnd.map { Lease(term: term, validUntil: $0, claimableFrom: leadership.claimableFrom) }
         }
         var lease = Lease(
-            term: term, validUntil: acknowledged.sentAt + timing.lease, claimableFrom: leadership.claimableFrom)
+            term: term, validUntil: acknowledged.sentAt + timing.leaseDuration, claimableFrom: leadership.claimableFrom)
         if let end = longLeaseEnd { lease.validUntil = max(lease.validUntil, end) }
         return lease
     }
 
     var contactAge: LeaderContactAge {
-        var age = LeaderContactAge(term: contact.term, age: now - contact.at, newest: newestLed, memory: now - startedAt)
-        if let promise = livingPromise { (age.promised, age.promisedFor) = (promise.term, promise.until - now) }
+        var age = LeaderContactAge(
+            term: contact.term, age: now - contact.at, newestLeaderTerm: newestLeaderTerm, uptime: now - startedAt)
+        if let promise = activePromise {
+            (age.promisedTerm, age.promiseRemaining) = (promise.term, promise.until - now)
+        }
         return age
     }
 
-    mutating func noteContact(with leader: NodeID) {
+    mutating func recordContact(with leader: NodeID) {
         contact = LeaderContact(leader: leader, term: term, at: now)
-        forgetOldPromise()
-        newestLed = max(newestLed, term)
-        electionDeadline = drawElectionDeadline()
+        clearExpiredPromise()
+        newestLeaderTerm = max(newestLeaderTerm, term)
+        electionDeadline = randomElectionDeadline()
     }
 
     /// Returns whether `request` must be rejected because a leader is, or may be, alive and holding a lease.
-    func hearsLeader(knowing request: VoteRequest) -> Bool {
+    func mayHaveLiveLeader(given request: VoteRequest) -> Bool {
         if leadership != nil { return true }
         let released = max(releasedThrough, request.releasedThrough)
-        if let promise = livingPromise, promise.term > released, !contact.isGone { return true }
-        guard now - contact.at < timing.leaseGuard else { return false }
+        if let promise = activePromise, promise.term > released, !contact.isGone { return true }
+        guard now - contact.at < timing.leaseWaitTime else { return false }
         guard let term = contact.term else { return true }
         return !contact.isGone && term > released
     }
 
     /// Returns the latest end of any lease that a voter's last leader contact may have supported, or nil if that lease
     /// was released.
-    func leaseFree(after contact: LeaderContactAge) -> Instant? {
-        let promise = contact.promised > releasedThrough ? now + contact.promisedFor : nil
+    func leaseEnd(after contact: LeaderContactAge) -> Instant? {
+        let promise = contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil
         if let term = contact.term, term <= releasedThrough { return promise }
-        return max(now + (timing.leaseGuard - contact.age), promise ?? .zero)
+        return max(now + (timing.leaseWaitTime - contact.age), promise ?? .zero)
     }
 
     mutating func handleLeaseReleased(_ released: LeaseReleased, from sender: NodeID) {

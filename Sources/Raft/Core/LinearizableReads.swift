@@ -4,7 +4,7 @@ import Posix
 struct UnconfirmedRead: Hashable, Sendable {
     var id: ReadID
     /// The node that requested the read, or nil for a local read.
-    var asker: NodeID?
+    var requester: NodeID?
     /// The first heartbeat round after the request. Once a majority acknowledges this round or a later one, this node
     /// was provably still the leader when the read arrived.
     var round: UInt64
@@ -33,44 +33,46 @@ extension Raft {
         }
     }
 
-    private mutating func read(_ id: ReadID, for asker: NodeID?) {
-        guard let round = leadership?.stamp.round, let waiting = leadership?.waitingReads.count else {
-            return fail(id, for: asker, .notLeader(leader: leader))
+    private mutating func read(_ id: ReadID, for requester: NodeID?) {
+        guard let round = leadership?.stamp.round, let pendingCount = leadership?.unconfirmedReads.count else {
+            return fail(id, for: requester, .notLeader(leader: leader))
         }
-        guard waiting < limits.pendingReads else { return fail(id, for: asker, .overloaded) }
-        leadership?.waitingReads.append(UnconfirmedRead(id: id, asker: asker, round: round + 1))
-        if !readsAreLeased { leadership?.heartbeatWanted = true }
-        serveWaitingReads()
+        guard pendingCount < limits.maxPendingReads else { return fail(id, for: requester, .overloaded) }
+        leadership?.unconfirmedReads.append(UnconfirmedRead(id: id, requester: requester, round: round + 1))
+        if !canServeLeaseReads { leadership?.needsHeartbeat = true }
+        serveConfirmedReads()
     }
 
-    private var readsAreLeased: Bool { lease?.isHeld(at: now) == true }
+    private var canServeLeaseReads: Bool { lease?.isHeld(at: now) == true }
 
     /// Serves the reads for which leadership is confirmed. None is served before the term's first entry is committed,
     /// because until then the leader does not know the true commit index (etcd#7331).
-    mutating func serveWaitingReads() {
-        guard let leadership, !leadership.waitingReads.isEmpty, commit >= leadership.firstOfTerm else { return }
+    mutating func serveConfirmedReads() {
+        guard let leadership, !leadership.unconfirmedReads.isEmpty, commit >= leadership.firstIndexOfTerm else {
+            return
+        }
         let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id) } ?? .never
-        let isLeased = readsAreLeased
-        let confirmed = leadership.waitingReads.prefix { isLeased || $0.round <= acknowledged.round }
-        self.leadership?.waitingReads.removeFirst(confirmed.count)
+        let isLeased = canServeLeaseReads
+        let confirmed = leadership.unconfirmedReads.prefix { isLeased || $0.round <= acknowledged.round }
+        self.leadership?.unconfirmedReads.removeFirst(confirmed.count)
         for read in confirmed {
-            if let asker = read.asker {
-                send(.readReply(ReadReply(id: read.id, outcome: .index(commit))), to: asker)
-                noteWaiting(at: asker, for: commit)
+            if let requester = read.requester {
+                send(.readReply(ReadReply(id: read.id, outcome: .index(commit))), to: requester)
+                recordCommitWaiter(at: requester, for: commit)
             } else {
                 serve(read.id, whenApplied: commit)
             }
         }
     }
 
-    mutating func failWaitingReads(_ leadership: LeaderState, leader: NodeID?) {
-        for read in leadership.waitingReads { fail(read.id, for: read.asker, .notLeader(leader: leader)) }
+    mutating func failUnconfirmedReads(_ leadership: LeaderState, leader: NodeID?) {
+        for read in leadership.unconfirmedReads { fail(read.id, for: read.requester, .notLeader(leader: leader)) }
     }
 
     private mutating func serve(_ id: ReadID, whenApplied index: LogIndex) {
         if applied >= index {
             output.servedReads.append(ServedRead(id: id, index: index))
-        } else if readsAwaitingApply.count < limits.pendingReads {
+        } else if readsAwaitingApply.count < limits.maxPendingReads {
             readsAwaitingApply.append(ServedRead(id: id, index: index))
         } else {
             fail(id, for: nil, .overloaded)
@@ -82,9 +84,9 @@ extension Raft {
         readsAwaitingApply.removeAll { $0.index <= applied }
     }
 
-    private mutating func fail(_ id: ReadID, for asker: NodeID?, _ reason: ReadFailure) {
-        if let asker {
-            send(.readReply(ReadReply(id: id, outcome: .refused(reason))), to: asker)
+    private mutating func fail(_ id: ReadID, for requester: NodeID?, _ reason: ReadFailure) {
+        if let requester {
+            send(.readReply(ReadReply(id: id, outcome: .refused(reason))), to: requester)
         } else {
             output.failedReads.append(FailedRead(id: id, reason: reason))
         }

@@ -18,7 +18,7 @@ struct RaftLog: Hashable, Sendable {
     /// with the snapshot.
     init(recovered: RecoveredState) {
         snapshot = recovered.snapshot
-        memberships = [MembershipRecord(index: .zero, membership: recovered.foundingMembership)]
+        memberships = [MembershipRecord(index: .zero, membership: recovered.initialMembership)]
         if let snapshot = recovered.snapshot {
             base = snapshot.position
             memberships = [MembershipRecord(index: snapshot.index, membership: snapshot.membership)]
@@ -55,18 +55,18 @@ struct RaftLog: Hashable, Sendable {
         return entry(at: index)?.term
     }
 
-    func holds(_ position: LogPosition) -> Bool { term(at: position.index) == position.term }
+    func contains(_ position: LogPosition) -> Bool { term(at: position.index) == position.term }
 
     /// Returns the entries starting at `first`, limited to `count` entries and `size` bytes. The first entry is
     /// returned even if it exceeds `size`.
-    func entries(from first: LogIndex, count: Int, weight: Int) -> [LogEntry] {
+    func entries(from first: LogIndex, count: Int, size: Int) -> [LogEntry] {
         guard first > base.index && first <= last.index else { return [] }
         let start = offset(of: first)
         var end = start
         var total = 0
         while end < entries.count && end - start < count {
-            total += entries[end].weight
-            if total > weight && end > start { break }
+            total += entries[end].size
+            if total > size && end > start { break }
             end += 1
         }
         return Array(entries[start..<end])
@@ -91,7 +91,7 @@ struct RaftLog: Hashable, Sendable {
     }
 
     /// Returns whether `node` is a voter in the membership at `index` or in any later membership in the log.
-    func givesVote(to node: NodeID, from index: LogIndex) -> Bool {
+    func includesVoter(id node: NodeID, since index: LogIndex) -> Bool {
         memberships.indices.contains { position in
             let isLast = position == memberships.count - 1
             guard isLast || memberships[position + 1].index > index else { return false }
@@ -128,11 +128,11 @@ struct RaftLog: Hashable, Sendable {
         self.snapshot = snapshot
         let through = LogIndex(snapshot.index.number - min(snapshot.index.number, retained))
         guard through > base.index, let term = term(at: through) else { return }
-        let held = membership(at: through)
+        let baseMembership = membership(at: through)
         entries.removeSubrange(...offset(of: through))
         base = LogPosition(term: term, index: through)
         memberships.removeAll { $0.index <= through }
-        memberships.insert(MembershipRecord(index: through, membership: held), at: 0)
+        memberships.insert(MembershipRecord(index: through, membership: baseMembership), at: 0)
     }
 
     private func offset(of index: LogIndex) -> Int { Int(index.number - base.index.number) - 1 }
@@ -142,11 +142,11 @@ extension LogEntry {
     package var position: LogPosition { LogPosition(term: term, index: index) }
 
     /// The number of bytes that this entry counts for against size limits, including an allowance for framing.
-    var weight: Int {
+    var size: Int {
         switch payload {
         case .noop: 64
         case .command(_, let bytes): 64 + bytes.count
-        case .membership(let membership): 64 + 8 * membership.everyone.count
+        case .membership(let membership): 64 + 8 * membership.allMembers.count
         }
     }
 }

@@ -47,12 +47,12 @@ package struct HardState: Hashable, Sendable {
     package var vote: NodeID?
     /// The term whose leader was promised a long lease that may still be valid (see `LongLeasePromise`), or zero if
     /// there is none.
-    package var promised: Term
+    package var promisedTerm: Term
 
-    package init(term: Term = .zero, vote: NodeID? = nil, promised: Term = .zero) {
+    package init(term: Term = .zero, vote: NodeID? = nil, promisedTerm: Term = .zero) {
         self.term = term
         self.vote = vote
-        self.promised = promised
+        self.promisedTerm = promisedTerm
     }
 }
 

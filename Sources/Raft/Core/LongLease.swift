@@ -18,15 +18,15 @@ struct LongLeasePromise: Hashable, Sendable {
 /// process stopped.
 package struct RaftResumeState: Equatable, Sendable {
     package struct LeaderResumeState: Equatable, Sendable {
-        package var heartbeats: UInt64
+        package var heartbeatRound: UInt64
         package var claimableFrom: Instant
-        package var longLease: Instant
+        package var longLeaseSentAt: Instant
         package var granted: [NodeID]
 
-        package init(heartbeats: UInt64, claimableFrom: Instant, longLease: Instant, granted: [NodeID]) {
-            self.heartbeats = heartbeats
+        package init(heartbeatRound: UInt64, claimableFrom: Instant, longLeaseSentAt: Instant, granted: [NodeID]) {
+            self.heartbeatRound = heartbeatRound
             self.claimableFrom = claimableFrom
-            self.longLease = longLease
+            self.longLeaseSentAt = longLeaseSentAt
             self.granted = granted
         }
     }
@@ -37,25 +37,26 @@ package struct RaftResumeState: Equatable, Sendable {
     package var commit: LogIndex
     package var releasedThrough: Term
     /// The state needed to remain leader, or nil if the node was not the leader or had no long lease.
-    package var leading: LeaderResumeState?
+    package var leaderState: LeaderResumeState?
     /// The random ID by which lenders identify the old process. The new process adopts it.
     package var boot: UInt64
     /// The newest heartbeat of the term that the old process replied to.
-    package var answered: HeartbeatStamp
+    package var lastHeartbeat: HeartbeatStamp
     package var borrowed: BorrowedResources?
 
     package init(
-        term: Term, last: LogPosition, commit: LogIndex, releasedThrough: Term, leading: LeaderResumeState?, boot: UInt64,
-        answered: HeartbeatStamp, borrowed: BorrowedResources?
+        term: Term, last: LogPosition, commit: LogIndex, releasedThrough: Term, leaderState: LeaderResumeState?,
+        boot: UInt64,
+        lastHeartbeat: HeartbeatStamp, borrowed: BorrowedResources?
     ) {
         self.boot = boot
-        self.answered = answered
+        self.lastHeartbeat = lastHeartbeat
         self.borrowed = borrowed
         self.term = term
         self.last = last
         self.commit = commit
         self.releasedThrough = releasedThrough
-        self.leading = leading
+        self.leaderState = leaderState
     }
 }
 
@@ -71,58 +72,59 @@ package struct RaftResumeState: Equatable, Sendable {
 /// its peers.
 extension Raft {
     /// Asks the voters for a long lease. `status.longLeaseEnd` is set once a majority has promised it.
-    package mutating func prepareToPause(at now: Instant) {
+    package mutating func requestLongLease(at now: Instant) {
         advanceClock(to: now)
         guard let leadership, leadership.handover == nil, now >= leadership.claimableFrom else { return }
         self.leadership?.longLease = LongLease(sentAt: self.now)
-        let wish = RaftMessage.leaseWish(LongLeaseRequest(term: term, sentAt: self.now))
-        for peer in leadership.peers where peer.departure == nil { send(wish, to: peer.id) }
+        let request = RaftMessage.longLeaseRequest(LongLeaseRequest(term: term, sentAt: self.now))
+        for peer in leadership.peers where peer.removal == nil { send(request, to: peer.id) }
     }
 
     /// The end of the long lease, or nil unless a majority has promised it.
     var longLeaseEnd: Instant? {
-        guard let wish = leadership?.longLease, leadership?.leaseSurrendered == false else { return nil }
-        guard membership.hasMajority(where: { $0 == id || wish.granted.contains($0) }) else { return nil }
-        return wish.sentAt + timing.pause
+        guard let request = leadership?.longLease, leadership?.leaseSurrendered == false else { return nil }
+        guard membership.hasMajority(where: { $0 == id || request.granted.contains($0) }) else { return nil }
+        return request.sentAt + timing.longLeaseDuration
     }
 
     /// The state from which the node's next process resumes, or nil while any write is not durable yet. After handing
     /// it over, this process must not use the core again.
-    package var continuation: RaftResumeState? {
+    package var resumeState: RaftResumeState? {
         guard writes.durable == log.last.index, writes.isDurable(hardState) else { return nil }
-        var continuation = RaftResumeState(
-            term: term, last: log.last, commit: commit, releasedThrough: releasedThrough, leading: nil, boot: boot,
-            answered: following.answered, borrowed: borrowed)
-        if let leadership, let wish = leadership.longLease, longLeaseEnd != nil, leadership.handover == nil {
-            continuation.leading = RaftResumeState.LeaderResumeState(
-                heartbeats: leadership.stamp.round, claimableFrom: leadership.claimableFrom, longLease: wish.sentAt,
-                granted: wish.granted.sorted())
+        var resumeState = RaftResumeState(
+            term: term, last: log.last, commit: commit, releasedThrough: releasedThrough, leaderState: nil, boot: boot,
+            lastHeartbeat: following.lastHeartbeat, borrowed: borrowed)
+        if let leadership, let request = leadership.longLease, longLeaseEnd != nil, leadership.handover == nil {
+            resumeState.leaderState = RaftResumeState.LeaderResumeState(
+                heartbeatRound: leadership.stamp.round, claimableFrom: leadership.claimableFrom,
+                longLeaseSentAt: request.sentAt,
+                granted: request.granted.sorted())
         }
-        return continuation
+        return resumeState
     }
 
     /// Resumes from the previous process's state if the log on disk matches it. Otherwise the node starts normally.
-    mutating func resume(_ continuation: RaftResumeState) {
-        guard term == continuation.term, log.last == continuation.last, continuation.commit <= log.last.index else {
+    mutating func resume(_ resumeState: RaftResumeState) {
+        guard term == resumeState.term, log.last == resumeState.last, resumeState.commit <= log.last.index else {
             return
         }
-        commit = max(commit, continuation.commit)
+        commit = max(commit, resumeState.commit)
         following = FollowerState(matched: commit)
-        releasedThrough = continuation.releasedThrough
-        boot = continuation.boot
+        releasedThrough = resumeState.releasedThrough
+        boot = resumeState.boot
         // A grant that was still in flight must not replace a newer one that the old process had accepted.
-        following.answered = continuation.answered
-        borrowed = continuation.borrowed
-        guard let leading = continuation.leading else { return }
+        following.lastHeartbeat = resumeState.lastHeartbeat
+        borrowed = resumeState.borrowed
+        guard let leaderState = resumeState.leaderState else { return }
         leader = id
         var leadership = LeaderState(
-            log: log, commit: commit, self: id, claimableFrom: leading.claimableFrom, formerLeader: nil,
+            log: log, commit: commit, self: id, claimableFrom: leaderState.claimableFrom, formerLeader: nil,
             now: now)
         // The old process may have issued grants right until it stopped.
-        leadership.inheritedFrom = now
-        leadership.isContinued = true
-        leadership.stamp = HeartbeatStamp(round: leading.heartbeats, sentAt: .zero)
-        leadership.longLease = LongLease(sentAt: leading.longLease, granted: Set(leading.granted))
+        leadership.lastInheritedGrantAt = now
+        leadership.isResumed = true
+        leadership.stamp = HeartbeatStamp(round: leaderState.heartbeatRound, sentAt: .zero)
+        leadership.longLease = LongLease(sentAt: leaderState.longLeaseSentAt, granted: Set(leaderState.granted))
         self.leadership = leadership
         // Replicating a no-op establishes each follower's match index, as it does after an election.
         appendAsLeader(.noop)
@@ -130,34 +132,34 @@ extension Raft {
 
     // MARK: Voter side
 
-    var livingPromise: LongLeasePromise? { promise.flatMap { now < $0.until ? $0 : nil } }
+    var activePromise: LongLeasePromise? { promise.flatMap { now < $0.until ? $0 : nil } }
 
-    mutating func handleLeaseWish(_ wish: LongLeaseRequest, from sender: NodeID) {
-        guard accepts(leaderOf: wish.term, sender) else { return }
-        promise = LongLeasePromise(term: term, until: now + timing.pauseGuard)
-        hardState.promised = term
-        electionDeadline = drawElectionDeadline()
-        following.owedGrant = wish.sentAt
-        sendOwedGrant()
+    mutating func handleLongLeaseRequest(_ request: LongLeaseRequest, from sender: NodeID) {
+        guard accepts(leaderOf: request.term, sender) else { return }
+        promise = LongLeasePromise(term: term, until: now + timing.longLeaseWaitTime)
+        hardState.promisedTerm = term
+        electionDeadline = randomElectionDeadline()
+        following.pendingLongLeaseGrant = request.sentAt
+        sendPendingLongLeaseGrant()
     }
 
-    mutating func sendOwedGrant() {
+    mutating func sendPendingLongLeaseGrant() {
         // A promise can be cleared and made again, so the durable hard state may equal the current one while a
         // different one is still being written. Wait for all pending writes.
-        guard let sentAt = following.owedGrant, let leader, writes.isDurable(hardState) else { return }
-        following.owedGrant = nil
-        send(.leaseGrant(LongLeaseGrant(term: term, sentAt: sentAt)), to: leader)
+        guard let sentAt = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else { return }
+        following.pendingLongLeaseGrant = nil
+        send(.longLeaseGrant(LongLeaseGrant(term: term, sentAt: sentAt)), to: leader)
     }
 
-    mutating func handleLeaseGrant(_ grant: LongLeaseGrant, from sender: NodeID) {
+    mutating func handleLongLeaseGrant(_ grant: LongLeaseGrant, from sender: NodeID) {
         guard grant.term == term, leadership?.longLease?.sentAt == grant.sentAt else { return }
         leadership?.longLease?.granted.insert(sender)
     }
 
     /// Removes an expired long-lease promise from the hard state, so that a restart does not wait for it again.
-    mutating func forgetOldPromise() {
-        guard hardState.promised > .zero, livingPromise == nil else { return }
+    mutating func clearExpiredPromise() {
+        guard hardState.promisedTerm > .zero, activePromise == nil else { return }
         promise = nil
-        hardState.promised = .zero
+        hardState.promisedTerm = .zero
     }
 }

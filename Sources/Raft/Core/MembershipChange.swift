@@ -8,15 +8,15 @@ extension Raft {
     ) throws(MembershipChangeError) {
         advanceClock(to: now)
         guard leadership != nil else { throw .notLeader(leader: leader) }
-        guard membershipIsSettled else { throw .changeUnderWay }
+        guard canChangeMembership else { throw .changeInProgress }
         append(try membership(after: change))
     }
 
     /// Whether a membership change may start. Only one runs at a time, and none starts before the first commit of this
     /// term, because it could overlap a change of an earlier leader (see the raft-dev thread on the bug in
     /// single-server membership changes).
-    private var membershipIsSettled: Bool {
-        guard let leadership, leadership.handover == nil, commit >= leadership.firstOfTerm else { return false }
+    private var canChangeMembership: Bool {
+        guard let leadership, leadership.handover == nil, commit >= leadership.firstIndexOfTerm else { return false }
         return !membership.isJoint && log.membershipIndex <= commit
     }
 
@@ -24,10 +24,10 @@ extension Raft {
         var new = membership
         switch change {
         case .addLearner(let node):
-            try checkRoom(for: node)
+            try checkCanAdd(for: node)
             new.learners = (new.learners + [node]).sorted()
         case .addVoter(let node):
-            try checkRoom(for: node)
+            try checkCanAdd(for: node)
             new.joining = (new.joining + [node]).sorted()
         case .promote(let node):
             guard membership.contains(node), !membership.isVoter(node) else { throw .notMember }
@@ -42,9 +42,9 @@ extension Raft {
         return new
     }
 
-    private func checkRoom(for node: NodeID) throws(MembershipChangeError) {
+    private func checkCanAdd(for node: NodeID) throws(MembershipChangeError) {
         if membership.contains(node) { throw .alreadyMember }
-        if membership.everyone.count >= limits.members { throw .tooManyMembers }
+        if membership.allMembers.count >= limits.maxMembers { throw .tooManyMembers }
     }
 
     private func membership(promoting node: NodeID) -> Membership {
@@ -58,22 +58,22 @@ extension Raft {
     /// includes it will not stall.
     private func hasCaughtUp(_ node: NodeID) -> Bool {
         guard let peer = leadership?.progress(of: node), peer.matched > .zero else { return false }
-        let isNear = peer.matched.number + UInt64(limits.messageEntries) >= commit.number
-        return isNear && now - peer.lastContact <= timing.electionMinimum
+        let isNear = peer.matched.number + UInt64(limits.maxEntriesPerAppend) >= commit.number
+        return isNear && now - peer.lastContact <= timing.minElectionTimeout
     }
 
     /// Takes the next step once the current membership is committed. It leaves a joint configuration, even one that an
     /// earlier leader entered, steps down if this leader is no longer a voter, or promotes a joining member that has
     /// caught up.
     mutating func continueMembershipChange() {
-        guard let leadership, commit >= leadership.firstOfTerm, log.membershipIndex <= commit else { return }
+        guard let leadership, commit >= leadership.firstIndexOfTerm, log.membershipIndex <= commit else { return }
         if membership.isJoint {
             var new = membership
             new.outgoingVoters = []
             append(new)
         } else if !membership.isVoter(id) {
             stepDown(at: now)
-        } else if membershipIsSettled, let node = membership.joining.first(where: hasCaughtUp) {
+        } else if canChangeMembership, let node = membership.joining.first(where: hasCaughtUp) {
             append(membership(promoting: node))
         }
     }
@@ -81,14 +81,14 @@ extension Raft {
     private mutating func append(_ membership: Membership) {
         appendAsLeader(.membership(membership))
         let known = leadership?.peers ?? []
-        var peers = membership.everyone.filter { $0 != id }.map { node in
+        var peers = membership.allMembers.filter { $0 != id }.map { node in
             var peer = known.first { $0.id == node } ?? ReplicationProgress(id: node, next: log.last.index.next)
-            peer.departure = nil
+            peer.removal = nil
             return peer
         }
         for var peer in known where !membership.contains(peer.id) {
-            let end = now + timing.electionMaximum * Self.farewells
-            peer.departure = peer.departure ?? ReplicationProgress.PendingRemoval(through: log.last.index, at: end)
+            let end = now + timing.maxElectionTimeout * Self.removalNoticeTimeouts
+            peer.removal = peer.removal ?? ReplicationProgress.PendingRemoval(through: log.last.index, at: end)
             peers.append(peer)
         }
         leadership?.peers = peers
@@ -96,13 +96,13 @@ extension Raft {
 
     /// The number of election timeouts for which the leader keeps contacting a removed node, so that the node learns of
     /// its removal and can stop.
-    private static var farewells: UInt64 { 4 }
+    private static var removalNoticeTimeouts: UInt64 { 4 }
 
-    mutating func dismissDeparted() {
+    mutating func dropRemovedPeers() {
         let now = self.now
         // Keep tracking a removed node as long as it may still be using resources that were lent to it.
         leadership?.peers.removeAll { peer in
-            peer.departure.map { $0.at <= now && !peer.lending.isActive } ?? false
+            peer.removal.map { $0.at <= now && !peer.loans.isActive } ?? false
         }
     }
 }

@@ -2,10 +2,10 @@
 /// it. A bogus number would be permanent, because an adopted value is persisted and all later values count up from it.
 struct PlausibilityCheck: Hashable, Sendable {
     /// The number of elections that this node may have missed. At one election every 25 ms, they would take 800 years.
-    static let terms: UInt64 = 1 << 40
+    static let maxTermJump: UInt64 = 1 << 40
     /// The number of log entries that this node may have missed. At 100,000 entries per second, they would take 80
     /// years.
-    static let entries: UInt64 = 1 << 48
+    static let maxIndexJump: UInt64 = 1 << 48
 
     /// The implausibly high term that each peer has claimed.
     fileprivate(set) var claims: [NodeID: Term] = [:]
@@ -13,18 +13,18 @@ struct PlausibilityCheck: Hashable, Sendable {
 
 extension Raft {
     /// The peers whose messages are ignored, with the implausibly high terms that they claim.
-    package var disbelieved: [NodeID: Term] { plausibility.claims }
+    package var implausibleTerms: [NodeID: Term] { plausibility.claims }
 
     /// Returns whether `message` should be processed at all. An implausibly high term is accepted only if a majority of
     /// the voters claims one, or if this node is joining and knows no voters yet.
-    mutating func believes(_ message: RaftMessage, from sender: NodeID) -> Bool {
+    mutating func trusts(_ message: RaftMessage, from sender: NodeID) -> Bool {
         guard isPlausible(message.highestIndex) else { return false }
-        let limit = Term(term.number + PlausibilityCheck.terms)
+        let limit = Term(term.number + PlausibilityCheck.maxTermJump)
         guard let claimed = message.highestTerm, claimed > limit else {
             plausibility.claims[sender] = nil
             return true
         }
-        guard claimed.number < RaftCodingLimits.largestTerm else { return false }
+        guard claimed.number < RaftCodingLimits.maxTerm else { return false }
         if membership.voters.isEmpty { return true }
         plausibility.claims[sender] = claimed
         let claims = plausibility.claims
@@ -33,9 +33,11 @@ extension Raft {
         return true
     }
 
-    func isPlausible(_ index: LogIndex) -> Bool { index.number <= log.last.index.number + PlausibilityCheck.entries }
+    func isPlausible(_ index: LogIndex) -> Bool {
+        index.number <= log.last.index.number + PlausibilityCheck.maxIndexJump
+    }
 
-    func isPlausible(_ term: Term) -> Bool { term.number <= self.term.number + PlausibilityCheck.terms }
+    func isPlausible(_ term: Term) -> Bool { term.number <= self.term.number + PlausibilityCheck.maxTermJump }
 }
 
 extension RaftMessage {
@@ -43,7 +45,8 @@ extension RaftMessage {
         switch self {
         case .preVoteRequest(let request), .voteRequest(let request): max(request.term, request.releasedThrough)
         case .heartbeat, .heartbeatReply, .appendRequest, .appendReply, .snapshotChunk, .snapshotReply, .preVoteReply,
-            .voteReply, .newerTerm, .leaseReleased, .campaignNow, .leaseWish, .leaseGrant, .proposal, .proposalRefused,
+            .voteReply, .newerTerm, .leaseReleased, .timeoutNow, .longLeaseRequest, .longLeaseGrant, .proposal,
+            .proposalRefused,
             .readRequest, .readReply:
             adoptedTerm
         }
@@ -59,7 +62,7 @@ extension RaftMessage {
         case .readReply(let reply):
             if case .index(let index) = reply.outcome { index } else { .zero }
         case .heartbeatReply, .appendReply, .snapshotReply, .preVoteReply, .voteReply, .newerTerm, .leaseReleased,
-            .campaignNow, .leaseWish, .leaseGrant, .proposal, .proposalRefused, .readRequest:
+            .timeoutNow, .longLeaseRequest, .longLeaseGrant, .proposal, .proposalRefused, .readRequest:
             .zero
         }
     }
@@ -80,9 +83,9 @@ extension RaftMessage {
         case .snapshotReply(let reply): reply.term
         case .newerTerm(let notice): notice.term
         case .leaseReleased(let released): released.term
-        case .campaignNow(let order): order.term
-        case .leaseWish(let wish): wish.term
-        case .leaseGrant(let grant): grant.term
+        case .timeoutNow(let order): order.term
+        case .longLeaseRequest(let wish): wish.term
+        case .longLeaseGrant(let grant): grant.term
         }
     }
 }

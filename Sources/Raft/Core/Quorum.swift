@@ -5,7 +5,7 @@ extension Membership {
 
     package func isVoter(_ node: NodeID) -> Bool { voters.contains(node) || outgoingVoters.contains(node) }
 
-    package func contains(_ node: NodeID) -> Bool { everyone.contains(node) }
+    package func contains(_ node: NodeID) -> Bool { allMembers.contains(node) }
 
     /// The sorted IDs of all voters, including outgoing ones.
     package var allVoters: [NodeID] {
@@ -13,7 +13,7 @@ extension Membership {
     }
 
     /// The sorted IDs of all nodes that receive the log, whether or not they vote.
-    package var everyone: [NodeID] { Set(voters).union(outgoingVoters).union(learners).union(joining).sorted() }
+    package var allMembers: [NodeID] { Set(voters).union(outgoingVoters).union(learners).union(joining).sorted() }
 
     /// Returns whether `agrees` holds for a quorum. A membership without voters never has one.
     package func hasMajority(where agrees: (NodeID) -> Bool) -> Bool {
@@ -31,10 +31,10 @@ extension Membership {
                 // for a heartbeat.
                 for (count, node) in nodes.enumerated() {
                     values.initializeElement(at: count, to: value(node))
-                    var place = count
-                    while place > 0, values[place - 1] < values[place] {
-                        values.swapAt(place - 1, place)
-                        place -= 1
+                    var slot = count
+                    while slot > 0, values[slot - 1] < values[slot] {
+                        values.swapAt(slot - 1, slot)
+                        slot -= 1
                     }
                 }
                 return values[nodes.count / 2]

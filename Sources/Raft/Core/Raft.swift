@@ -22,7 +22,7 @@ package struct Raft: Hashable, Sendable {
     /// indexes in the middle never decrease.
     package internal(set) var commit: LogIndex
     /// The highest index that `ready()` has returned to be applied.
-    var handedOut: LogIndex
+    var applying: LogIndex
     package internal(set) var applied: LogIndex
 
     /// The known leader of the current term. It is this node's ID if and only if `leadership` is set.
@@ -39,13 +39,13 @@ package struct Raft: Hashable, Sendable {
     var releasedThrough = Term.zero
     var promise: LongLeasePromise?
     /// The nodes that should become leader only if no other voter can.
-    var spared: Set<NodeID> = []
+    var deprioritized: Set<NodeID> = []
     /// The newest term in which this node was leader or heard from one since it started.
-    var newestLed = Term.zero
+    var newestLeaderTerm = Term.zero
     let startedAt: Instant
     var borrowed: BorrowedResources?
     /// The host's borrowing preferences, or nil until the host takes part in lending.
-    var wish: BorrowerRequest?
+    var borrowerRequest: BorrowerRequest?
     /// The random ID by which lenders identify this process. A replacement process adopts it and so keeps the grants.
     var boot: UInt64
     /// The last index of the log that was recovered at startup, whether committed or not.
@@ -56,7 +56,7 @@ package struct Raft: Hashable, Sendable {
 
     var plausibility = PlausibilityCheck()
     /// The disk space that remains for the log after the writes in flight, or `Int.max` while space is plentiful.
-    package var room = Int.max
+    package var freeLogBytes = Int.max
     /// Whether the host uses the lease for anything but reads. If not, a single-node cluster runs no periodic heartbeat
     /// rounds, and each read starts its own.
     package var hostNeedsLease = true
@@ -65,7 +65,8 @@ package struct Raft: Hashable, Sendable {
 
     /// - Parameter resumeState: The state of the process that this one replaces, or nil for a normal start.
     package init(
-        _ settings: RaftSettings, recovered: RecoveredState, continuing continuation: RaftResumeState? = nil, at now: Instant
+        _ settings: RaftSettings, recovered: RecoveredState, resuming resumeState: RaftResumeState? = nil,
+        at now: Instant
     ) {
         self.settings = settings
         random = RandomSource(seed: settings.seed)
@@ -79,16 +80,16 @@ package struct Raft: Hashable, Sendable {
         let recoveredEnd = log.last
         recoveredThrough = recoveredEnd.index
         startedAt = now
-        handedOut = log.base.index
+        applying = log.base.index
         applied = log.base.index
         following = FollowerState(matched: commit)
         contact = LeaderContact(leader: nil, term: nil, at: now)
         electionDeadline = now
-        if hardState.promised > .zero {
-            promise = LongLeasePromise(term: hardState.promised, until: now + settings.timing.pauseGuard)
+        if hardState.promisedTerm > .zero {
+            promise = LongLeasePromise(term: hardState.promisedTerm, until: now + settings.timing.longLeaseWaitTime)
         }
-        electionDeadline = drawElectionDeadline()
-        if let continuation { resume(continuation) }
+        electionDeadline = randomElectionDeadline()
+        if let resumeState { resume(resumeState) }
         replayTarget = recorded == nil ? recoveredEnd : commitPosition
     }
 
@@ -112,7 +113,7 @@ package struct Raft: Hashable, Sendable {
     }
 
     package var nextDeadline: Instant {
-        if handedOut < commit { return now }
+        if applying < commit { return now }
         if let leadership {
             let deadline = leadership.nextDeadline(now: now, commit: commit, last: log.last.index)
             return leadership.peers.isEmpty && !hostNeedsLease ? deadline : min(deadline, leadership.heartbeatDue)
@@ -124,7 +125,7 @@ package struct Raft: Hashable, Sendable {
     /// Processes a message from another node. The caller is responsible for authenticating `sender`.
     package mutating func step(_ message: RaftMessage, from sender: NodeID, at now: Instant) {
         advanceClock(to: now)
-        guard sender != id, believes(message, from: sender) else { return }
+        guard sender != id, trusts(message, from: sender) else { return }
         if let term = message.adoptedTerm, term > self.term { becomeFollower(in: term, of: nil) }
         switch message {
         case .preVoteRequest(let request): handlePreVoteRequest(request, from: sender)
@@ -139,9 +140,9 @@ package struct Raft: Hashable, Sendable {
         case .snapshotReply(let reply): handleSnapshotReply(reply, from: sender)
         case .newerTerm: break
         case .leaseReleased(let released): handleLeaseReleased(released, from: sender)
-        case .campaignNow(let order): handleCampaignNow(order, from: sender)
-        case .leaseWish(let wish): handleLeaseWish(wish, from: sender)
-        case .leaseGrant(let grant): handleLeaseGrant(grant, from: sender)
+        case .timeoutNow(let order): handleTimeoutNow(order, from: sender)
+        case .longLeaseRequest(let wish): handleLongLeaseRequest(wish, from: sender)
+        case .longLeaseGrant(let grant): handleLongLeaseGrant(grant, from: sender)
         case .proposal(let proposal): handleForwardedProposal(proposal, from: sender)
         case .proposalRefused(let refusal): fail(refusal.id, refusal.reason)
         case .readRequest(let request): handleReadRequest(request, from: sender)
@@ -164,31 +165,31 @@ package struct Raft: Hashable, Sendable {
     package mutating func persisted(_ ticket: WriteTicket.ID, at now: Instant) {
         advanceClock(to: now)
         writes.finished(through: ticket)
-        sendOwedVote()
-        sendOwedGrant()
-        countOwnVote()
+        sendPendingVote()
+        sendPendingLongLeaseGrant()
+        countLocalVote()
         advanceCommit()
     }
 
     /// Reports that the state machine has applied all entries up to `index`.
     package mutating func applied(through index: LogIndex, at now: Instant) {
         advanceClock(to: now)
-        applied = max(applied, min(index, handedOut))
+        applied = max(applied, min(index, applying))
         serveAppliedReads()
     }
 
     /// Returns the work that has accumulated since the previous call.
     package mutating func ready() -> Ready {
         if leadership != nil {
-            sendWantedHeartbeats()
+            sendHeartbeatsIfNeeded()
             sendAppends()
         } else {
             acknowledgeAppends()
         }
         output.write = writes.nextTicket(hardState: hardState, log: log, commit: unrecordedCommit)
-        let through = min(commit, LogIndex(handedOut.number + UInt64(limits.appliesPerReady)))
-        output.committed = Array(log.entries(handedOut.next, through: through))
-        handedOut = through
+        let through = min(commit, LogIndex(applying.number + UInt64(limits.maxCommittedPerReady)))
+        output.committed = Array(log.entries(applying.next, through: through))
+        applying = through
         // Events since the snapshot arrived may have made it obsolete.
         if let snapshot = output.restore, snapshot.index <= commit || leadership != nil { output.restore = nil }
         assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "")")
@@ -201,7 +202,7 @@ package struct Raft: Hashable, Sendable {
     package var brokenInvariant: StaticString? {
         if term < log.last.term { return "the log has an entry from a future term" }
         if applied < log.base.index { return "unapplied entries were compacted" }
-        if applied > handedOut || handedOut > commit { return "uncommitted entries were applied" }
+        if applied > applying || applying > commit { return "uncommitted entries were applied" }
         if commit > log.last.index { return "the commit index is beyond the log" }
         if (leader == id) != (leadership != nil) { return "leader and leadership disagree" }
         if leadership != nil, campaign != nil { return "a leader is campaigning" }

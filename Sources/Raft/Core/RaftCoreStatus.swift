@@ -47,7 +47,7 @@ package struct RaftCoreStatus: Sendable {
     /// The leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered it.
     package var lease: Lease?
     /// The end of the long lease that a majority has promised this leader, if any (see LongLease.swift).
-    package var pauseEnd: Instant?
+    package var longLeaseEnd: Instant?
     /// On a leader, whether a quorum has replied within the election timeout. On other nodes, whether a leader is
     /// known.
     package var hasQuorum: Bool
@@ -68,9 +68,9 @@ package struct PeerStatus: Sendable {
     /// The highest index at which the peer's log is durable and matches the leader's.
     package var matched: LogIndex
     package var lastContact: Instant
-    package var receivesSnapshot: Bool
+    package var isReceivingSnapshot: Bool
     /// Whether the peer has reported in this term that it is willing to borrow resources.
-    package var isWilling: Bool
+    package var acceptsLoans: Bool
     /// The granted resources that the peer no longer wants.
     package var returned: [LendableResource]
     /// The resources that the peer may use now or will receive with the next grant. Only this term's loans are
@@ -78,25 +78,26 @@ package struct PeerStatus: Sendable {
     package var claims: [LendableResource]
     /// The resources in `claims` that have already been granted to the peer.
     package var granted: [LendableResource]
-    package var pauses: Bool
+    package var wantsLongGrant: Bool
     /// Whether the peer has acknowledged a long grant.
     package var hasLongGrant: Bool
     /// The time by which all of this term's long grants to the peer have expired.
     package var longGrantsEnd: Instant
 
     package init(
-        id: NodeID, matched: LogIndex, lastContact: Instant, receivesSnapshot: Bool, isWilling: Bool = false,
-        returned: [LendableResource] = [], claims: [LendableResource] = [], granted: [LendableResource] = [], pauses: Bool = false,
+        id: NodeID, matched: LogIndex, lastContact: Instant, isReceivingSnapshot: Bool, acceptsLoans: Bool = false,
+        returned: [LendableResource] = [], claims: [LendableResource] = [], granted: [LendableResource] = [],
+        wantsLongGrant: Bool = false,
         hasLongGrant: Bool = false, longGrantsEnd: Instant = .zero
     ) {
-        self.pauses = pauses
+        self.wantsLongGrant = wantsLongGrant
         self.hasLongGrant = hasLongGrant
         self.longGrantsEnd = longGrantsEnd
         self.id = id
         self.matched = matched
         self.lastContact = lastContact
-        self.receivesSnapshot = receivesSnapshot
-        self.isWilling = isWilling
+        self.isReceivingSnapshot = isReceivingSnapshot
+        self.acceptsLoans = acceptsLoans
         self.returned = returned
         self.claims = claims
         self.granted = granted
@@ -106,19 +107,19 @@ package struct PeerStatus: Sendable {
 /// The information that a host needs in order to lend resources safely, in particular about grants of earlier leaders.
 package struct LendingStatus: Sendable {
     /// Whether this node is the leader and has applied everything that was committed in earlier terms.
-    package var knowsState: Bool
+    package var hasAppliedEarlierTerms: Bool
     /// Whether this node has applied every entry that was in its log at startup.
     package var hasReplayed: Bool
     /// The time until which grants from earlier terms may be in use. It is `distantFuture` unless this node is the
     /// leader.
-    package var inheritedUntil: Instant
+    package var inheritedGrantsEnd: Instant
     /// The time until which long grants from earlier terms may be in use. It is `distantFuture` unless this node is the
     /// leader.
-    package var longInheritedUntil: Instant
+    package var inheritedLongGrantsEnd: Instant
     /// Whether this leader took over the term from a previous process of the same node.
-    package var isContinued: Bool
+    package var isResumed: Bool
     /// The maximum duration of a regular grant on any node's clock.
-    package var grantGuard: Nanoseconds
+    package var maxGrantDuration: Nanoseconds
     /// The previous leader, which uses no resources from earlier terms after `Lease.claimableFrom`. Nil if it is not
     /// known.
     package var formerLeader: NodeID?
@@ -138,7 +139,7 @@ package enum MembershipChange: Equatable, Sendable {
 package enum MembershipChangeError: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
     /// Another change is in progress, or no entry of this term has been committed yet. Retry soon.
-    case changeUnderWay
+    case changeInProgress
     case alreadyMember
     case notMember
     case tooManyMembers
@@ -149,7 +150,7 @@ package enum MembershipChangeError: Error, Equatable, Sendable, CustomStringConv
     package var description: String {
         switch self {
         case .notLeader: "this node is not the leader"
-        case .changeUnderWay: "another membership change is in progress"
+        case .changeInProgress: "another membership change is in progress"
         case .alreadyMember: "it is already a member"
         case .notMember: "it is not a member"
         case .tooManyMembers: "the cluster has reached its maximum number of members"
@@ -161,14 +162,14 @@ package enum MembershipChangeError: Error, Equatable, Sendable, CustomStringConv
 
 package enum LeadershipTransferError: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
-    case alreadyUnderWay
+    case alreadyInProgress
     /// There is no other voter, or the requested target is not a voter.
     case noTarget
 
     package var description: String {
         switch self {
         case .notLeader: "this node is not the leader"
-        case .alreadyUnderWay: "a handover is already in progress"
+        case .alreadyInProgress: "a handover is already in progress"
         case .noTarget: "there is no voter to hand over to"
         }
     }
@@ -179,33 +180,35 @@ extension Raft {
     package func entry(at index: LogIndex) -> LogEntry? { log.entry(at: index) }
 
     package var status: RaftCoreStatus {
-        let peers = leadership?.peers.filter { $0.departure == nil || $0.lending.isActive }.map { peer in
-            var receivesSnapshot = false
-            if case .snapshot = peer.mode { receivesSnapshot = true }
+        let peers = leadership?.peers.filter { $0.removal == nil || $0.loans.isActive }.map { peer in
+            var isReceivingSnapshot = false
+            if case .snapshot = peer.mode { isReceivingSnapshot = true }
             return PeerStatus(
-                id: peer.id, matched: peer.matched, lastContact: peer.lastContact, receivesSnapshot: receivesSnapshot,
-                isWilling: peer.lending.statement?.isWilling == true, returned: peer.lending.statement?.returned ?? [],
-                claims: peer.lending.claims, granted: peer.lending.inUse.map(\.right),
-                pauses: peer.lending.statement?.pauses == true,
-                hasLongGrant: peer.lending.isLong(at: peer.acknowledged.round), longGrantsEnd: peer.lending.longUntil)
+                id: peer.id, matched: peer.matched, lastContact: peer.lastContact,
+                isReceivingSnapshot: isReceivingSnapshot,
+                acceptsLoans: peer.loans.report?.acceptsLoans == true, returned: peer.loans.report?.returned ?? [],
+                claims: peer.loans.claims, granted: peer.loans.inUse.map(\.resource),
+                wantsLongGrant: peer.loans.report?.wantsLongGrant == true,
+                hasLongGrant: peer.loans.isLong(at: peer.acknowledged.round), longGrantsEnd: peer.loans.longUntil)
         }
         return RaftCoreStatus(
             id: id, role: role, term: term, leader: leader, commit: commit, applied: applied, last: log.last,
             durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, isReplaying: isReplaying,
             membership: membership,
             committedMembership: log.membership(at: commit), lease: lease,
-            pauseEnd: longLeaseEnd,
-            hasQuorum: leadership != nil ? hearsQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
-            lending: lendingStatus, nextLeader: closestVoter)
+            longLeaseEnd: longLeaseEnd,
+            hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
+            lending: lendingStatus, nextLeader: mostUpToDateVoter)
     }
 
     private var lendingStatus: LendingStatus {
         LendingStatus(
-            knowsState: leadership.map { applied >= $0.firstOfTerm.previous } ?? false,
+            hasAppliedEarlierTerms: leadership.map { applied >= $0.firstIndexOfTerm.previous } ?? false,
             hasReplayed: applied >= recoveredThrough,
-            inheritedUntil: leadership.map { $0.inheritedFrom + timing.leaseGuard } ?? .distantFuture,
-            longInheritedUntil: leadership.map { $0.inheritedFrom + timing.pauseGuard } ?? .distantFuture,
-            isContinued: leadership?.isContinued ?? false, grantGuard: timing.leaseGuard,
+            inheritedGrantsEnd: leadership.map { $0.lastInheritedGrantAt + timing.leaseWaitTime } ?? .distantFuture,
+            inheritedLongGrantsEnd: leadership.map { $0.lastInheritedGrantAt + timing.longLeaseWaitTime }
+                ?? .distantFuture,
+            isResumed: leadership?.isResumed ?? false, maxGrantDuration: timing.leaseWaitTime,
             formerLeader: leadership?.formerLeader, boot: boot)
     }
 }

@@ -17,9 +17,9 @@ package enum RaftMessage: Hashable, Sendable {
     /// The reply to a leader of an older term, which makes that leader step down.
     case newerTerm(NewerTermNotice)
     case leaseReleased(LeaseReleased)
-    case campaignNow(TimeoutNow)
-    case leaseWish(LongLeaseRequest)
-    case leaseGrant(LongLeaseGrant)
+    case timeoutNow(TimeoutNow)
+    case longLeaseRequest(LongLeaseRequest)
+    case longLeaseGrant(LongLeaseGrant)
     case proposal(ForwardedProposal)
     case proposalRefused(ProposalRefused)
     case readRequest(ReadRequest)
@@ -36,7 +36,8 @@ package enum RaftMessage: Hashable, Sendable {
         switch self {
         case .appendRequest, .snapshotChunk, .proposal: .bulk
         case .preVoteRequest, .preVoteReply, .voteRequest, .voteReply, .heartbeat, .heartbeatReply, .appendReply,
-            .snapshotReply, .newerTerm, .leaseReleased, .campaignNow, .leaseWish, .leaseGrant, .proposalRefused,
+            .snapshotReply, .newerTerm, .leaseReleased, .timeoutNow, .longLeaseRequest, .longLeaseGrant,
+            .proposalRefused,
             .readRequest, .readReply:
             .control
         }
@@ -83,23 +84,24 @@ package struct LeaderContactAge: Hashable, Sendable {
     package var term: Term?
     package var age: Nanoseconds
     /// The term whose leader the voter promised a long lease, or zero if there is no promise.
-    package var promised: Term
+    package var promisedTerm: Term
     /// The maximum remaining duration of the promised long lease.
-    package var promisedFor: Nanoseconds
+    package var promiseRemaining: Nanoseconds
     /// The newest term in which the voter was leader or heard from one since it started.
-    package var newest: Term
-    package var memory: Nanoseconds
+    package var newestLeaderTerm: Term
+    package var uptime: Nanoseconds
 
     package init(
-        term: Term?, age: Nanoseconds, promised: Term = .zero, promisedFor: Nanoseconds = .zero, newest: Term = .zero,
-        memory: Nanoseconds = .zero
+        term: Term?, age: Nanoseconds, promisedTerm: Term = .zero, promiseRemaining: Nanoseconds = .zero,
+        newestLeaderTerm: Term = .zero,
+        uptime: Nanoseconds = .zero
     ) {
         self.term = term
         self.age = age
-        self.promised = promised
-        self.promisedFor = promisedFor
-        self.newest = newest
-        self.memory = memory
+        self.promisedTerm = promisedTerm
+        self.promiseRemaining = promiseRemaining
+        self.newestLeaderTerm = newestLeaderTerm
+        self.uptime = uptime
     }
 }
 

@@ -18,63 +18,64 @@ package struct RaftSettings: Hashable, Sendable {
 
 /// The intervals and timeouts of a Raft cluster. They must be identical on all nodes.
 package struct RaftTiming: Hashable, Sendable {
-    package var heartbeat: Nanoseconds
+    package var heartbeatInterval: Nanoseconds
     /// How long a leader may act alone, measured from sending the newest heartbeat that a quorum acknowledged.
-    package var lease: Nanoseconds
+    package var leaseDuration: Nanoseconds
     /// The lower bound of the randomized election timeout, after which a follower starts a pre-vote (see
     /// Succession.swift).
-    package var electionMinimum: Nanoseconds
-    package var electionMaximum: Nanoseconds
+    package var minElectionTimeout: Nanoseconds
+    package var maxElectionTimeout: Nanoseconds
     /// The extra time that a new leader waits after an old lease, in case the old host is late in withdrawing what is
     /// tied to it.
-    package var margin: Nanoseconds
+    package var leaseMargin: Nanoseconds
     /// The delay between the campaigns of successive voters once there is proof that the leader's process is dead.
-    package var evidenceStagger: Nanoseconds
+    package var campaignStagger: Nanoseconds
     /// How long the leader delays announcing a commit that no append has carried, unless a member is waiting for it.
     /// Meanwhile the leader responds to its client, and the next append may carry the commit index.
-    package var commitNotice = Nanoseconds.milliseconds(1)
+    package var commitNoticeDelay = Nanoseconds.milliseconds(1)
     /// The duration of the long lease that a leader may request to cover the replacement of its process (see
     /// LongLease.swift).
-    package var pause = Nanoseconds.seconds(2)
+    package var longLeaseDuration = Nanoseconds.seconds(2)
     /// A leader steps down if a disk write takes longer than this. The value is well above the lease duration: a leader
     /// can commit without its own disk, so clients do not notice a short stall, but they do notice a leader change.
-    package var diskStall: Nanoseconds
+    package var diskStallTimeout: Nanoseconds
 
     /// The profile for nodes on one local network. The machine must schedule threads within about 20 ms.
     package static let lan = RaftTiming(
-        heartbeat: .milliseconds(10), lease: .milliseconds(40), electionMinimum: .milliseconds(50),
-        electionMaximum: .milliseconds(75), margin: .milliseconds(5), evidenceStagger: .milliseconds(4))
+        heartbeatInterval: .milliseconds(10), leaseDuration: .milliseconds(40), minElectionTimeout: .milliseconds(50),
+        maxElectionTimeout: .milliseconds(75), leaseMargin: .milliseconds(5), campaignStagger: .milliseconds(4))
 
     /// The profile for clusters that are idle most of the time.
     package static let calm = RaftTiming(
-        heartbeat: .milliseconds(40), lease: .milliseconds(90), electionMinimum: .milliseconds(100),
-        electionMaximum: .milliseconds(150), margin: .milliseconds(5), evidenceStagger: .milliseconds(4))
+        heartbeatInterval: .milliseconds(40), leaseDuration: .milliseconds(90), minElectionTimeout: .milliseconds(100),
+        maxElectionTimeout: .milliseconds(150), leaseMargin: .milliseconds(5), campaignStagger: .milliseconds(4))
 
     /// The profile for nodes on one switch. The consensus thread must be scheduled within about 8 ms, which requires
     /// SCHED_FIFO on busy machines.
     package static let fast = RaftTiming(
-        heartbeat: .milliseconds(5), lease: .milliseconds(20), electionMinimum: .milliseconds(25),
-        electionMaximum: .milliseconds(34), margin: .milliseconds(3), evidenceStagger: .milliseconds(3))
+        heartbeatInterval: .milliseconds(5), leaseDuration: .milliseconds(20), minElectionTimeout: .milliseconds(25),
+        maxElectionTimeout: .milliseconds(34), leaseMargin: .milliseconds(3), campaignStagger: .milliseconds(3))
 
     /// The profile for busy or virtual machines, which often have shared disks too.
     package static let cautious = RaftTiming(
-        heartbeat: .milliseconds(50), lease: .milliseconds(250), electionMinimum: .milliseconds(300),
-        electionMaximum: .milliseconds(450), margin: .milliseconds(20), evidenceStagger: .milliseconds(10),
-        diskStall: .seconds(5))
+        heartbeatInterval: .milliseconds(50), leaseDuration: .milliseconds(250), minElectionTimeout: .milliseconds(300),
+        maxElectionTimeout: .milliseconds(450), leaseMargin: .milliseconds(20), campaignStagger: .milliseconds(10),
+        diskStallTimeout: .seconds(5))
 
     /// The profile for nodes with up to about 150 ms of latency between them.
     package static let wan = RaftTiming(
-        heartbeat: .milliseconds(200), lease: .milliseconds(1200), electionMinimum: .milliseconds(1500),
-        electionMaximum: .milliseconds(2500), margin: .milliseconds(50), evidenceStagger: .milliseconds(300),
-        diskStall: .seconds(5))
+        heartbeatInterval: .milliseconds(200), leaseDuration: .milliseconds(1200),
+        minElectionTimeout: .milliseconds(1500),
+        maxElectionTimeout: .milliseconds(2500), leaseMargin: .milliseconds(50), campaignStagger: .milliseconds(300),
+        diskStallTimeout: .seconds(5))
 
     /// The maximum time that a lease can last after a voter's last contact with the leader, on any node's clock, plus
     /// the margin. Each clock runs within 1% of true time. The leader's may be slow and the waiting node's fast, so the
     /// factor must exceed 1.01 / 0.99.
-    package var leaseGuard: Nanoseconds { lease * 103 / 100 + margin }
+    package var leaseWaitTime: Nanoseconds { leaseDuration * 103 / 100 + leaseMargin }
 
     /// The maximum time that a long lease can last on any node's clock, allowing for clock drift, plus the margin.
-    package var pauseGuard: Nanoseconds { pause * 103 / 100 + margin }
+    package var longLeaseWaitTime: Nanoseconds { longLeaseDuration * 103 / 100 + leaseMargin }
 
     package enum ValidationError: Error, Equatable, Sendable {
         /// The heartbeat interval exceeds half the lease duration, so one lost heartbeat would end the lease.
@@ -88,51 +89,52 @@ package struct RaftTiming: Hashable, Sendable {
     }
 
     package init(
-        heartbeat: Nanoseconds, lease: Nanoseconds, electionMinimum: Nanoseconds, electionMaximum: Nanoseconds,
-        margin: Nanoseconds, evidenceStagger: Nanoseconds, diskStall: Nanoseconds = .milliseconds(500)
+        heartbeatInterval: Nanoseconds, leaseDuration: Nanoseconds, minElectionTimeout: Nanoseconds,
+        maxElectionTimeout: Nanoseconds,
+        leaseMargin: Nanoseconds, campaignStagger: Nanoseconds, diskStallTimeout: Nanoseconds = .milliseconds(500)
     ) {
-        self.heartbeat = heartbeat
-        self.lease = lease
-        self.electionMinimum = electionMinimum
-        self.electionMaximum = electionMaximum
-        self.margin = margin
-        self.evidenceStagger = evidenceStagger
-        self.diskStall = diskStall
+        self.heartbeatInterval = heartbeatInterval
+        self.leaseDuration = leaseDuration
+        self.minElectionTimeout = minElectionTimeout
+        self.maxElectionTimeout = maxElectionTimeout
+        self.leaseMargin = leaseMargin
+        self.campaignStagger = campaignStagger
+        self.diskStallTimeout = diskStallTimeout
     }
 
     package func validate() throws(ValidationError) {
-        if heartbeat == .zero || evidenceStagger == .zero { throw .zeroPeriod }
-        if heartbeat * 2 > lease { throw .heartbeatTooLongForLease }
-        if leaseGuard >= electionMinimum { throw .leaseTooLongForElection }
-        if electionMinimum >= electionMaximum { throw .electionRangeEmpty }
-        if lease > pause { throw .pauseShorterThanLease }
+        if heartbeatInterval == .zero || campaignStagger == .zero { throw .zeroPeriod }
+        if heartbeatInterval * 2 > leaseDuration { throw .heartbeatTooLongForLease }
+        if leaseWaitTime >= minElectionTimeout { throw .leaseTooLongForElection }
+        if minElectionTimeout >= maxElectionTimeout { throw .electionRangeEmpty }
+        if leaseDuration > longLeaseDuration { throw .pauseShorterThanLease }
     }
 }
 
 /// The size limits on everything that the Raft core stores or sends.
 package struct RaftLimits: Hashable, Sendable {
-    package var messageEntries = 1024
+    package var maxEntriesPerAppend = 1024
     /// The maximum size of the entries in one append message. A larger entry is sent on its own.
-    package var messageBytes = 512 << 10
-    package var messagesInFlight = 64
+    package var maxBytesPerAppend = 512 << 10
+    package var maxInFlightAppends = 64
     /// The maximum size of the unacknowledged entries sent to one peer.
-    package var bytesInFlight = 8 << 20
-    package var proposalBytes = 4 << 20
+    package var maxInFlightBytes = 8 << 20
+    package var maxProposalBytes = 4 << 20
     /// The size of the uncommitted entries in the leader's log at which it starts to reject proposals.
-    package var uncommittedBytes = 32 << 20
+    package var maxUncommittedBytes = 32 << 20
     /// The maximum number of reads that may wait for a quorum or for the state machine.
-    package var pendingReads = 4096
+    package var maxPendingReads = 4096
     package var snapshotChunkBytes = 256 << 10
-    package var snapshotChunksInFlight = 4
+    package var maxInFlightSnapshotChunks = 4
     /// The maximum size of a snapshot that a follower accepts from the leader.
-    package var snapshotBytes = 256 << 20
+    package var maxSnapshotBytes = 256 << 20
     /// The number of entries that compaction keeps before a snapshot, so that slightly lagging followers can catch up
     /// from the log.
     package var retainedEntries: UInt64 = 1000
-    package var rights = 64
+    package var maxResourcesPerNode = 64
     /// The maximum number of cluster members, including learners.
-    package var members = 32
-    package var appliesPerReady = 1024
+    package var maxMembers = 32
+    package var maxCommittedPerReady = 1024
 
     package init() {}
 }

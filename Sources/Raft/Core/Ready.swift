@@ -55,7 +55,9 @@ package struct WriteTicket: Hashable, Sendable {
     /// The commit index to persist. It is written last, so that it never points beyond the durable log.
     package var commit: LogPosition?
 
-    package init(id: ID, hardState: HardState?, snapshot: RaftSnapshot?, entries: [LogEntry], commit: LogPosition? = nil) {
+    package init(
+        id: ID, hardState: HardState?, snapshot: RaftSnapshot?, entries: [LogEntry], commit: LogPosition? = nil
+    ) {
         self.commit = commit
         self.id = id
         self.hardState = hardState
@@ -130,16 +132,16 @@ package struct RecoveredState: Sendable {
     package var commit: LogPosition?
     /// The membership to use if neither the snapshot nor the entries contain one. It is identical on all founding
     /// nodes, and has no voters on a node that joins a running cluster.
-    package var foundingMembership: Membership
+    package var initialMembership: Membership
 
     package init(
         hardState: HardState = HardState(), snapshot: RaftSnapshot? = nil, entries: [LogEntry] = [],
-        commit: LogPosition? = .zero, foundingMembership: Membership
+        commit: LogPosition? = .zero, initialMembership: Membership
     ) {
         self.commit = commit
         self.hardState = hardState
         self.snapshot = snapshot
         self.entries = entries
-        self.foundingMembership = foundingMembership
+        self.initialMembership = initialMembership
     }
 }

@@ -37,7 +37,7 @@ extension RaftLog {
     /// Returns the commit index according to the record on disk, or nil if the record is missing or does not match this
     /// log.
     func commit(recorded position: LogPosition?) -> LogIndex? {
-        guard let position, position.index <= base.index || holds(position) else { return nil }
+        guard let position, position.index <= base.index || contains(position) else { return nil }
         return max(base.index, position.index)
     }
 }

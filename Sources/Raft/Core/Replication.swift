@@ -6,7 +6,7 @@ extension Raft {
     /// `Ready.failedProposals`. Messages can be lost, so the host needs a timeout.
     package mutating func propose(_ id: ProposalID, _ command: [UInt8], at now: Instant) {
         advanceClock(to: now)
-        if leadership == nil, let leader, command.count <= limits.proposalBytes {
+        if leadership == nil, let leader, command.count <= limits.maxProposalBytes {
             send(.proposal(ForwardedProposal(id: id, command: command)), to: leader)
         } else if let reason = accept(id, command) {
             fail(id, reason)
@@ -17,16 +17,16 @@ extension Raft {
         if let reason = accept(proposal.id, proposal.command) {
             send(.proposalRefused(ProposalRefused(id: proposal.id, reason: reason)), to: sender)
         } else {
-            noteWaiting(at: sender, for: log.last.index)
+            recordCommitWaiter(at: sender, for: log.last.index)
         }
     }
 
     private mutating func accept(_ id: ProposalID, _ command: [UInt8]) -> ProposalFailure? {
         guard let leadership else { return .notLeader(leader: leader) }
-        if command.count > limits.proposalBytes { return .tooLarge }
+        if command.count > limits.maxProposalBytes { return .tooLarge }
         if leadership.handover != nil { return .handingOver }
-        if room < .max, command.count + DiskSpaceThresholds.command > room { return .diskFull }
-        if leadership.uncommittedWeight >= limits.uncommittedBytes { return .overloaded }
+        if freeLogBytes < .max, command.count + DiskSpaceThresholds.minForProposals > freeLogBytes { return .diskFull }
+        if leadership.uncommittedSize >= limits.maxUncommittedBytes { return .overloaded }
         appendAsLeader(.command(id, command))
         return nil
     }
@@ -34,12 +34,12 @@ extension Raft {
     mutating func appendAsLeader(_ payload: LogEntry.Payload) {
         let entry = LogEntry(term: term, index: log.last.index.next, payload: payload)
         log.append(entry)
-        use([entry])
-        leadership?.uncommittedWeight += entry.weight
+        chargeDiskSpace([entry])
+        leadership?.uncommittedSize += entry.size
     }
 
     /// The time at which a message that is sent now will be considered lost.
-    var resendAt: Instant { now + timing.electionMinimum }
+    var resendAt: Instant { now + timing.minElectionTimeout }
 
     /// Sends each member the entries that it lacks, as far as its flow-control window allows.
     mutating func sendAppends() {
@@ -48,8 +48,8 @@ extension Raft {
             sendAppends(to: position)
             sendCommit(to: position)
         }
-        let isOwed = leadership?.peers.contains { $0.sentCommit < commit } == true
-        if !isOwed { leadership?.commitNoticeDue = .distantFuture }
+        let isNoticePending = leadership?.peers.contains { $0.sentCommit < commit } == true
+        if !isNoticePending { leadership?.commitNoticeDue = .distantFuture }
     }
 
     private mutating func sendAppends(to position: Int) {
@@ -57,7 +57,8 @@ extension Raft {
         while let peer = leadership?.peers[position] {
             switch peer.mode {
             case .probe: if now < peer.resendAt { return }
-            case .replicate: if peer.next > end(of: peer) || !peer.hasRoom(within: limits) { return }
+            case .replicate:
+                if peer.next > lastIndexToSend(to: peer) || !peer.hasWindowCapacity(within: limits) { return }
             case .snapshot: return sendSnapshotChunks(to: position)
             }
             guard let previous = log.term(at: peer.next.previous) else {
@@ -65,9 +66,9 @@ extension Raft {
                 leadership?.peers[position].send(snapshot)
                 continue
             }
-            let lacking = max(0, Int(end(of: peer).number) - Int(peer.next.previous.number))
-            let count = min(lacking, limits.messageEntries)
-            let entries = log.entries(from: peer.next, count: count, weight: limits.messageBytes)
+            let missing = max(0, Int(lastIndexToSend(to: peer).number) - Int(peer.next.previous.number))
+            let count = min(missing, limits.maxEntriesPerAppend)
+            let entries = log.entries(from: peer.next, count: count, size: limits.maxBytesPerAppend)
             let request = AppendRequest(
                 term: term, previous: LogPosition(term: previous, index: peer.next.previous), entries: entries,
                 commit: commit)
@@ -78,21 +79,21 @@ extension Raft {
     }
 
     /// Returns the last index to replicate to `peer`. For a removed member, this is its removal entry.
-    private func end(of peer: ReplicationProgress) -> LogIndex { peer.departure?.through ?? log.last.index }
+    private func lastIndexToSend(to peer: ReplicationProgress) -> LogIndex { peer.removal?.through ?? log.last.index }
 
     /// Sends a commit index that no append has carried, in a heartbeat that repeats the newest round's stamp. This
     /// happens when the commit notice is due, or immediately if the member is waiting for the commit.
     private mutating func sendCommit(to position: Int) {
         guard let leadership else { return }
         let peer = leadership.peers[position]
-        let wanted = now >= leadership.commitNoticeDue ? commit : min(commit, peer.awaitedCommit)
-        guard peer.sentCommit < wanted else { return }
+        let target = now >= leadership.commitNoticeDue ? commit : min(commit, peer.awaitedCommit)
+        guard peer.sentCommit < target else { return }
         self.leadership?.peers[position].sentCommit = commit
         send(.heartbeat(Heartbeat(term: term, stamp: leadership.stamp, commit: commit)), to: peer.id)
     }
 
     /// Records that a proposal or read on `member` is waiting for `index` to be committed.
-    mutating func noteWaiting(at member: NodeID, for index: LogIndex) {
+    mutating func recordCommitWaiter(at member: NodeID, for index: LogIndex) {
         guard let position = leadership?.index(of: member), let peer = leadership?.peers[position] else { return }
         leadership?.peers[position].awaitedCommit = max(peer.awaitedCommit, index)
     }
@@ -102,7 +103,7 @@ extension Raft {
         leadership?.peers[position].lastContact = now
         switch reply.outcome {
         case .matched(let index):
-            noteMatch(index, of: position, byAppend: true)
+            recordMatch(index, of: position, byAppend: true)
         case .conflict(let rejected, let hint):
             handleConflict(rejected: rejected, hint: hint, of: position)
         }
@@ -110,12 +111,12 @@ extension Raft {
 
     /// Records a member's match index and advances the commit index if possible. A match index only grows within a
     /// term, so stale reports have no effect.
-    mutating func noteMatch(_ index: LogIndex, of position: Int, byAppend: Bool) {
+    mutating func recordMatch(_ index: LogIndex, of position: Int, byAppend: Bool) {
         guard index <= log.last.index else { return }
         let resendAt = self.resendAt
-        let isNews = leadership?.peers[position].match(through: index, resendAt: resendAt) == true
-        if byAppend { leadership?.peers[position].accepted() }
-        guard isNews else { return }
+        let didAdvance = leadership?.peers[position].match(through: index, resendAt: resendAt) == true
+        if byAppend { leadership?.peers[position].appendAccepted() }
+        guard didAdvance else { return }
         advanceCommit()
         continueHandover()
     }
@@ -129,8 +130,8 @@ extension Raft {
         }
         let ceiling = min(hint.index, rejected.previous)
         // If `ceiling` lies in the compacted part of the log, so does the first entry that the member needs.
-        let meeting = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)
-        leadership?.peers[position].probe(from: meeting.next)
+        let commonIndex = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)
+        leadership?.peers[position].probe(from: commonIndex.next)
     }
 
     /// Commits the newest entry of the current term that is durable on a majority, and with it all earlier entries.
@@ -138,16 +139,16 @@ extension Raft {
     /// copy also counts only once it is durable.
     mutating func advanceCommit() {
         guard let leadership, now >= leadership.claimableFrom else { return }
-        let reached = membership.majorityValue { node in
+        let quorumIndex = membership.majorityValue { node in
             node == id ? writes.durable : leadership.progress(of: node)?.matched ?? .zero
         }
-        guard let reached, reached > commit, log.term(at: reached) == term else { return }
-        let committed = log.entries(commit.next, through: reached).reduce(0) { $0 + $1.weight }
-        let noticeDue = min(leadership.commitNoticeDue, now + timing.commitNotice)
-        self.leadership?.uncommittedWeight -= committed
+        guard let quorumIndex, quorumIndex > commit, log.term(at: quorumIndex) == term else { return }
+        let committedSize = log.entries(commit.next, through: quorumIndex).reduce(0) { $0 + $1.size }
+        let noticeDue = min(leadership.commitNoticeDue, now + timing.commitNoticeDelay)
+        self.leadership?.uncommittedSize -= committedSize
         self.leadership?.commitNoticeDue = noticeDue
-        commit(through: reached)
-        serveWaitingReads()
+        commit(through: quorumIndex)
+        serveConfirmedReads()
         continueMembershipChange()
     }
 }

@@ -14,7 +14,7 @@ struct ReplicationProgress: Hashable, Sendable {
 
     struct InFlight: Hashable, Sendable {
         var through: LogIndex
-        var weight: Int
+        var size: Int
     }
 
     /// Tracks a removed member. It still receives the log up to its removal entry, and commit indexes for a limited
@@ -31,15 +31,15 @@ struct ReplicationProgress: Hashable, Sendable {
     private(set) var next: LogIndex
     var mode = Mode.probe
     private var inFlight: [InFlight] = []
-    private var inFlightWeight = 0
+    private var inFlightSize = 0
     /// The time at which unacknowledged messages are considered lost.
     var resendAt = Instant.zero
     /// The newest heartbeat round that the member has acknowledged.
     private(set) var acknowledged = HeartbeatStamp.never
     var lastContact = Instant.zero
-    var lending = PeerLoans()
+    var loans = PeerLoans()
     /// The state of the peer's removal from the cluster, or nil if it is a current member.
-    var departure: PendingRemoval?
+    var removal: PendingRemoval?
     var sentCommit = LogIndex.zero
     /// The index whose commit a proposal or read on the member is waiting for.
     var awaitedCommit = LogIndex.zero
@@ -49,8 +49,8 @@ struct ReplicationProgress: Hashable, Sendable {
         self.next = next
     }
 
-    func hasRoom(within limits: RaftLimits) -> Bool {
-        inFlight.count < limits.messagesInFlight && inFlightWeight < limits.bytesInFlight
+    func hasWindowCapacity(within limits: RaftLimits) -> Bool {
+        inFlight.count < limits.maxInFlightAppends && inFlightSize < limits.maxInFlightBytes
     }
 
     mutating func acknowledge(_ stamp: HeartbeatStamp) { acknowledged = max(acknowledged, stamp) }
@@ -63,9 +63,9 @@ struct ReplicationProgress: Hashable, Sendable {
         case .replicate:
             guard let last = entries.last else { return }
             if inFlight.isEmpty { self.resendAt = resendAt }
-            let weight = entries.reduce(0) { $0 + $1.weight }
-            inFlight.append(InFlight(through: last.index, weight: weight))
-            inFlightWeight += weight
+            let size = entries.reduce(0) { $0 + $1.size }
+            inFlight.append(InFlight(through: last.index, size: size))
+            inFlightSize += size
             next = last.index.next
         case .snapshot:
             break
@@ -76,7 +76,7 @@ struct ReplicationProgress: Hashable, Sendable {
     mutating func match(through index: LogIndex, resendAt: Instant) -> Bool {
         while let first = inFlight.first, first.through <= index {
             inFlight.removeFirst()
-            inFlightWeight -= first.weight
+            inFlightSize -= first.size
         }
         guard index > matched else { return false }
         matched = index
@@ -86,11 +86,11 @@ struct ReplicationProgress: Hashable, Sendable {
     }
 
     /// Switches to replicate mode if an accepted append shows that the probe or snapshot has succeeded.
-    mutating func accepted() {
+    mutating func appendAccepted() {
         switch mode {
         case .probe: if matched >= next.previous { mode = .replicate }
         case .replicate: break
-        case .snapshot(let sending): if matched >= sending.snapshot.index { mode = .replicate }
+        case .snapshot(let transfer): if matched >= transfer.snapshot.index { mode = .replicate }
         }
     }
 
@@ -99,19 +99,19 @@ struct ReplicationProgress: Hashable, Sendable {
         self.next = max(next, matched.next)
         mode = .probe
         resendAt = .zero
-        forgetInFlight()
+        clearInFlight()
     }
 
     mutating func send(_ snapshot: RaftSnapshot) {
         mode = .snapshot(OutgoingSnapshot(snapshot: snapshot))
         resendAt = .zero
-        forgetInFlight()
+        clearInFlight()
     }
 
     /// Starts probing if the member reports a lower match index than before, which means that it has restarted. Only an
     /// append tells it where the logs match, and therefore what is committed, so an empty one is sent if none is in
     /// flight.
-    mutating func heard(matched index: LogIndex) {
+    mutating func detectRestart(matched index: LogIndex) {
         guard index < matched, case .replicate = mode, inFlight.isEmpty else { return }
         probe(from: next)
     }
@@ -119,8 +119,8 @@ struct ReplicationProgress: Hashable, Sendable {
     /// Returns whether an in-flight append has not been acknowledged in time.
     func isOverdue(at now: Instant) -> Bool { !inFlight.isEmpty && now >= resendAt }
 
-    private mutating func forgetInFlight() {
+    private mutating func clearInFlight() {
         inFlight = []
-        inFlightWeight = 0
+        inFlightSize = 0
     }
 }

@@ -12,13 +12,13 @@ package struct ServedState<State> {
     package init() {}
 
     /// Serves `state`, the result of applying the whole log, until a leader reveals how much of the log is committed.
-    package mutating func presume(_ state: State) { current = state }
+    package mutating func serveProvisionally(_ state: State) { current = state }
 
     /// Updates `current` from the applied state.
     ///
     /// - Parameter lastChange: The newest entry in `applied` that must survive a restart.
     /// - Returns: True if `current` has caught up with changes that were applied earlier.
-    package mutating func follow(_ applied: State, lastChange: LogIndex, recordedCommit: LogIndex, isReplaying: Bool)
+    package mutating func update(_ applied: State, lastChange: LogIndex, recordedCommit: LogIndex, isReplaying: Bool)
         -> Bool
     {
         if isReplaying { return false }

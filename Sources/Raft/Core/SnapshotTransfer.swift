@@ -27,7 +27,7 @@ struct IncomingSnapshot: Hashable, Sendable {
         totalBytes = chunk.totalBytes
     }
 
-    func isPart(_ chunk: SnapshotChunk) -> Bool { chunk.last == last && chunk.totalBytes == totalBytes }
+    func includes(_ chunk: SnapshotChunk) -> Bool { chunk.last == last && chunk.totalBytes == totalBytes }
 
     var completed: RaftSnapshot? {
         guard UInt64(state.count) == totalBytes else { return nil }
@@ -39,70 +39,75 @@ struct IncomingSnapshot: Hashable, Sendable {
 /// at the offset that the follower reports.
 extension Raft {
     mutating func sendSnapshotChunks(to position: Int) {
-        guard let peer = leadership?.peers[position], case .snapshot(var sending) = peer.mode else { return }
+        guard let peer = leadership?.peers[position], case .snapshot(var outgoing) = peer.mode else { return }
         let resendAt = self.resendAt
         if now >= peer.resendAt {
-            sending.next = sending.received
-            sending.isSent = false
+            outgoing.next = outgoing.received
+            outgoing.isSent = false
             leadership?.peers[position].resendAt = resendAt
         }
-        let state = sending.snapshot.state
-        let window = limits.snapshotChunkBytes * limits.snapshotChunksInFlight
-        while !sending.isSent && sending.next < sending.received + window {
-            let end = min(sending.next + limits.snapshotChunkBytes, state.count)
+        let state = outgoing.snapshot.state
+        let window = limits.snapshotChunkBytes * limits.maxInFlightSnapshotChunks
+        while !outgoing.isSent && outgoing.next < outgoing.received + window {
+            let end = min(outgoing.next + limits.snapshotChunkBytes, state.count)
             let chunk = SnapshotChunk(
-                term: term, last: sending.snapshot.position, membership: sending.snapshot.membership,
-                totalBytes: UInt64(state.count), offset: UInt64(sending.next), bytes: Array(state[sending.next..<end]))
+                term: term, last: outgoing.snapshot.position, membership: outgoing.snapshot.membership,
+                totalBytes: UInt64(state.count), offset: UInt64(outgoing.next), bytes: Array(state[outgoing.next..<end])
+            )
             send(.snapshotChunk(chunk), to: peer.id)
-            sending.next = end
-            sending.isSent = end == state.count
+            outgoing.next = end
+            outgoing.isSent = end == state.count
         }
-        leadership?.peers[position].mode = .snapshot(sending)
+        leadership?.peers[position].mode = .snapshot(outgoing)
     }
 
     mutating func handleSnapshotReply(_ reply: SnapshotReply, from sender: NodeID) {
         guard reply.term == term, let position = leadership?.index(of: sender) else { return }
         leadership?.peers[position].lastContact = now
-        guard case .snapshot(var sending)? = leadership?.peers[position].mode,
-            sending.snapshot.position == reply.last, reply.received <= UInt64(sending.snapshot.state.count)
+        guard case .snapshot(var outgoing)? = leadership?.peers[position].mode,
+            outgoing.snapshot.position == reply.last, reply.received <= UInt64(outgoing.snapshot.state.count)
         else { return }
         let received = Int(reply.received)
-        if received < sending.received {
+        if received < outgoing.received {
             // Either the member restarted and lost its data, or a stale reply arrived late. In both cases, resume from
             // the reported offset.
-            sending.next = received
-            sending.isSent = false
+            outgoing.next = received
+            outgoing.isSent = false
         }
-        sending.received = received
-        sending.next = max(sending.next, received)
+        outgoing.received = received
+        outgoing.next = max(outgoing.next, received)
         let resendAt = self.resendAt
-        leadership?.peers[position].mode = .snapshot(sending)
+        leadership?.peers[position].mode = .snapshot(outgoing)
         leadership?.peers[position].resendAt = resendAt
     }
 
     mutating func handleSnapshotChunk(_ chunk: SnapshotChunk, from sender: NodeID) {
         guard accepts(leaderOf: chunk.term, sender), chunk.isWellFormed(within: limits) else { return }
-        if log.holds(chunk.last) || chunk.last.index <= commit {
+        if log.contains(chunk.last) || chunk.last.index <= commit {
             commit(through: chunk.last.index)
-            following.receiving = nil
+            following.incomingSnapshot = nil
             following.matched = max(following.matched, commit)
-            following.owedAcknowledgement = following.matched
+            following.pendingAcknowledgement = following.matched
             return
         }
-        if let refused = following.refusedSnapshot, refused.last == chunk.last, now < refused.until {
+        if let rejected = following.rejectedSnapshot, rejected.last == chunk.last, now < rejected.until {
             // Pretend that the whole snapshot has arrived. The leader then only resends an empty final chunk from time
             // to time.
             let reply = SnapshotReply(term: term, last: chunk.last, received: chunk.totalBytes)
             return send(.snapshotReply(reply), to: sender)
         }
-        if following.receiving?.isPart(chunk) != true { following.receiving = IncomingSnapshot(of: chunk) }
-        if following.receiving?.state.count == Int(chunk.offset) { following.receiving?.state += chunk.bytes }
-        guard let receiving = following.receiving else { return }
-        if let snapshot = receiving.completed {
-            following.receiving = nil
+        if following.incomingSnapshot?.includes(chunk) != true {
+            following.incomingSnapshot = IncomingSnapshot(of: chunk)
+        }
+        if following.incomingSnapshot?.state.count == Int(chunk.offset) {
+            following.incomingSnapshot?.state += chunk.bytes
+        }
+        guard let incoming = following.incomingSnapshot else { return }
+        if let snapshot = incoming.completed {
+            following.incomingSnapshot = nil
             output.restore = snapshot
         } else {
-            let received = UInt64(receiving.state.count)
+            let received = UInt64(incoming.state.count)
             send(.snapshotReply(SnapshotReply(term: term, last: chunk.last, received: received)), to: sender)
         }
     }
@@ -114,20 +119,21 @@ extension Raft {
         log.restart(from: snapshot)
         writes.restarted(from: snapshot)
         commit = snapshot.index
-        handedOut = snapshot.index
+        applying = snapshot.index
         following.matched = snapshot.index
-        following.owedAcknowledgement = snapshot.index
+        following.pendingAcknowledgement = snapshot.index
         applied(through: snapshot.index, at: now)
     }
 
     /// Reports that the host could not load the snapshot from `Ready.restore` and has kept its state. The snapshot is
     /// requested again later, because the cause may be gone by then or a new leader may have a different one.
-    package mutating func refused(_ snapshot: RaftSnapshot, at now: Instant) {
+    package mutating func rejected(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
-        following.refusedSnapshot = RejectedSnapshot(last: snapshot.position, until: self.now + Self.snapshotPause)
+        following.rejectedSnapshot = RejectedSnapshot(
+            last: snapshot.position, until: self.now + Self.snapshotRetryDelay)
     }
 
-    private static var snapshotPause: Nanoseconds { .seconds(10) }
+    private static var snapshotRetryDelay: Nanoseconds { .seconds(10) }
 
     /// Combines the host's encoded `state` with the index, term and membership of the last applied entry.
     package func snapshot(ofAppliedState state: [UInt8]) -> RaftSnapshot {
@@ -147,7 +153,7 @@ extension Raft {
 extension SnapshotChunk {
     /// Returns whether the snapshot is within the size limit and this chunk lies within the snapshot.
     fileprivate func isWellFormed(within limits: RaftLimits) -> Bool {
-        guard totalBytes <= UInt64(limits.snapshotBytes), offset <= totalBytes else { return false }
+        guard totalBytes <= UInt64(limits.maxSnapshotBytes), offset <= totalBytes else { return false }
         return UInt64(bytes.count) <= totalBytes - offset
     }
 }

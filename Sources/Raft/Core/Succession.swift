@@ -4,7 +4,7 @@ import Posix
 /// away from nodes that are due for maintenance.
 extension Raft {
     /// Sets the nodes that should become leader only if no other voter can.
-    package mutating func spare(_ nodes: Set<NodeID>) { spared = nodes }
+    package mutating func deprioritize(_ nodes: Set<NodeID>) { deprioritized = nodes }
 
     /// Returns the time at which this node campaigns unless it hears from a leader again.
     ///
@@ -12,38 +12,38 @@ extension Raft {
     /// gaps of the same length. All followers receive the same last heartbeat, so identical ranges would occasionally
     /// split the vote, which costs a whole timeout. If no leader is known, the full range is used, as in the Raft paper
     /// (section 5.2).
-    mutating func drawElectionDeadline() -> Instant {
-        let range = timing.electionMaximum - timing.electionMinimum
-        let start = livingPromise.map { $0.term > releasedThrough ? $0.until : now } ?? now
-        let shortest = start + timing.electionMinimum + reluctance(after: contact.leader)
-        guard let leader = contact.leader, let place = place(after: leader) else {
-            return shortest + Nanoseconds(random.next() % (range.count + 1))
+    mutating func randomElectionDeadline() -> Instant {
+        let range = timing.maxElectionTimeout - timing.minElectionTimeout
+        let start = activePromise.map { $0.term > releasedThrough ? $0.until : now } ?? now
+        let earliest = start + timing.minElectionTimeout + extraElectionDelay(after: contact.leader)
+        guard let leader = contact.leader, let order = candidateOrder(after: leader) else {
+            return earliest + Nanoseconds(random.next() % (range.count + 1))
         }
-        let slot = range.count / (2 * place.candidates - 1)
-        return shortest + Nanoseconds(2 * place.rank * slot + random.next() % (slot + 1))
+        let slot = range.count / (2 * order.candidates - 1)
+        return earliest + Nanoseconds(2 * order.rank * slot + random.next() % (slot + 1))
     }
 
     /// Returns how long this node lets other voters campaign first once `leader` is known to be gone, or nil if this
     /// node cannot succeed it.
     func stagger(after leader: NodeID) -> Nanoseconds? {
-        place(after: leader).map { timing.evidenceStagger * $0.rank + reluctance(after: leader) }
+        candidateOrder(after: leader).map { timing.campaignStagger * $0.rank + extraElectionDelay(after: leader) }
     }
 
     /// The default target of a leadership transfer: the voter with the highest match index, preferring those that are
     /// not deprioritized.
-    var closestVoter: NodeID? {
+    var mostUpToDateVoter: NodeID? {
         let others = leadership?.peers.filter { membership.voters.contains($0.id) } ?? []
-        let willing = others.filter { !spared.contains($0.id) }
-        return (willing.isEmpty ? others : willing).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
+        let preferred = others.filter { !deprioritized.contains($0.id) }
+        return (preferred.isEmpty ? others : preferred).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
     }
 
     /// Returns this node's rank among the voters that may succeed `leader`, and the number of those voters.
     /// Deprioritized voters rank last.
-    private func place(after leader: NodeID) -> (rank: UInt64, candidates: UInt64)? {
+    private func candidateOrder(after leader: NodeID) -> (rank: UInt64, candidates: UInt64)? {
         let voters = membership.allVoters
         guard id != leader, voters.contains(id) else { return nil }
         func comesBefore(_ node: NodeID) -> Bool {
-            spared.contains(node) == spared.contains(id) ? node < id : spared.contains(id)
+            deprioritized.contains(node) == deprioritized.contains(id) ? node < id : deprioritized.contains(id)
         }
         return (
             UInt64(voters.count { $0 != leader && comesBefore($0) }), UInt64(voters.count { $0 != leader })
@@ -52,9 +52,11 @@ extension Raft {
 
     /// Returns the extra time that a deprioritized node waits, so that every other voter can campaign first. It is zero
     /// if all other voters are deprioritized too.
-    private func reluctance(after leader: NodeID?) -> Nanoseconds {
-        guard spared.contains(id) else { return .zero }
-        let another = membership.allVoters.contains { $0 != id && $0 != leader && !spared.contains($0) }
-        return another ? timing.electionMaximum : .zero
+    private func extraElectionDelay(after leader: NodeID?) -> Nanoseconds {
+        guard deprioritized.contains(id) else { return .zero }
+        let hasPreferredVoter = membership.allVoters.contains {
+            $0 != id && $0 != leader && !deprioritized.contains($0)
+        }
+        return hasPreferredVoter ? timing.maxElectionTimeout : .zero
     }
 }

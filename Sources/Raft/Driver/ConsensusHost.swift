@@ -7,11 +7,11 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
 
     /// Throws unless `apply` can decode the command. Every command passes this check before it enters the log. It may
     /// be called from any thread.
-    static func check(_ command: [UInt8]) throws(BinaryDecodingError)
+    static func validate(_ command: [UInt8]) throws(BinaryDecodingError)
     /// The newest applied entry whose effect must survive a restart without a quorum (see `ServedState`).
     var lastDurableChange: LogIndex { get }
     /// Called before the first turn if the commit index is unknown, with the entries that follow the restored snapshot.
-    func presumeCommitted(_ entries: [LogEntry])
+    func assumeCommitted(_ entries: [LogEntry])
     /// Applies a committed command. Every node applies the same commands in the same order. An undecodable command must
     /// change nothing and throw. The node then stops, because other nodes may have applied the command.
     func apply(_ command: [UInt8], at position: LogPosition) throws(UnreadableEntryError) -> Outcome
@@ -26,17 +26,17 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
     func turn(_ view: HostTurnContext) -> HostTurnResult
     /// Called instead of `turn` when the host is idle and the lease has merely been extended. Returns the deadline for
     /// the next `turn`.
-    func extended(_ lease: Lease) -> Instant
+    func leaseExtended(_ lease: Lease) -> Instant
     /// Called when the lease of `term` is surrendered. The host must withdraw everything tied to it and then call
     /// `RaftNode.leaseWithdrawn`.
     func surrendered(lease term: Term)
     /// Delivers the latest data that another node published with `RaftNode.publish(info:)`.
     func received(info: [UInt8], from node: NodeID, at now: Instant)
     /// Delivers a message that another node sent with `RaftNode.send(peerMessage:to:)`.
-    func received(note: [UInt8], from node: NodeID)
+    func received(peerMessage: [UInt8], from node: NodeID)
     /// Hands over an unauthenticated connection to the Raft port that is not meant for consensus (see
     /// `HostConnectionPreface`). The host takes ownership of the descriptor.
-    func received(visitor: Int32, _ word: UInt64)
+    func received(hostConnection: Int32, _ tag: UInt64)
 }
 
 package struct UnreadableEntryError: Error, Equatable, Sendable, CustomStringConvertible {
@@ -57,23 +57,24 @@ package struct HostTurnResult: Sendable {
     package var deadline: Instant
     /// The resources that this node lends to each peer while it is the leader. Every turn returns the complete set.
     package var lent: [NodeID: [LendableResource]]
-    package var long: Set<NodeID>
+    package var longGrantees: Set<NodeID>
     /// The host's borrowing preferences, or nil if it does not take part in lending.
-    package var wish: BorrowerRequest?
+    package var borrowerRequest: BorrowerRequest?
     /// Whether the host can skip turns in which nothing happens except lease extensions.
-    package var isSettled: Bool
+    package var isIdle: Bool
     /// False if the host does nothing that requires the leader lease.
     package var needsLease: Bool
 
     package init(
-        deadline: Instant, lent: [NodeID: [LendableResource]] = [:], long: Set<NodeID> = [], wish: BorrowerRequest? = nil,
-        isSettled: Bool = false, needsLease: Bool = true
+        deadline: Instant, lent: [NodeID: [LendableResource]] = [:], longGrantees: Set<NodeID> = [],
+        borrowerRequest: BorrowerRequest? = nil,
+        isIdle: Bool = false, needsLease: Bool = true
     ) {
         self.deadline = deadline
         self.lent = lent
-        self.long = long
-        self.wish = wish
-        self.isSettled = isSettled
+        self.longGrantees = longGrantees
+        self.borrowerRequest = borrowerRequest
+        self.isIdle = isIdle
         self.needsLease = needsLease
     }
 }
@@ -87,5 +88,5 @@ package struct HostTurnContext: Sendable {
     /// not received anything yet.
     package let openedConnections: UInt64
     /// The problems that currently keep this node or its peers from taking part in the cluster.
-    package let complaints: [ConsensusProblem]
+    package let problems: [ConsensusProblem]
 }

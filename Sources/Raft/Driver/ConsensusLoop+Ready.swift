@@ -4,54 +4,58 @@ import Posix
 extension ConsensusLoop {
     /// The maximum number of `ready()` calls in one turn. Remaining work waits for the next turn, so that sockets are
     /// polled in between.
-    private static var roundLimit: Int { 16 }
+    private static var maxReadyRounds: Int { 16 }
 
-    func carryOutAll() {
-        for _ in 0..<Self.roundLimit {
+    func processPendingWork() {
+        for _ in 0..<Self.maxReadyRounds {
             let ready = raft.ready()
-            hasMore = !ready.isEmpty
-            if !hasMore { break }
-            carryOut(ready)
+            hasPendingWork = !ready.isEmpty
+            if !hasPendingWork { break }
+            process(ready)
         }
-        if !isBeingSuspended, snapshots.begin(at: now) { takeSnapshot() }
+        if !isSuspending, snapshots.startIfDue(at: now) { takeSnapshot() }
     }
 
-    private func carryOut(_ ready: Ready) {
+    private func process(_ ready: Ready) {
         if let term = ready.surrenderedLease { host.surrendered(lease: term) }
-        for envelope in ready.messages { send(envelope) }
+        for outgoing in ready.messages { send(outgoing) }
         if let ticket = ready.write {
             writes.add(ticket.id, bytes: ticket.bytes, at: now)
             submit(.write(ticket))
         }
         apply(ready.committed)
-        if let snapshot = ready.restore, mayApply { restore(snapshot) }
+        if let snapshot = ready.restore, canApply { restore(snapshot) }
         raft.recordCommit(through: host.lastDurableChange)
         for read in ready.servedReads { reads.served(read.id, index: read.index) }
-        for read in ready.failedReads { reads.failed(read.id, read.reason, again: now + options.timing.heartbeat) }
-        for proposal in ready.failedProposals { refused(proposal.id, proposal.reason) }
+        for read in ready.failedReads {
+            reads.failed(read.id, read.reason, retryAt: now + options.timing.heartbeatInterval)
+        }
+        for proposal in ready.failedProposals { failProposal(proposal.id, proposal.reason) }
     }
 
-    private func send(_ envelope: OutgoingMessage) {
-        if transport.send(envelope.message, to: envelope.to) { return }
+    private func send(_ outgoing: OutgoingMessage) {
+        if transport.send(outgoing.message, to: outgoing.to) { return }
         // Raft resends everything except forwarded proposals, which could be appended twice. This one was never sent,
         // so it is safe to retry.
-        if case .proposal(let proposal) = envelope.message { refused(proposal.id, .notLeader(leader: envelope.to)) }
+        if case .proposal(let proposal) = outgoing.message {
+            failProposal(proposal.id, .notLeader(leader: outgoing.to))
+        }
     }
 
-    private func refused(_ proposal: ProposalID, _ reason: ProposalFailure) {
+    private func failProposal(_ proposal: ProposalID, _ reason: ProposalFailure) {
         proposals.failed(
-            proposal, reason, again: now + options.timing.heartbeat, limit: options.limits.proposalBytes)
+            proposal, reason, retryAt: now + options.timing.heartbeatInterval, limit: options.limits.maxProposalBytes)
     }
 
     /// Applies committed entries, and stops permanently at the first one that cannot be decoded.
     private func apply(_ entries: [LogEntry]) {
         var last: LogIndex?
-        for entry in entries where mayApply {
+        for entry in entries where canApply {
             do throws(UnreadableEntryError) {
                 try apply(entry)
                 last = entry.index
             } catch {
-                mayApply = false
+                canApply = false
                 fail(.entry(entry.index, error))
             }
         }
@@ -77,11 +81,13 @@ extension ConsensusLoop {
     /// unreadable.
     private func restore(_ snapshot: RaftSnapshot) {
         do throws(SnapshotRestoreError) {
-            guard complaints.hasRoom(for: snapshot) else { throw SnapshotRestoreError("there is not enough disk space for it") }
+            guard problemMonitor.hasDiskSpace(for: snapshot) else {
+                throw SnapshotRestoreError("there is not enough disk space for it")
+            }
             try host.restore(snapshot.state, through: snapshot.index)
         } catch {
-            complaints.note(refused: snapshot, "\(error)")
-            return raft.refused(snapshot, at: now)
+            problemMonitor.record(refused: snapshot, "\(error)")
+            return raft.rejected(snapshot, at: now)
         }
         Log.info(
             "raft: installed a snapshot through index \(snapshot.index) (\(snapshot.state.count) bytes)",
@@ -91,11 +97,11 @@ extension ConsensusLoop {
     }
 
     private func takeSnapshot() {
-        let (encode, limit) = (host.snapshotEncoder(), options.limits.snapshotBytes)
+        let (encode, limit) = (host.snapshotEncoder(), options.limits.maxSnapshotBytes)
         let encodeWithinLimit: SnapshotEncoder = { () throws(BinaryDecodingError) in
             let state = try encode()
             // No follower would accept a larger snapshot.
-            guard state.count <= limit else { throw .tooLong(what: "state", limit: limit, offset: 0) }
+            guard state.count <= limit else { throw .tooLong(label: "state", limit: limit, offset: 0) }
             return state
         }
         submit(.snapshot(raft.snapshot(ofAppliedState: []), state: encodeWithinLimit))

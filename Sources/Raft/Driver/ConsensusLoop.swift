@@ -18,48 +18,48 @@ private enum HelperEvent: Sendable {
 final class ConsensusLoop<Host: ConsensusHost> {
     private enum Token {
         static var requests: UInt64 { 1 }
-        static var arrivals: UInt64 { 2 }
+        static var helperEvents: UInt64 { 2 }
         static var firstOfTransport: UInt64 { 16 }
     }
 
-    private static var gracefulStopTime: Nanoseconds { .seconds(1) }
+    private static var gracefulStopTimeout: Nanoseconds { .seconds(1) }
     /// The mailbox capacity, which exceeds the number of results that the disk threads and the resolver can have
     /// outstanding.
-    private static var arrivalCapacity: Int { 1 << 17 }
+    private static var helperEventCapacity: Int { 1 << 17 }
 
     let options: RaftNodeOptions
     let host: Host
-    let pacemaker: HeartbeatLoop
+    let heartbeatLoop: HeartbeatLoop
     let transport: PeerTransport
     let disk: DiskThread<FileSystem>
     var proposals: PendingProposals<Host.Outcome>
     var reads: PendingReads
     var writes: OutstandingWrites
     var snapshots: SnapshotSchedule
-    var complaints = ConsensusProblemMonitor()
+    var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
-    var mayApply = true
-    var isMeasuring = false
+    var canApply = true
+    var isCheckingDiskSpace = false
     var now: Instant
     private let lock: DirectoryLock
     private let requests: Mailbox<RaftNode<Host>.Request>
-    private let arrivals: Mailbox<HelperEvent>
+    private let helperEvents: Mailbox<HelperEvent>
     private let resolver: PeerNameResolver
     let publish: (RaftStatus) -> Void
-    let times: RaftLatencyStats
-    var leadershipLog = LeaderChangeLogger()
+    let latencies: RaftLatencyStats
+    var leaderChangeLogger = LeaderChangeLogger()
     /// The deadline for stopping, or nil unless the node is stopping. The loop exits earlier as soon as the node is not
     /// the leader.
-    private var endsAt: Instant?
+    private var stopDeadline: Instant?
     private var failure: RaftNodeError?
     /// Whether a new process is taking over this node. The loop then exits as soon as no work is in progress.
-    private(set) var isBeingSuspended = false
+    private(set) var isSuspending = false
     /// The state from which the node's next process resumes. It is set when the loop has been suspended.
-    private(set) var continuation: RaftResumeState?
+    private(set) var resumeState: RaftResumeState?
 
     init(
         _ resources: consuming RaftNodeResources, host: Host, requests: Mailbox<RaftNode<Host>.Request>,
-        times: RaftLatencyStats, publish: @escaping (RaftStatus) -> Void
+        latencies: RaftLatencyStats, publish: @escaping (RaftStatus) -> Void
     ) throws(RaftNodeError) {
         let options = resources.options
         let recovered = resources.recovered
@@ -75,25 +75,26 @@ final class ConsensusLoop<Host: ConsensusHost> {
             RaftSettings(id: options.id, timing: options.timing, limits: options.limits, seed: boot),
             recovered: RecoveredState(
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
-                commit: recovered.commit, foundingMembership: options.founding),
-            continuing: options.passed?.continuation, at: now)
-        if raft.isCommitUnknown { host.presumeCommitted(raft.unappliedEntries) }
+                commit: recovered.commit, initialMembership: options.initialMembership),
+            resuming: options.inherited?.resumeState, at: now)
+        if raft.isCommitUnknown { host.assumeCommitted(raft.unappliedEntries) }
         do throws(SystemError) {
-            let arrivals = try Mailbox<HelperEvent>(capacity: Self.arrivalCapacity)
-            let resolver = try PeerNameResolver(lookUp: options.lookUp) { arrivals.post(.resolved($0)) }
+            let helperEvents = try Mailbox<HelperEvent>(capacity: Self.helperEventCapacity)
+            let resolver = try PeerNameResolver(lookUp: options.lookUp) { helperEvents.post(.resolved($0)) }
             let poller = try SharedPoller()
-            disk = try DiskThread(resources.storage, syncTimes: times.syncs) { arrivals.post(.disk($0)) }
+            disk = try DiskThread(resources.storage, syncTimes: latencies.syncs) { helperEvents.post(.disk($0)) }
             transport = try PeerTransport(
                 local: .init(
-                    cluster: QualifiedClusterName(name: options.cluster, life: Self.life(of: recovered, options)),
+                    cluster: QualifiedClusterName(
+                        name: options.cluster, incarnationState: Self.incarnationState(of: recovered, options)),
                     id: options.id, incarnation: identity.incarnation, starts: resources.starts),
                 certificate: resources.certificate, listener: resources.listener, registry: recovered.peers,
-                memory: resources.memory, poller: poller,
+                peerStarts: resources.peerStarts, poller: poller,
                 firstToken: Token.firstOfTransport, resolve: { resolver.resolve($0) })
-            pacemaker = try HeartbeatLoop(raft, transport, poller, times) { host.extended($0) }
+            heartbeatLoop = try HeartbeatLoop(raft, transport, poller, latencies) { host.leaseExtended($0) }
             try poller.add(requests.descriptor, .read, token: Token.requests)
-            try poller.add(arrivals.descriptor, .read, token: Token.arrivals)
-            self.arrivals = arrivals
+            try poller.add(helperEvents.descriptor, .read, token: Token.helperEvents)
+            self.helperEvents = helperEvents
             self.resolver = resolver
         } catch { throw .system(error) }
         lock = resources.lock
@@ -101,29 +102,29 @@ final class ConsensusLoop<Host: ConsensusHost> {
         self.host = host
         self.requests = requests
         self.publish = publish
-        self.times = times
+        self.latencies = latencies
         proposals = PendingProposals(node: options.id, boot: boot)
         reads = PendingReads(boot: boot)
-        writes = OutstandingWrites(limit: options.timing.diskStall)
+        writes = OutstandingWrites(stallTimeout: options.timing.diskStallTimeout)
         snapshots = SnapshotSchedule(options.snapshot)
         transport.connect(to: options.peers)
     }
 
-    private static func life(
+    private static func incarnationState(
         of recovered: NodeStorage<FileSystem>.Recovered, _ options: RaftNodeOptions
     ) -> QualifiedClusterName.IncarnationState {
         if let incarnation = recovered.peers.cluster { return .later(incarnation) }
-        let hasNothing =
+        let hasNoData =
             recovered.hardState == HardState() && recovered.snapshot == nil && recovered.entries.isEmpty
-        return options.founding.voters.isEmpty && hasNothing ? .unknown : .founding
+        return options.initialMembership.voters.isEmpty && hasNoData ? .unknown : .original
     }
 
     /// Runs until the node is stopped or fails, and returns the error in the latter case.
     func run() -> RaftNodeError? {
-        ThreadPriority.raiseConsensus()
+        ThreadPriority.raiseForConsensus()
         do throws(SystemError) {
             try disk.start()
-            while !isOver { try turn(pacemaker.wait()) }
+            while !shouldExit { try turn(heartbeatLoop.wait()) }
         } catch {
             fail(.system(error))
         }
@@ -138,53 +139,53 @@ final class ConsensusLoop<Host: ConsensusHost> {
             case Token.requests:
                 let drained = requests.drain()
                 now = Instant.now()
-                for request in drained { take(request) }
-            case Token.arrivals:
-                for arrival in arrivals.drain() { take(arrival) }
+                for request in drained { handle(request) }
+            case Token.helperEvents:
+                for helperEvent in helperEvents.drain() { handle(helperEvent) }
             default: break
             }
         }
         handle(events, .control)
-        takeTransportEvents()
+        handleTransportEvents()
         handle(events, .bulk)
         transport.tick(at: now)
-        takeTransportEvents()
-        watchTime()
-        carryOutAll()
+        handleTransportEvents()
+        runTimers()
+        processPendingWork()
         transport.flush(at: now)
-        letHostAct()
-        transport.receiveStrangers(events, at: .now())
-        hasMore = hasMore || transport.hasEvents
-        transport.lastEntry = raft.last.index
-        pacemaker.endTurn(
+        runHostTurn()
+        transport.serveUnauthenticated(events, at: .now())
+        hasPendingWork = hasPendingWork || transport.hasEvents
+        transport.lastLogIndex = raft.last.index
+        heartbeatLoop.endTurn(
             at: now,
             next: min(
                 transport.nextDeadline, proposals.nextDeadline, reads.nextDeadline, writes.nextDeadline,
-                complaints.nextLook, endsAt ?? .distantFuture))
+                problemMonitor.nextCheck, stopDeadline ?? .distantFuture))
     }
 
-    private func handle(_ events: [HeartbeatLoop.Event], _ order: PeerTransport.Priority) {
+    private func handle(_ events: [HeartbeatLoop.Event], _ priority: PeerTransport.Priority) {
         for event in events
-        where event.token >= Token.firstOfTransport && transport.order(of: event.token) == order {
+        where event.token >= Token.firstOfTransport && transport.priority(of: event.token) == priority {
             transport.handle(token: event.token, readiness: event.readiness, at: now)
         }
     }
 
     var raft: Raft {
-        _read { yield pacemaker.raft }
-        _modify { yield &pacemaker.raft }
+        _read { yield heartbeatLoop.raft }
+        _modify { yield &heartbeatLoop.raft }
     }
 
     /// Whether the core has work left over that did not fit into the last turn.
-    var hasMore: Bool {
-        get { pacemaker.hasMore }
-        set { pacemaker.hasMore = newValue }
+    var hasPendingWork: Bool {
+        get { heartbeatLoop.hasPendingWork }
+        set { heartbeatLoop.hasPendingWork = newValue }
     }
 
-    private var isOver: Bool {
-        if isBeingSuspended && !hasFailed { return !hasMore && !snapshots.isUnderWay }
-        guard let endsAt else { return false }
-        return endsAt <= now || raft.role != .leader
+    private var shouldExit: Bool {
+        if isSuspending && !hasFailed { return !hasPendingWork && !snapshots.isInProgress }
+        guard let stopDeadline else { return false }
+        return stopDeadline <= now || raft.role != .leader
     }
 
     /// Stops the node after a fatal error. A leader first steps down and notifies its peers if it can.
@@ -192,18 +193,18 @@ final class ConsensusLoop<Host: ConsensusHost> {
         guard failure == nil else { return }
         Log.error("raft: stopping this node: \(error)", [.event("node-failed"), .error("\(error)")])
         failure = error
-        endsAt = now + options.timing.electionMinimum
+        stopDeadline = now + options.timing.minElectionTimeout
         raft.stepDown(at: now)
     }
 
     var hasFailed: Bool { failure != nil }
 
     private func shutDown() {
-        if isBeingSuspended && !hasFailed { return suspend() }
+        if isSuspending && !hasFailed { return suspend() }
         if let lease = raft.status.lease { host.surrendered(lease: lease.term) }
         proposals.failAll(.stopping)
         reads.failAll(.stopping)
-        submit(.memory(transport.memory))
+        submit(.peerStarts(transport.peerStarts))
         disk.stop()
         resolver.stop()
     }
@@ -214,17 +215,19 @@ final class ConsensusLoop<Host: ConsensusHost> {
         reads.failAll(.stopping)
         disk.stop()
         resolver.stop()
-        for arrival in arrivals.drain() { take(arrival) }
-        if !hasFailed { continuation = raft.continuation }
+        for helperEvent in helperEvents.drain() { handle(helperEvent) }
+        if !hasFailed { resumeState = raft.resumeState }
     }
 
     private func stop(graceful: Bool) {
-        endsAt = graceful ? now + Self.gracefulStopTime : now
+        stopDeadline = graceful ? now + Self.gracefulStopTimeout : now
         guard graceful else { return }
-        do throws(LeadershipTransferError) { try raft.transferLeadership(to: nil, at: now) } catch { raft.stepDown(at: now) }
+        do throws(LeadershipTransferError) { try raft.transferLeadership(to: nil, at: now) } catch {
+            raft.stepDown(at: now)
+        }
     }
 
-    private func take(_ request: RaftNode<Host>.Request) {
+    private func handle(_ request: RaftNode<Host>.Request) {
         switch request {
         case .propose(let command, let deadline, let completion):
             guard let id = proposals.add(command, deadline: deadline, completion) else {
@@ -232,23 +235,23 @@ final class ConsensusLoop<Host: ConsensusHost> {
             }
             raft.propose(id, command, at: now)
         case .read(let deadline, let completion):
-            guard let id = reads.add(deadline: deadline, again: readAgainAt, completion) else {
+            guard let id = reads.add(deadline: deadline, retryAt: readRetryAt, completion) else {
                 return completion(.failure(.overloaded))
             }
             raft.read(id, at: now)
         case .perform(let body): body(host)
         case .inspect(let body): body(host, raft.status, raft.unappliedEntries)
         case .publish(let info): transport.publish(info: info)
-        case .note(let note, let peer): transport.send(note: note, to: peer)
+        case .peerMessage(let payload, let peer): transport.send(peerMessage: payload, to: peer)
         case .connect(let peers, let removed): transport.connect(to: peers, removed: removed)
         case .leaseWithdrawn(let term): raft.leaseWithdrawn(term, at: now)
         case .leaderReleased(let node, let term, let processGone):
             raft.leaderReleased(term, by: node, processGone: processGone, at: now)
         case .borrowerGone(let node, let boot): raft.borrowerGone(node, boot: boot, at: now)
         case .stepDown: raft.stepDown(at: now)
-        case .spare(let nodes): raft.spare(nodes)
-        case .prepareToPause: raft.prepareToPause(at: now)
-        case .suspend: isBeingSuspended = true
+        case .deprioritize(let nodes): raft.deprioritize(nodes)
+        case .requestLongLease: raft.requestLongLease(at: now)
+        case .suspend: isSuspending = true
         case .transfer(let target, let completion):
             do throws(LeadershipTransferError) {
                 try raft.transferLeadership(to: target, at: now)
@@ -263,61 +266,61 @@ final class ConsensusLoop<Host: ConsensusHost> {
         }
     }
 
-    private func take(_ arrival: HelperEvent) {
-        switch arrival {
+    private func handle(_ helperEvent: HelperEvent) {
+        switch helperEvent {
         case .resolved(let answer): transport.resolved(answer, at: now)
         case .disk(.written(let ticket)):
             writes.finished(through: ticket)
             raft.persisted(ticket, at: now)
             proposals.recorded(through: raft.recordedCommit)
-        case .disk(.room(let room)):
-            isMeasuring = false
-            complaints.note(room)
-            raft.room = room.log == .max ? .max : room.log - writes.bytes
+        case .disk(.diskSpace(let space)):
+            isCheckingDiskSpace = false
+            problemMonitor.record(space)
+            raft.freeLogBytes = space.logBytes == .max ? .max : space.logBytes - writes.bytes
         case .disk(.snapshotPostponed): snapshots.postponed(at: now)
         case .disk(.snapshotUnreadable(let fault)):
             snapshots.postponed(at: now)
-            complaints.unreadableState = fault
+            problemMonitor.snapshotEncodingError = fault
         case .disk(.snapshotSaved(let snapshot)):
             snapshots.saved()
-            complaints.unreadableState = nil
+            problemMonitor.snapshotEncodingError = nil
             raft.snapshotTaken(snapshot, at: now)
-            submit(.forget(before: snapshot.index))
+            submit(.compact(before: snapshot.index))
         case .disk(.failed(let error)): fail(.storage(error))
         }
     }
 
-    private func takeTransportEvents() {
-        let events = transport.takeEvents()
+    private func handleTransportEvents() {
+        let events = transport.drainEvents()
         if events.isEmpty { return }
         now = Instant.now()
         for event in events {
             switch event {
-            case .message(.proposal(let proposal), let sender) where (try? Host.check(proposal.command)) == nil:
+            case .message(.proposal(let proposal), let sender) where (try? Host.validate(proposal.command)) == nil:
                 // Once in the log, the command would stop every node that cannot decode it, including this one.
                 Log.warning("raft: cannot read a change from node \(sender); ignoring it")
             case .message(let message, let sender):
                 raft.step(message, from: sender, at: now)
                 if case .heartbeatReply(let reply) = message, reply.term == raft.term {
-                    times.note(reply.stamp, answeredBy: sender, at: now)
+                    latencies.recordRoundTrip(reply.stamp, from: sender, at: now)
                 }
             case .info(let info, let sender): host.received(info: info, from: sender, at: now)
-            case .note(let note, let sender): host.received(note: note, from: sender)
-            case .visitor(let descriptor, let word): host.received(visitor: descriptor, word)
+            case .peerMessage(let payload, let sender): host.received(peerMessage: payload, from: sender)
+            case .hostConnection(let descriptor, let tag): host.received(hostConnection: descriptor, tag)
             case .processGone(let node): raft.leaderProcessGone(node, at: now)
             case .removed: fail(.removed)
-            case .met(let registry): submit(.peers(registry))
-            case .learnt(let memory): submit(.memory(memory))
+            case .registryChanged(let registry): submit(.peers(registry))
+            case .peerStartsChanged(let peerStarts): submit(.peerStarts(peerStarts))
             }
         }
     }
 
     /// Runs everything that is due: the core's timers, retries of proposals and reads, and disk stall detection.
-    private func watchTime() {
+    private func runTimers() {
         if raft.nextDeadline <= now { raft.tick(at: now) }
         for due in proposals.takeDue(at: now) { raft.propose(due.id, due.command, at: now) }
-        for id in reads.takeDue(at: now, again: readAgainAt) { raft.read(id, at: now) }
-        if let waited = writes.noticeStall(at: now) {
+        for id in reads.takeDue(at: now, retryAt: readRetryAt) { raft.read(id, at: now) }
+        if let waited = writes.detectStall(at: now) {
             Log.warning(
                 "raft: a disk write has taken \(waited) so far; this node is stepping down",
                 [.event("disk-stalled")])
@@ -326,5 +329,5 @@ final class ConsensusLoop<Host: ConsensusHost> {
     }
 
     /// The time by which the reply to a read that is sent now is considered lost.
-    private var readAgainAt: Instant { now + options.timing.electionMaximum }
+    private var readRetryAt: Instant { now + options.timing.maxElectionTimeout }
 }

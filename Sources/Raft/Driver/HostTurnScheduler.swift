@@ -4,13 +4,13 @@ import Posix
 /// extension. Most turns consist of nothing but heartbeats.
 package struct HostTurnScheduler {
     /// The maximum staleness of the host's view of values that heartbeats update, such as a peer's last contact time.
-    package static let refreshPause = Nanoseconds.milliseconds(250)
+    package static let refreshInterval = Nanoseconds.milliseconds(250)
 
     /// The latest time at which the host needs its next turn.
     package private(set) var deadline = Instant.zero
     private var lease: Lease?
-    private var turnover: UInt64 = 0
-    private var isSettled = false
+    private var connectionChanges: UInt64 = 0
+    private var isIdle = false
     private var refreshDue = Instant.zero
 
     package init() {}
@@ -18,23 +18,25 @@ package struct HostTurnScheduler {
     /// Returns whether the host's turn can be skipped, given that only heartbeats have arrived.
     ///
     /// - Parameter connectionChanges: A counter that increases whenever a connection opens or closes.
-    package func isCalm(_ lease: Lease?, _ turnover: UInt64, at now: Instant) -> Bool {
-        isSettled && now < deadline && now < refreshDue && turnover == self.turnover
+    package func canSkipTurn(_ lease: Lease?, _ connectionChanges: UInt64, at now: Instant) -> Bool {
+        isIdle && now < deadline && now < refreshDue && connectionChanges == self.connectionChanges
             && (lease == nil) == (self.lease == nil)
     }
 
-    package mutating func saw(_ lease: Lease?, _ turnover: UInt64, _ turn: HostTurnResult, at now: Instant) {
+    package mutating func recordTurn(
+        _ lease: Lease?, _ connectionChanges: UInt64, _ turn: HostTurnResult, at now: Instant
+    ) {
         self.lease = lease
-        self.turnover = turnover
+        self.connectionChanges = connectionChanges
         deadline = turn.deadline
-        isSettled = turn.isSettled
-        refreshDue = now + Self.refreshPause
+        isIdle = turn.isIdle
+        refreshDue = now + Self.refreshInterval
     }
 
     /// Calls `notify` if the lease has been extended. `notify` returns the new deadline for the host's next turn.
-    package mutating func extend(_ lease: Lease?, _ tell: (Lease) -> Instant) {
+    package mutating func extendLease(_ lease: Lease?, _ notify: (Lease) -> Instant) {
         guard let lease, lease != self.lease else { return }
         self.lease = lease
-        deadline = tell(lease)
+        deadline = notify(lease)
     }
 }

@@ -4,7 +4,7 @@ struct LeaderChangeLogger {
     private var leader: NodeID?
     private var term = Term.zero
 
-    mutating func note(_ status: RaftCoreStatus) {
+    mutating func update(_ status: RaftCoreStatus) {
         guard status.leader != leader || (status.leader != nil && status.term != term) else { return }
         if let next = status.leader {
             Log.info(

@@ -2,11 +2,11 @@ import Posix
 
 /// Tracks the write tickets that the disk has not completed, in order to detect a stalled disk.
 package struct OutstandingWrites {
-    private let limit: Nanoseconds
+    private let stallTimeout: Nanoseconds
     private var tickets: [(id: WriteTicket.ID, since: Instant, bytes: Int)] = []
     private var isStalled = false
 
-    package init(limit: Nanoseconds) { self.limit = limit }
+    package init(stallTimeout: Nanoseconds) { self.stallTimeout = stallTimeout }
 
     package mutating func add(_ id: WriteTicket.ID, bytes: Int = 0, at now: Instant) {
         tickets.append((id, now, bytes))
@@ -23,11 +23,11 @@ package struct OutstandingWrites {
     /// was already reported.
     package var nextDeadline: Instant {
         guard !isStalled, let oldest = tickets.first else { return .distantFuture }
-        return oldest.since + limit
+        return oldest.since + stallTimeout
     }
 
     /// Returns how long the oldest write has been waiting if it has stalled. Each stall is reported only once.
-    package mutating func noticeStall(at now: Instant) -> Nanoseconds? {
+    package mutating func detectStall(at now: Instant) -> Nanoseconds? {
         guard nextDeadline <= now, let oldest = tickets.first else { return nil }
         isStalled = true
         return now - oldest.since

@@ -8,7 +8,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         /// The proposal was submitted to Raft.
         case proposed
         /// The proposal was rejected without being appended, and will be resubmitted at `retryAt`.
-        case refused(ProposalFailure, again: Instant)
+        case refused(ProposalFailure, retryAt: Instant)
         /// The proposal was applied at this index, but only takes effect locally once the commit index is durable.
         case applied(Outcome, at: LogIndex)
     }
@@ -20,8 +20,8 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         var state = State.proposed
     }
 
-    private static var countLimit: Int { 1 << 14 }
-    private static var byteLimit: Int { 64 << 20 }
+    private static var maxCount: Int { 1 << 14 }
+    private static var maxBytes: Int { 64 << 20 }
 
     private let node: NodeID
     private let boot: UInt64
@@ -41,7 +41,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
     /// Registers a proposal and returns its ID, or returns nil if too many proposals or bytes are pending.
     package mutating func add(_ command: [UInt8], deadline: Instant, _ completion: @escaping Completion) -> ProposalID?
     {
-        guard pending.count < Self.countLimit, bytes + command.count <= Self.byteLimit else { return nil }
+        guard pending.count < Self.maxCount, bytes + command.count <= Self.maxBytes else { return nil }
         sequence += 1
         let id = ProposalID(node: node, boot: boot, sequence: sequence)
         pending[id] = Pending(command: command, deadline: deadline, completion: completion)
@@ -68,12 +68,12 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
 
     /// Handles a failed proposal. If another leader might accept it, it is retried at `retryAt`. Otherwise it completes
     /// with an error.
-    package mutating func failed(_ id: ProposalID, _ reason: ProposalFailure, again: Instant, limit: Int) {
+    package mutating func failed(_ id: ProposalID, _ reason: ProposalFailure, retryAt: Instant, limit: Int) {
         switch reason {
         case .notLeader, .handingOver:
             guard pending[id] != nil else { return }
-            pending[id]!.state = .refused(reason, again: again)
-            nextDeadline = min(nextDeadline, again)
+            pending[id]!.state = .refused(reason, retryAt: retryAt)
+            nextDeadline = min(nextDeadline, retryAt)
         case .overloaded: finish(id, .failure(.overloaded))
         case .diskFull: finish(id, .failure(.diskFull))
         case .tooLarge: finish(id, .failure(.beyondLimit(.commandTooLong(limit: limit))))
@@ -104,14 +104,14 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
                 if proposal.deadline <= now { finish(id, .failure(.timedOut)) }
             case .applied(let outcome, _):
                 if proposal.deadline <= now { applied(id, outcome) }
-            case .refused(_, let again):
+            case .refused(_, let retryAt):
                 if proposal.deadline <= now {
                     finish(id, .failure(.noLeader))
-                } else if again <= now {
+                } else if retryAt <= now {
                     pending[id]!.state = .proposed
                     due.append((id, proposal.command))
                 } else {
-                    wakeUp = min(wakeUp, again)
+                    wakeUp = min(wakeUp, retryAt)
                 }
             }
             if pending[id] != nil { nextDeadline = min(nextDeadline, wakeUp) }

@@ -6,13 +6,13 @@ package struct PendingReads: ~Copyable {
 
     private struct Pending {
         var deadline: Instant
-        var again: Instant
+        var retryAt: Instant
         /// Whether an attempt was explicitly rejected, as opposed to getting no reply.
         var isRefused = false
         var completion: Completion
     }
 
-    private static var countLimit: Int { 1 << 14 }
+    private static var maxCount: Int { 1 << 14 }
 
     private let boot: UInt64
     private var sequence: UInt64 = 0
@@ -24,11 +24,11 @@ package struct PendingReads: ~Copyable {
 
     /// Registers a read and returns its ID, or returns nil if too many are pending. The read is retried at `retryAt`,
     /// because requests and replies can be lost.
-    package mutating func add(deadline: Instant, again: Instant, _ completion: @escaping Completion) -> ReadID? {
-        guard pending.count < Self.countLimit else { return nil }
+    package mutating func add(deadline: Instant, retryAt: Instant, _ completion: @escaping Completion) -> ReadID? {
+        guard pending.count < Self.maxCount else { return nil }
         let id = nextID()
-        pending[id] = Pending(deadline: deadline, again: again, completion: completion)
-        nextDeadline = min(nextDeadline, deadline, again)
+        pending[id] = Pending(deadline: deadline, retryAt: retryAt, completion: completion)
+        nextDeadline = min(nextDeadline, deadline, retryAt)
         return id
     }
 
@@ -36,20 +36,20 @@ package struct PendingReads: ~Copyable {
         pending.removeValue(forKey: id)?.completion(.success(index))
     }
 
-    package mutating func failed(_ id: ReadID, _ reason: ReadFailure, again: Instant) {
+    package mutating func failed(_ id: ReadID, _ reason: ReadFailure, retryAt: Instant) {
         switch reason {
         case .notLeader:
             guard pending[id] != nil else { return }
-            pending[id]!.again = again
+            pending[id]!.retryAt = retryAt
             pending[id]!.isRefused = true
-            nextDeadline = min(nextDeadline, again)
+            nextDeadline = min(nextDeadline, retryAt)
         case .overloaded:
             pending.removeValue(forKey: id)?.completion(.failure(.overloaded))
         }
     }
 
     /// Fails the reads that have timed out, and returns new IDs for those that are due for a retry.
-    package mutating func takeDue(at now: Instant, again: Instant) -> [ReadID] {
+    package mutating func takeDue(at now: Instant, retryAt: Instant) -> [ReadID] {
         guard nextDeadline <= now else { return [] }
         var due: [ReadID] = []
         nextDeadline = .distantFuture
@@ -57,15 +57,15 @@ package struct PendingReads: ~Copyable {
             if read.deadline <= now {
                 pending[id] = nil
                 read.completion(.failure(read.isRefused ? .noLeader : .timedOut))
-            } else if read.again <= now {
+            } else if read.retryAt <= now {
                 pending[id] = nil
-                let fresh = nextID()
-                pending[fresh] = Pending(
-                    deadline: read.deadline, again: again, isRefused: read.isRefused, completion: read.completion)
-                due.append(fresh)
-                nextDeadline = min(nextDeadline, read.deadline, again)
+                let retryID = nextID()
+                pending[retryID] = Pending(
+                    deadline: read.deadline, retryAt: retryAt, isRefused: read.isRefused, completion: read.completion)
+                due.append(retryID)
+                nextDeadline = min(nextDeadline, read.deadline, retryAt)
             } else {
-                nextDeadline = min(nextDeadline, read.deadline, read.again)
+                nextDeadline = min(nextDeadline, read.deadline, read.retryAt)
             }
         }
         return due

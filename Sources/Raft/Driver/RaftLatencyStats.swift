@@ -13,7 +13,7 @@ package final class RaftLatencyStats: Sendable {
     package var roundTrips: [NodeID: LatencyHistogram] { byPeer.withLock { $0.mapValues(\.snapshot) } }
 
     /// Records the round-trip time of one heartbeat. Only the consensus thread may call this.
-    func note(_ stamp: HeartbeatStamp, answeredBy peer: NodeID, at now: Instant) {
+    func recordRoundTrip(_ stamp: HeartbeatStamp, from peer: NodeID, at now: Instant) {
         let histogram = byPeer.withLock { peers in
             if let known = peers[peer] { return known }
             let new = SharedHistogram()

@@ -18,21 +18,21 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         case perform(@Sendable (Host) -> Void)
         case inspect(@Sendable (Host, RaftCoreStatus, _ unapplied: [LogEntry]) -> Void)
         case publish([UInt8])
-        case note([UInt8], NodeID)
+        case peerMessage([UInt8], NodeID)
         case connect([PeerAddress], removed: Set<NodeID>)
         case leaseWithdrawn(Term)
         case leaderReleased(NodeID, Term, processGone: Bool)
         case borrowerGone(NodeID, boot: UInt64)
         case stepDown
-        case spare(Set<NodeID>)
+        case deprioritize(Set<NodeID>)
         case transfer(NodeID?, @Sendable (LeadershipTransferError?) -> Void)
         case change(MembershipChange, @Sendable (MembershipChangeError?) -> Void)
-        case prepareToPause
+        case requestLongLease
         case suspend
         case stop(graceful: Bool)
     }
 
-    private static var capacity: Int { 1 << 14 }
+    private static var requestCapacity: Int { 1 << 14 }
 
     /// The address on which this node listens for peers, with the port that was actually bound.
     package let listenAddress: SocketAddress
@@ -40,9 +40,9 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     private let limits: RaftLimits
     private let requests: Mailbox<Request>
     private let isClosed = Atomic(false)
-    private let launch: Mutex<RaftNodeResources?>
-    private let published: Mutex<RaftStatus?>
-    package let times = RaftLatencyStats()
+    private let pendingResources: Mutex<RaftNodeResources?>
+    private let publishedStatus: Mutex<RaftStatus?>
+    package let latencies = RaftLatencyStats()
     private let thread = Mutex<Thread?>(nil)
     /// The descriptors of the data directory lock and the listener, valid while the node runs. A replacement process
     /// can take over with duplicates of them.
@@ -57,20 +57,20 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         identity = resources.storage.identity
         limits = options.limits
         descriptors = (resources.lock.raw, resources.listener.raw)
-        published = Mutex(nil)
-        do throws(SystemError) { requests = try Mailbox(capacity: Self.capacity) } catch { throw .system(error) }
-        launch = Mutex(resources)
+        publishedStatus = Mutex(nil)
+        do throws(SystemError) { requests = try Mailbox(capacity: Self.requestCapacity) } catch { throw .system(error) }
+        pendingResources = Mutex(resources)
     }
 
     /// Starts the consensus thread, which creates and owns the host. `onExit` is called on that thread once the node
     /// has stopped, with the error if it failed.
     package func start(
-        makeHost: @escaping @Sendable (RaftNode) -> Host, ended: @escaping @Sendable (RaftNodeError?) -> Void
+        makeHost: @escaping @Sendable (RaftNode) -> Host, onExit: @escaping @Sendable (RaftNodeError?) -> Void
     ) throws(RaftNodeError) {
         do throws(SystemError) {
             let started = try Thread(name: "consensus", stackBytes: 4 << 20) { [self] in
-                guard let resources = launch.withLock({ $0.take() }) else { return }
-                ended(run(resources, makeHost(self)))
+                guard let resources = pendingResources.withLock({ $0.take() }) else { return }
+                onExit(run(resources, makeHost(self)))
             }
             thread.withLock { $0 = started }
         } catch { throw .system(error) }
@@ -84,20 +84,22 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     package func propose(
         _ command: [UInt8], timeout: Nanoseconds, isLast: Bool = true, completion: @escaping ProposalCompletion
     ) {
-        do throws(BinaryDecodingError) { try check(command) } catch { return completion(.failure(.beyondLimit(error))) }
+        do throws(BinaryDecodingError) { try validate(command) } catch {
+            return completion(.failure(.beyondLimit(error)))
+        }
         if !post(.propose(command, deadline: Instant.now() + timeout, completion), wakes: isLast) {
             completion(.failure(hasStopped ? .stopping : .overloaded))
         }
     }
 
     /// Throws if `propose` would reject the command because nodes could not decode it from the log.
-    package func check(_ command: [UInt8]) throws(BinaryDecodingError) {
-        guard command.count <= limits.proposalBytes else { throw .commandTooLong(limit: limits.proposalBytes) }
-        try Host.check(command)
+    package func validate(_ command: [UInt8]) throws(BinaryDecodingError) {
+        guard command.count <= limits.maxProposalBytes else { throw .commandTooLong(limit: limits.maxProposalBytes) }
+        try Host.validate(command)
     }
 
     /// Wakes the consensus thread to process the proposals that were made with `isLast: false`.
-    package func beginProposed() { requests.wakeOwner() }
+    package func flushProposals() { requests.wakeOwner() }
 
     /// Completes once this node has applied everything that was committed anywhere before the call. Reading the applied
     /// state in the completion is linearizable.
@@ -123,7 +125,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
 
     /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the host of one peer. Messages arrive in
     /// order, but one may be lost along with all that follow it until the nodes reconnect.
-    package func send(note: [UInt8], to peer: NodeID) { post(.note(note, peer)) }
+    package func send(peerMessage: [UInt8], to peer: NodeID) { post(.peerMessage(peerMessage, peer)) }
 
     /// Replaces the list of peer addresses. A node in `removed` that reconnects is notified of its removal and stops.
     package func connect(to peers: [PeerAddress], removed: Set<NodeID> = []) {
@@ -146,7 +148,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     package func stepDown() { post(.stepDown) }
 
     /// Sets the nodes that should become leader only if no other voter can.
-    package func spare(_ nodes: Set<NodeID>) { post(.spare(nodes)) }
+    package func deprioritize(_ nodes: Set<NodeID>) { post(.deprioritize(nodes)) }
 
     /// Transfers leadership to `target`, or to the most up-to-date voter if `target` is nil. The completion receives
     /// nil once the transfer has started.
@@ -164,19 +166,19 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     }
 
     /// The status as of the last full turn, or nil before the first one. Peers' last contact times may lag by 250 ms.
-    package var status: RaftStatus? { published.withLock { $0 } }
+    package var status: RaftStatus? { publishedStatus.withLock { $0 } }
 
     /// Stops the node and waits for its threads to exit. A graceful stop transfers leadership first. Do not call this
     /// on the consensus thread.
     package func stop(graceful: Bool) {
         post(.stop(graceful: graceful))
         thread.withLock { $0.take() }?.join()
-        launch.withLock { $0 = nil }
+        pendingResources.withLock { $0 = nil }
     }
 
     /// Asks the voters for a long lease that covers the replacement of this process. `status.raft.longLeaseEnd` is set
     /// once they have granted it. Has no effect on a follower.
-    package func prepareToPause() { post(.prepareToPause) }
+    package func requestLongLease() { post(.requestLongLease) }
 
     /// Stops the node without giving up its lease or leadership, and waits until another process can take over the data
     /// directory and the connections.
@@ -192,39 +194,40 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     private func run(_ resources: consuming RaftNodeResources, _ host: Host) -> RaftNodeError? {
         let failure: RaftNodeError?
         do throws(RaftNodeError) {
-            let loop = try ConsensusLoop(resources, host: host, requests: requests, times: times) { [self] status in
-                published.withLock { $0 = status }
+            let loop = try ConsensusLoop(resources, host: host, requests: requests, latencies: latencies) {
+                [self] status in
+                publishedStatus.withLock { $0 = status }
             }
             failure = loop.run()
-            suspension.withLock { $0 = (loop.isBeingSuspended && failure == nil, loop.continuation) }
+            suspension.withLock { $0 = (loop.isSuspending && failure == nil, loop.resumeState) }
         } catch {
             failure = error
         }
         isClosed.store(true, ordering: .sequentiallyConsistent)
-        refuseWaiting()
+        failQueuedRequests()
         return failure
     }
 
     @discardableResult
     private func post(_ request: Request, wakes: Bool = true) -> Bool {
-        guard !hasStopped, wakes ? requests.post(request) : requests.postQuietly(request) else { return false }
+        guard !hasStopped, wakes ? requests.post(request) : requests.postWithoutWaking(request) else { return false }
         // The loop may have exited in the meantime. The first thread to drain the mailbox fails the remaining requests.
-        if hasStopped { refuseWaiting() }
+        if hasStopped { failQueuedRequests() }
         return true
     }
 
     private var hasStopped: Bool { isClosed.load(ordering: .sequentiallyConsistent) }
 
-    private func refuseWaiting() {
+    private func failQueuedRequests() {
         for request in requests.drain() {
             switch request {
             case .propose(_, _, let completion): completion(.failure(.stopping))
             case .read(_, let completion): completion(.failure(.stopping))
             case .transfer(_, let completion): completion(.notLeader(leader: nil))
             case .change(_, let completion): completion(.notLeader(leader: nil))
-            case .perform, .inspect, .publish, .note, .connect, .leaseWithdrawn, .leaderReleased, .borrowerGone,
+            case .perform, .inspect, .publish, .peerMessage, .connect, .leaseWithdrawn, .leaderReleased, .borrowerGone,
                 .stepDown,
-                .spare, .prepareToPause, .suspend, .stop:
+                .deprioritize, .requestLongLease, .suspend, .stop:
                 break
             }
         }

@@ -16,7 +16,7 @@ package enum RaftNodeError: Error, Equatable, Sendable, CustomStringConvertible 
     package var description: String {
         switch self {
         case .storage(let error): error.description
-        case .system(let error): "\(error); \(error.cure)"
+        case .system(let error): "\(error); \(error.hint)"
         case .timing(let fault): "timing: \(fault)"
         case .restore(let failure):
             "cannot read the newest snapshot: \(failure). Nothing was changed; start the newest version "
@@ -56,5 +56,5 @@ package enum ReadError: Error, Equatable, Sendable {
 }
 
 extension BinaryDecodingError {
-    static func commandTooLong(limit: Int) -> BinaryDecodingError { .tooLong(what: "change", limit: limit, offset: 0) }
+    static func commandTooLong(limit: Int) -> BinaryDecodingError { .tooLong(label: "change", limit: limit, offset: 0) }
 }

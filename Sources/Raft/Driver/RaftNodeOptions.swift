@@ -11,7 +11,7 @@ package struct RaftNodeOptions: Sendable {
     /// The absolute path of the data directory, which is created if it does not exist.
     package var dataDirectory: String
     /// The members with which the cluster was founded. The value must be identical on all founding nodes.
-    package var founding: Membership
+    package var initialMembership: Membership
     package var peers: [PeerAddress]
     /// The node's certificate files. If set, peer connections use TLS, and peers need a certificate from the same CA.
     package var certificate: NodeCertificateFiles?
@@ -21,17 +21,17 @@ package struct RaftNodeOptions: Sendable {
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()
     /// The state inherited from the process that this one replaces, or nil for a normal start.
-    package var passed: InheritedRaftState?
+    package var inherited: InheritedRaftState?
 
     package init(
-        cluster: String, id: NodeID, listen: SocketAddress, dataDirectory: String, founding: Membership,
+        cluster: String, id: NodeID, listen: SocketAddress, dataDirectory: String, initialMembership: Membership,
         peers: [PeerAddress]
     ) {
         self.cluster = cluster
         self.id = id
         self.listen = listen
         self.dataDirectory = dataDirectory
-        self.founding = founding
+        self.initialMembership = initialMembership
         self.peers = peers
     }
 }
@@ -42,12 +42,12 @@ package struct InheritedRaftState: Sendable {
     package var lock: Int32
     /// The listening socket for peer connections.
     package var listener: Int32
-    package var continuation: RaftResumeState?
+    package var resumeState: RaftResumeState?
 
-    package init(lock: Int32, listener: Int32, continuation: RaftResumeState?) {
+    package init(lock: Int32, listener: Int32, resumeState: RaftResumeState?) {
         self.lock = lock
         self.listener = listener
-        self.continuation = continuation
+        self.resumeState = resumeState
     }
 }
 

@@ -12,32 +12,33 @@ struct RaftNodeResources: ~Copyable, Sendable {
     let storage: NodeStorage<FileSystem>
     let recovered: NodeStorage<FileSystem>.Recovered
     let starts: StartHistory
-    let memory: PeerStartRegistry
+    let peerStarts: PeerStartRegistry
     let listener: FileDescriptor
     let listenAddress: SocketAddress
 
     static func open(_ options: RaftNodeOptions) throws(RaftNodeError) -> RaftNodeResources {
-        try translating(RaftNodeError.timing) { () throws(RaftTiming.ValidationError) in try options.timing.validate() }
-        let disk = FileSystem()
-        try translating(RaftNodeError.system) { () throws(SystemError) in
-            try disk.createDirectory(options.dataDirectory)
-            disk.keepSpare(in: options.dataDirectory, makes: false)
+        try mappingError(RaftNodeError.timing) { () throws(RaftTiming.ValidationError) in try options.timing.validate()
         }
-        let certificate = try translating(RaftNodeError.certificate) { () throws(TLSError) in
+        let disk = FileSystem()
+        try mappingError(RaftNodeError.system) { () throws(SystemError) in
+            try disk.createDirectory(options.dataDirectory)
+            disk.ensureSpareFile(in: options.dataDirectory, mayCreate: false)
+        }
+        let certificate = try mappingError(RaftNodeError.certificate) { () throws(TLSError) in
             try options.certificate.map { files throws(TLSError) in
                 try NodeCertificate(
                     files, name: CertificateNodeName(cluster: options.cluster, node: options.id.number), at: .now())
             }
         }
-        let lock = try translating(RaftNodeError.storage) { () throws(StorageError) in
-            guard let passed = options.passed else { return try DirectoryLock(directory: options.dataDirectory) }
-            return try DirectoryLock(inheriting: passed.lock, directory: options.dataDirectory)
+        let lock = try mappingError(RaftNodeError.storage) { () throws(StorageError) in
+            guard let inherited = options.inherited else { return try DirectoryLock(directory: options.dataDirectory) }
+            return try DirectoryLock(inheriting: inherited.lock, directory: options.dataDirectory)
         }
         let owner = NodeStorage<FileSystem>.Owner(
             cluster: options.cluster, node: options.id, newIncarnation: UInt64.random(in: 1...UInt64.max),
             created: WallTime.now().description)
         var recovered = NodeStorage<FileSystem>.Recovered()
-        let storage = try translating(RaftNodeError.storage) { () throws(StorageError) in
+        let storage = try mappingError(RaftNodeError.storage) { () throws(StorageError) in
             try NodeStorage.open(options.dataDirectory, disk: disk, owner: owner, into: &recovered)
         }
         if let end = recovered.tornAt {
@@ -45,21 +46,21 @@ struct RaftNodeResources: ~Copyable, Sendable {
                 "raft: \(options.dataDirectory): discarded a torn write at byte \(end) of the newest log segment; "
                     + "it had never been acknowledged")
         }
-        let (starts, memory) = try translating(RaftNodeError.storage) { () throws(StorageError) in
+        let (starts, peerStarts) = try mappingError(RaftNodeError.storage) { () throws(StorageError) in
             (
-                try StartHistory.begin(
-                    .random(in: 1...UInt64.max), isUpgrade: options.passed != nil, in: options.dataDirectory, disk),
+                try StartHistory.recordStart(
+                    .random(in: 1...UInt64.max), isUpgrade: options.inherited != nil, in: options.dataDirectory, disk),
                 try PeerStartRegistry.load(from: options.dataDirectory, disk)
             )
         }
-        let listener = try translating(RaftNodeError.system) { () throws(SystemError) in
-            if let passed = options.passed { return FileDescriptor(owning: passed.listener) }
+        let listener = try mappingError(RaftNodeError.system) { () throws(SystemError) in
+            if let inherited = options.inherited { return FileDescriptor(owning: inherited.listener) }
             return try listen(on: options.listen)
         }
         guard let address = Socket.localAddress(of: listener.raw) else { throw .system(SystemError("getsockname")) }
         return RaftNodeResources(
             options: options, certificate: certificate, lock: lock, storage: storage, recovered: recovered,
-            starts: starts, memory: memory, listener: listener, listenAddress: address)
+            starts: starts, peerStarts: peerStarts, listener: listener, listenAddress: address)
     }
 
     /// Listens on `address`. The IPv4 wildcard is widened to both address families, because a peer's host name may
@@ -74,9 +75,9 @@ struct RaftNodeResources: ~Copyable, Sendable {
         }
     }
 
-    private static func translating<Value: ~Copyable, Failure: Error>(
-        _ translation: (Failure) -> RaftNodeError, _ body: () throws(Failure) -> Value
+    private static func mappingError<Value: ~Copyable, Failure: Error>(
+        _ transform: (Failure) -> RaftNodeError, _ body: () throws(Failure) -> Value
     ) throws(RaftNodeError) -> Value {
-        do throws(Failure) { return try body() } catch { throw translation(error) }
+        do throws(Failure) { return try body() } catch { throw transform(error) }
     }
 }

@@ -4,10 +4,10 @@ struct SnapshotSchedule {
     private let policy: SnapshotPolicy
     private var entries: UInt64 = 0
     private var bytes: UInt64 = 0
-    private(set) var isUnderWay = false
+    private(set) var isInProgress = false
     private var notBefore = Instant.zero
 
-    private static let pauseWithoutRoom = Nanoseconds.seconds(30)
+    private static let retryDelay = Nanoseconds.seconds(30)
 
     init(_ policy: SnapshotPolicy) { self.policy = policy }
 
@@ -18,22 +18,22 @@ struct SnapshotSchedule {
 
     /// Returns true if a snapshot is due and marks it as in progress. No further one starts until `saved` or
     /// `postponed` is called.
-    mutating func begin(at now: Instant) -> Bool {
-        guard !isUnderWay, now >= notBefore, entries >= policy.entries || bytes >= policy.commandBytes else {
+    mutating func startIfDue(at now: Instant) -> Bool {
+        guard !isInProgress, now >= notBefore, entries >= policy.entries || bytes >= policy.commandBytes else {
             return false
         }
-        isUnderWay = true
+        isInProgress = true
         entries = 0
         bytes = 0
         return true
     }
 
-    mutating func saved() { isUnderWay = false }
+    mutating func saved() { isInProgress = false }
 
     /// Records that the snapshot could not be saved. It stays due and is retried after `retryDelay`.
     mutating func postponed(at now: Instant) {
-        isUnderWay = false
+        isInProgress = false
         entries = max(entries, policy.entries)
-        notBefore = now + Self.pauseWithoutRoom
+        notBefore = now + Self.retryDelay
     }
 }

@@ -7,7 +7,7 @@ package struct StaleStateDetector {
     private var awaited: (index: LogIndex, since: Instant)?
     package private(set) var isStale = false
 
-    package init(_ timing: RaftTiming) { timeout = max(.seconds(1), timing.diskStall) }
+    package init(_ timing: RaftTiming) { timeout = max(.seconds(1), timing.diskStallTimeout) }
 
     /// - Parameter committed: The commit index that the leader reports, or the local one if there is no leader.
     package mutating func update(served: LogIndex, committed: LogIndex, at now: Instant) {

@@ -8,7 +8,7 @@ package enum ThreadPriority {
     private static let nice: Int32 = -20
 
     package enum Granted {
-        case realTime, nice, nothing
+        case realTime, nice, normal
     }
 
     /// Raises the priority of the calling thread as far as permitted. Threads that it starts afterwards inherit the
@@ -16,14 +16,14 @@ package enum ThreadPriority {
     @discardableResult
     package static func raise() -> Granted {
         if clinux_set_fifo(fifoPriority) == 0 { return .realTime }
-        return clinux_set_thread_nice(nice) == 0 ? .nice : .nothing
+        return clinux_set_thread_nice(nice) == 0 ? .nice : .normal
     }
 
-    static func raiseConsensus() {
+    static func raiseForConsensus() {
         switch raise() {
         case .realTime: Log.info("raft: the consensus thread runs under SCHED_FIFO, priority \(fifoPriority)")
         case .nice: Log.info("raft: the consensus thread runs at nice \(nice); SCHED_FIFO is not permitted")
-        case .nothing:
+        case .normal:
             Log.info(
                 "raft: the consensus thread runs at ordinary priority; CAP_SYS_NICE would let it keep its timing on a "
                     + "busy machine")

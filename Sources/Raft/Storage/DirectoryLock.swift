@@ -5,7 +5,7 @@ import Posix
 /// An exclusive lock on a data directory. The kernel releases it when the process exits for any reason.
 package struct DirectoryLock: ~Copyable, Sendable {
     static let fileName = "lock"
-    private static let patience = Nanoseconds.seconds(10)
+    private static let exitTimeout = Nanoseconds.seconds(10)
 
     private let descriptor: FileDescriptor
 
@@ -17,7 +17,7 @@ package struct DirectoryLock: ~Copyable, Sendable {
     /// descriptors.
     package init(inheriting raw: Int32, directory: String) throws(StorageError) {
         descriptor = FileDescriptor(owning: raw)
-        try Self.sign(raw, "\(directory)/\(Self.fileName)")
+        try Self.writePID(raw, "\(directory)/\(Self.fileName)")
     }
 
     package var raw: Int32 { descriptor.raw }
@@ -27,25 +27,25 @@ package struct DirectoryLock: ~Copyable, Sendable {
         guard raw >= 0 else { throw .system(SystemError("open", path)) }
         let descriptor = FileDescriptor(owning: raw)
         // A killed process keeps the lock and its ports until its last thread has exited, so wait for that.
-        if let pid = holder(raw), let process = ProcessHandle(pid: pid), ProcessHandle.isEnding(pid) {
-            _ = process.hasEnded(by: .now() + patience)
+        if let pid = holderPID(raw), let process = ProcessHandle(pid: pid), ProcessHandle.isTerminating(pid) {
+            _ = process.waitForExit(until: .now() + exitTimeout)
         }
         guard retryingOnInterrupt({ flock(raw, LOCK_EX | LOCK_NB) }) == 0 else {
             guard errno == EWOULDBLOCK else { throw .system(SystemError("lock", path)) }
-            throw .inUse(directory: directory, process: holder(raw))
+            throw .inUse(directory: directory, process: holderPID(raw))
         }
-        try sign(raw, path)
+        try writePID(raw, path)
         return descriptor
     }
 
-    private static func sign(_ raw: Int32, _ path: String) throws(StorageError) {
+    private static func writePID(_ raw: Int32, _ path: String) throws(StorageError) {
         let text = Array("\(getpid())\n".utf8)
         guard ftruncate(raw, 0) == 0, pwrite(raw, text, text.count, 0) == text.count else {
             throw .system(SystemError("write", path))
         }
     }
 
-    private static func holder(_ descriptor: Int32) -> Int32? {
+    private static func holderPID(_ descriptor: Int32) -> Int32? {
         var bytes = [UInt8](repeating: 0, count: 16)
         let count = pread(descriptor, &bytes, bytes.count, 0)
         guard count > 0 else { return nil }

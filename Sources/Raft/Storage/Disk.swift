@@ -31,14 +31,14 @@ package protocol Disk: Sendable {
     func isPrepared(_ path: String) -> Bool
     /// Reserves space in a spare file, so that small files can still be written once the disk is full. If `mayCreate`
     /// is false or space is short, it only adopts an existing spare file.
-    func keepSpare(in directory: String, makes: Bool)
+    func ensureSpareFile(in directory: String, mayCreate: Bool)
 }
 
 extension Disk {
     package func prepare(_ path: String, reserving bytes: Int) {}
     package func freeBytes(in directory: String) -> Int? { nil }
     package func isPrepared(_ path: String) -> Bool { false }
-    package func keepSpare(in directory: String, makes: Bool) {}
+    package func ensureSpareFile(in directory: String, mayCreate: Bool) {}
 
     /// Replaces a file atomically, so that a crash never leaves it partly written. It writes and syncs a temporary
     /// file, renames it and syncs the directory.
@@ -46,9 +46,9 @@ extension Disk {
         let temporary = "\(directory)/\(name)\(temporarySuffix)"
         let file = try create(temporary, reserving: 0)
         // Write and sync in chunks, so that the sync of another file never waits for the whole of a large one.
-        for start in stride(from: 0, to: bytes.count, by: replacementPiece) {
-            let piece = bytes[start..<min(start + replacementPiece, bytes.count)]
-            try write(Array(piece), to: file, at: start)
+        for start in stride(from: 0, to: bytes.count, by: replaceChunkBytes) {
+            let chunk = bytes[start..<min(start + replaceChunkBytes, bytes.count)]
+            try write(Array(chunk), to: file, at: start)
             try sync(file)
         }
         try rename(temporary, to: "\(directory)/\(name)")
@@ -62,7 +62,7 @@ extension Disk {
 }
 
 /// The number of bytes that `replace` writes between two syncs.
-private let replacementPiece = 1 << 20
+private let replaceChunkBytes = 1 << 20
 
 /// Files with this suffix are deleted at the next start, except for `CommitIndexFile`.
 package let temporarySuffix = ".tmp"

@@ -1,12 +1,12 @@
 /// The disk space that remains available to a node, in bytes.
 package struct DiskSpace: Sendable {
     /// The space available for log batches, or `Int.max` while space is plentiful.
-    package var log: Int
+    package var logBytes: Int
     /// The space available for new files.
-    package var files: Int
+    package var fileBytes: Int
 
-    package init(log: Int = .max, files: Int = .max) {
-        self.log = log
-        self.files = files
+    package init(logBytes: Int = .max, fileBytes: Int = .max) {
+        self.logBytes = logBytes
+        self.fileBytes = fileBytes
     }
 }

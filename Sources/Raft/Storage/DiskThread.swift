@@ -15,11 +15,11 @@ package final class DiskThread<D: Disk>: Sendable {
         /// once all earlier writes are durable, so a snapshot on disk is never ahead of the log or the term.
         case snapshot(RaftSnapshot, state: SnapshotEncoder)
         /// Deletes the log segments and older snapshots that a durable snapshot at this index covers.
-        case forget(before: LogIndex)
+        case compact(before: LogIndex)
         case peers(PeerRegistry)
-        case memory(PeerStartRegistry)
+        case peerStarts(PeerStartRegistry)
         /// Measures the free disk space and reports it with `Completion.diskSpace`.
-        case measure
+        case checkSpace
         case stop
     }
 
@@ -39,13 +39,13 @@ package final class DiskThread<D: Disk>: Sendable {
         /// covers.
         case snapshotUnreadable(BinaryDecodingError)
         /// Reports the free disk space, on request and after every write while the disk is nearly full.
-        case room(DiskSpace)
+        case diskSpace(DiskSpace)
         /// A job failed, and nothing more will be written.
         case failed(StorageError)
     }
 
     /// The maximum number of queued jobs. A disk that falls this far behind is treated as failed.
-    private static var capacity: Int { 1 << 16 }
+    private static var jobCapacity: Int { 1 << 16 }
 
     private let storage: Mutex<NodeStorage<D>>
     private let snapshots: SnapshotStore<D>
@@ -67,8 +67,8 @@ package final class DiskThread<D: Disk>: Sendable {
         self.storage = Mutex(storage)
         self.deliver = deliver
         self.syncTimes = syncTimes
-        jobs = try Mailbox(capacity: Self.capacity)
-        snapshotJobs = try Mailbox(capacity: Self.capacity)
+        jobs = try Mailbox(capacity: Self.jobCapacity)
+        snapshotJobs = try Mailbox(capacity: Self.jobCapacity)
         threads = Mutex((nil, nil))
     }
 
@@ -88,27 +88,27 @@ package final class DiskThread<D: Disk>: Sendable {
 
     /// Finishes all submitted jobs and waits for both threads to exit.
     package func stop() {
-        let ending = threads.withLock { threads in
+        let stopping = threads.withLock { threads in
             defer { threads = (nil, nil) }
             return threads
         }
         jobs.post(.stop)
-        ending.writer?.join()
+        stopping.writer?.join()
         snapshotJobs.post(.stop)
-        ending.saver?.join()
+        stopping.saver?.join()
     }
 
     /// Processes batches of jobs from `mailbox` until `perform` returns false or throws.
     private func run<Item: Sendable>(
         _ mailbox: Mailbox<Item>, _ perform: ([Item]) throws(StorageError) -> Bool
     ) {
-        var isGoing = true
-        while isGoing {
+        var isRunning = true
+        while isRunning {
             mailbox.wait()
             let items = mailbox.drain()
             if hasFailed.load(ordering: .acquiring) { return }
             do throws(StorageError) {
-                isGoing = try perform(items)
+                isRunning = try perform(items)
             } catch {
                 hasFailed.store(true, ordering: .releasing)
                 deliver(.failed(error))
@@ -130,15 +130,15 @@ package final class DiskThread<D: Disk>: Sendable {
             case .write: continue
             case .snapshot(let snapshot, let state):
                 snapshotJobs.post(.save(snapshot, state: state))
-            case .forget(let index):
-                try access { storage throws(StorageError) in try storage.forget(before: index) }
+            case .compact(let index):
+                try withStorage { storage throws(StorageError) in try storage.compact(before: index) }
             case .peers(let registry):
-                try access { storage throws(StorageError) in try storage.save(registry) }
-            case .memory(let memory):
-                try access { storage throws(StorageError) in try storage.save(memory) }
-            case .measure:
-                try access { storage throws(StorageError) in try storage.saveUnsaved() }
-                deliver(.room(storage.withLock { $0.room() }))
+                try withStorage { storage throws(StorageError) in try storage.save(registry) }
+            case .peerStarts(let peerStarts):
+                try withStorage { storage throws(StorageError) in try storage.save(peerStarts) }
+            case .checkSpace:
+                try withStorage { storage throws(StorageError) in try storage.flushUnsavedFiles() }
+                deliver(.diskSpace(storage.withLock { $0.diskSpace() }))
             case .stop:
                 return false
             }
@@ -159,7 +159,7 @@ package final class DiskThread<D: Disk>: Sendable {
                     try snapshots.save(snapshot)
                     deliver(.snapshotSaved(snapshot))
                 } catch {
-                    guard case .system(let cause) = error, cause.isWantOfRoom else { throw error }
+                    guard case .system(let cause) = error, cause.isOutOfSpace else { throw error }
                     try snapshots.discardUnfinished(snapshot.index)
                     deliver(.snapshotPostponed)
                 }
@@ -174,15 +174,15 @@ package final class DiskThread<D: Disk>: Sendable {
         guard let last = tickets.last else { return }
         let batch = tickets
         let start = Instant.now()
-        try access { storage throws(StorageError) in try storage.persist(batch) }
+        try withStorage { storage throws(StorageError) in try storage.persist(batch) }
         syncTimes.record(.now() - start)
         tickets = []
         deliver(.written(through: last.id))
-        let room = storage.withLock { $0.room() }
-        if room.log < .max { deliver(.room(room)) }
+        let space = storage.withLock { $0.diskSpace() }
+        if space.logBytes < .max { deliver(.diskSpace(space)) }
     }
 
-    private func access(_ body: (inout NodeStorage<D>) throws(StorageError) -> Void) throws(StorageError) {
+    private func withStorage(_ body: (inout NodeStorage<D>) throws(StorageError) -> Void) throws(StorageError) {
         try storage.withLock { (storage) throws(StorageError) in try body(&storage) }
     }
 }

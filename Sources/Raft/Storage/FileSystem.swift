@@ -23,7 +23,7 @@ package final class FileSystem: Disk {
     /// The file that `prepare` started most recently. At most one is prepared at a time.
     private let prepared = Mutex<PreallocatedFile?>(nil)
     /// The path of the spare file, or nil if it has not been set up or has been used.
-    private let spare = Mutex<String?>(nil)
+    private let sparePath = Mutex<String?>(nil)
 
     package init() {}
 
@@ -73,7 +73,7 @@ package final class FileSystem: Disk {
         // threads.
         let ready = prepared.withLock { $0?.path == path ? $0.take() : nil }
         if let ready, let file = ready.take(), ready.bytes == bytes { return file }
-        return try usingSpare(for: bytes) { () throws(SystemError) in try Self.make(path, filledTo: bytes) }
+        return try retryingWithSpare(for: bytes) { () throws(SystemError) in try Self.make(path, filledTo: bytes) }
     }
 
     package func prepare(_ path: String, reserving bytes: Int) {
@@ -109,7 +109,7 @@ package final class FileSystem: Disk {
 
     private static func fill(_ file: File, with bytes: Int) throws(SystemError) {
         guard bytes > 0 else { return }
-        try setAside(bytes, for: file)
+        try preallocate(bytes, for: file)
         let zeros = [UInt8](repeating: 0, count: min(bytes, fillBytes))
         for offset in stride(from: 0, to: bytes, by: fillBytes) {
             try write(zeros[..<min(fillBytes, bytes - offset)], to: file, at: offset)
@@ -117,7 +117,7 @@ package final class FileSystem: Disk {
         try sync(file)
     }
 
-    private static func setAside(_ bytes: Int, for file: File) throws(SystemError) {
+    private static func preallocate(_ bytes: Int, for file: File) throws(SystemError) {
         let isReserved = retryingOnInterrupt { clinux_fallocate(file.descriptor.raw, 0, off_t(bytes)) } == 0
         // Some file systems, such as NFS before 4.2 and some FUSE implementations, do not support fallocate.
         guard isReserved || errno == EOPNOTSUPP else { throw SystemError("reserve \(bytes) bytes for", file.path) }
@@ -127,7 +127,7 @@ package final class FileSystem: Disk {
 
     package func write(_ bytes: [UInt8], to file: File, at offset: Int) throws(SystemError) {
         // A write that the kernel rejects for lack of space was not accepted, so it is safe to retry.
-        try usingSpare(for: offset + bytes.count) { () throws(SystemError) in
+        try retryingWithSpare(for: offset + bytes.count) { () throws(SystemError) in
             try Self.write(bytes[...], to: file, at: offset)
         }
     }
@@ -179,33 +179,33 @@ package final class FileSystem: Disk {
 extension FileSystem {
     private static let spareName = "spare"
     private static let spareBytes = 1 << 20
-    private static let smallBytes = 256 << 10
+    private static let maxSmallFileBytes = 256 << 10
 
-    package func keepSpare(in directory: String, makes: Bool) {
-        spare.withLock { spare in
-            guard spare == nil else { return }
+    package func ensureSpareFile(in directory: String, mayCreate: Bool) {
+        sparePath.withLock { sparePath in
+            guard sparePath == nil else { return }
             let path = "\(directory)/\(Self.spareName)"
             if access(path, F_OK) != 0 {
-                guard makes, let free = freeBytes(in: directory), free > Self.spareBytes + Self.smallBytes,
+                guard mayCreate, let free = freeBytes(in: directory), free > Self.spareBytes + Self.maxSmallFileBytes,
                     let file = try? Self.make(path, filledTo: 0)
                 else { return }
-                do throws(SystemError) { try Self.setAside(Self.spareBytes, for: file) } catch {
+                do throws(SystemError) { try Self.preallocate(Self.spareBytes, for: file) } catch {
                     unlink(path)
                     return
                 }
             }
-            spare = path
+            sparePath = path
         }
     }
 
     /// Runs `body`. If it fails for lack of space and the file is small, deletes the spare file and runs `body` once
     /// more.
-    private func usingSpare<Value>(
+    private func retryingWithSpare<Value>(
         for bytes: Int, _ body: () throws(SystemError) -> Value
     ) throws(SystemError) -> Value {
         do throws(SystemError) { return try body() } catch {
-            let isMeant = error.isWantOfRoom && bytes <= Self.smallBytes
-            let path = isMeant ? spare.withLock { $0.take() } : nil
+            let canUseSpare = error.isOutOfSpace && bytes <= Self.maxSmallFileBytes
+            let path = canUseSpare ? sparePath.withLock { $0.take() } : nil
             guard let path, unlink(path) == 0 else { throw error }
             return try body()
         }
@@ -214,5 +214,5 @@ extension FileSystem {
 
 extension SystemError {
     /// Whether the disk is full or the user's quota is exhausted.
-    var isWantOfRoom: Bool { code == ENOSPC || code == EDQUOT }
+    var isOutOfSpace: Bool { code == ENOSPC || code == EDQUOT }
 }

@@ -45,7 +45,7 @@ extension NodeStorage {
     ///
     /// The new incarnation is saved first. A crash after that leaves a node that cannot reach any peer or win an
     /// election, and the operation can be repeated.
-    package mutating func standAlone(
+    package mutating func forceNewCluster(
         after recovered: Recovered, running commands: [[UInt8]], boot: UInt64, cluster: ClusterIncarnation
     ) throws(StorageError) {
         try save(PeerRegistry(cluster: cluster))

@@ -15,7 +15,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     /// writes.
     package let snapshots: SnapshotStore<D>
     /// The contents of small files, by file name, that `flushUnsavedFiles` has yet to write.
-    private var unsaved: [String: [UInt8]] = [:]
+    private var unsavedFiles: [String: [UInt8]] = [:]
     /// The first storage error. Nothing is written once it is set.
     private var failure: StorageError?
 
@@ -53,7 +53,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     }
 
     private init(
-        identity: NodeIdentity, disk: D, directory: String, log: consuming WriteAheadLog<D>, commitFile: CommitIndexFile<D>
+        identity: NodeIdentity, disk: D, directory: String, log: consuming WriteAheadLog<D>,
+        commitFile: CommitIndexFile<D>
     ) {
         self.commitFile = commitFile
         self.identity = identity
@@ -93,7 +94,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         recovered.commit = commit
         recovered.hardState = replay.hardState
         recovered.snapshot = try storage.snapshots.load()
-        recovered.entries = try storage.join(replay, to: recovered.snapshot)
+        recovered.entries = try storage.reconcile(replay, with: recovered.snapshot)
         recovered.peers = try peers(directory, disk)
         recovered.tornAt = storage.log.tornAt
         return storage
@@ -101,50 +102,50 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     /// Makes the tickets durable in order. Tickets between two snapshots share a single sync.
     package mutating func persist(_ tickets: [WriteTicket]) throws(StorageError) {
-        try latched { (self) throws(StorageError) in try self.write(tickets) }
+        try latchingErrors { (self) throws(StorageError) in try self.write(tickets) }
     }
 
     /// Deletes the older snapshots and the log segments that the durable snapshot at `index` covers.
-    package mutating func forget(before index: LogIndex) throws(StorageError) {
-        try latched { (self) throws(StorageError) in try self.removeCovered(before: index) }
+    package mutating func compact(before index: LogIndex) throws(StorageError) {
+        try latchingErrors { (self) throws(StorageError) in try self.removeCovered(before: index) }
     }
 
     package mutating func save(_ peers: PeerRegistry) throws(StorageError) {
         try save(peers.encoded(), as: PeerRegistry.fileName)
     }
 
-    package mutating func save(_ memory: PeerStartRegistry) throws(StorageError) {
-        try save(memory.encoded(), as: PeerStartRegistry.fileName)
+    package mutating func save(_ peerStarts: PeerStartRegistry) throws(StorageError) {
+        try save(peerStarts.encoded(), as: PeerStartRegistry.fileName)
     }
 
     private mutating func save(_ bytes: [UInt8], as name: String) throws(StorageError) {
-        unsaved[name] = bytes
-        try saveUnsaved()
+        unsavedFiles[name] = bytes
+        try flushUnsavedFiles()
     }
 
     /// Writes the pending peer files. Files that do not fit on the disk stay pending, and their in-memory state remains
     /// in effect.
-    package mutating func saveUnsaved() throws(StorageError) {
-        if unsaved.isEmpty { return }
-        try latched { (self) throws(StorageError) in
-            for (name, bytes) in self.unsaved.sorted(by: { $0.key < $1.key }) {
+    package mutating func flushUnsavedFiles() throws(StorageError) {
+        if unsavedFiles.isEmpty { return }
+        try latchingErrors { (self) throws(StorageError) in
+            for (name, bytes) in self.unsavedFiles.sorted(by: { $0.key < $1.key }) {
                 do throws(SystemError) { try self.disk.replace(name, in: self.directory, with: bytes) } catch {
-                    if error.isWantOfRoom { return }
+                    if error.isOutOfSpace { return }
                     throw .system(error)
                 }
-                self.unsaved[name] = nil
+                self.unsavedFiles[name] = nil
             }
         }
     }
 
     /// Measures the remaining disk space, creating the spare file first if possible.
-    package mutating func room() -> DiskSpace {
-        disk.keepSpare(in: directory, makes: true)
-        return DiskSpace(log: log.room(), files: disk.freeBytes(in: directory) ?? .max)
+    package mutating func diskSpace() -> DiskSpace {
+        disk.ensureSpareFile(in: directory, mayCreate: true)
+        return DiskSpace(logBytes: log.availableBytes(), fileBytes: disk.freeBytes(in: directory) ?? .max)
     }
 
     /// Runs `body` unless an earlier operation has failed. The first error is stored and rethrown by all later calls.
-    private mutating func latched(
+    private mutating func latchingErrors(
         _ body: (inout NodeStorage) throws(StorageError) -> Void
     ) throws(StorageError) {
         if let failure { throw failure }
@@ -181,8 +182,10 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     /// Returns the valid entries after `snapshot`. If a crash occurred between saving a leader's snapshot and resetting
     /// the log, the reset is written now.
-    private mutating func join(_ replay: WALReplay, to snapshot: RaftSnapshot?) throws(StorageError) -> [LogEntry] {
-        switch replay.continuation(after: snapshot) {
+    private mutating func reconcile(_ replay: WALReplay, with snapshot: RaftSnapshot?) throws(StorageError)
+        -> [LogEntry]
+    {
+        switch replay.tail(after: snapshot) {
         case .entries(let entries):
             return entries
         case .reset:

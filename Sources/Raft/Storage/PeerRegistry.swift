@@ -21,15 +21,15 @@ package struct PeerRegistry: Equatable, Sendable {
         /// This was the first contact with the peer. Its incarnation has been recorded, so the registry must be saved.
         case new
         /// The peer's incarnation differs from the one that was first seen with this node ID.
-        case stranger(expected: UInt64)
+        case mismatch(expected: UInt64)
     }
 
-    package mutating func meet(_ node: NodeID, incarnation: UInt64) -> CheckResult {
+    package mutating func register(_ node: NodeID, incarnation: UInt64) -> CheckResult {
         guard let expected = incarnations[node] else {
             incarnations[node] = incarnation
             return .new
         }
-        return expected == incarnation ? .known : .stranger(expected: expected)
+        return expected == incarnation ? .known : .mismatch(expected: expected)
     }
 
     func encoded() -> [UInt8] {

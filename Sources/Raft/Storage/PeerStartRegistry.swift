@@ -8,7 +8,7 @@ package struct PeerStartRegistry: Equatable, Sendable {
         package var incarnation: UInt64
         package var start: StartHistory.Start
         /// An index that is committed and durable on the peer, so its log can never legitimately end before it.
-        package var held: LogIndex
+        package var committed: LogIndex
     }
 
     package private(set) var nodes: [NodeID: Record] = [:]
@@ -21,32 +21,32 @@ package struct PeerStartRegistry: Equatable, Sendable {
     package enum CheckResult: Equatable, Sendable {
         case known
         /// The peer's start was new and has been recorded, so the registry must be saved.
-        case news
-        case setBack
+        case updated
+        case rolledBack
     }
 
-    package mutating func meet(_ node: NodeID, incarnation: UInt64, _ claim: StartHistoryMessage) -> CheckResult {
-        guard let newest = claim.history.newest else { return .known }
-        guard let entry = nodes[node], entry.incarnation == incarnation else {
-            nodes[node] = Record(incarnation: incarnation, start: newest, held: .zero)
-            return .news
+    package mutating func register(_ node: NodeID, incarnation: UInt64, _ message: StartHistoryMessage) -> CheckResult {
+        guard let newest = message.history.newest else { return .known }
+        guard let record = nodes[node], record.incarnation == incarnation else {
+            nodes[node] = Record(incarnation: incarnation, start: newest, committed: .zero)
+            return .updated
         }
-        guard claim.history.has(entry.start), claim.last >= entry.held else { return .setBack }
-        guard entry.start != newest else { return .known }
+        guard message.history.contains(record.start), message.last >= record.committed else { return .rolledBack }
+        guard record.start != newest else { return .known }
         nodes[node]!.start = newest
-        return .news
+        return .updated
     }
 
     /// Records that `node` durably stores the committed log up to `index`. Returns true if the registry changed.
-    package mutating func note(_ node: NodeID, holds index: LogIndex) -> Bool {
-        guard let entry = nodes[node], entry.held < index else { return false }
-        nodes[node]!.held = index
+    package mutating func recordCommit(_ node: NodeID, through index: LogIndex) -> Bool {
+        guard let record = nodes[node], record.committed < index else { return false }
+        nodes[node]!.committed = index
         return true
     }
 
     func encoded() -> [UInt8] {
-        let lines = nodes.sorted { $0.key < $1.key }.map { node, entry in
-            let fields = [entry.incarnation, entry.start.number, entry.start.mark, entry.held.number]
+        let lines = nodes.sorted { $0.key < $1.key }.map { node, record in
+            let fields = [record.incarnation, record.start.number, record.start.mark, record.committed.number]
             return ChecksummedTextFile.Line(
                 key: String(node.number), value: fields.map { String($0, radix: 16) }.joined(separator: " "))
         }
@@ -54,16 +54,17 @@ package struct PeerStartRegistry: Equatable, Sendable {
     }
 
     static func decode(_ bytes: [UInt8]) throws(BinaryDecodingError) -> PeerStartRegistry {
-        var memory = PeerStartRegistry()
+        var registry = PeerStartRegistry()
         for line in try ChecksummedTextFile.decode(bytes, title: title).lines {
             let fields = line.value.split(separator: " ").compactMap { UInt64($0, radix: 16) }
             guard let node = UInt64(line.key), node > 0, fields.count == 4 else {
                 throw .unexpected(at: 0, expected: "a node number and four numbers in hexadecimal digits")
             }
-            memory.nodes[NodeID(node)] = Record(
-                incarnation: fields[0], start: .init(number: fields[1], mark: fields[2]), held: LogIndex(fields[3]))
+            registry.nodes[NodeID(node)] = Record(
+                incarnation: fields[0], start: .init(number: fields[1], mark: fields[2]), committed: LogIndex(fields[3])
+            )
         }
-        return memory
+        return registry
     }
 
     /// Loads the registry, or returns an empty one if the file does not exist yet.

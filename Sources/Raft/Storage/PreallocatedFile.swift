@@ -8,7 +8,7 @@ final class PreallocatedFile: Sendable {
     let path: String
     let bytes: Int
     private let file = Mutex<FileSystem.File?>(nil)
-    private let hasEnded = Atomic(false)
+    private let isFinished = Atomic(false)
     private let thread: Mutex<Posix.Thread?>
 
     /// Starts creating the file. Returns nil if no thread can be started, in which case the file is created on demand.
@@ -21,17 +21,17 @@ final class PreallocatedFile: Sendable {
                 name: "prepare",
                 {
                     // Ignore errors. The creation is repeated when the file is needed, and any error is reported then.
-                    let made = try? FileSystem.make(path, filledTo: bytes)
-                    self.file.withLock { $0 = made }
-                    self.hasEnded.store(true, ordering: .releasing)
+                    let created = try? FileSystem.make(path, filledTo: bytes)
+                    self.file.withLock { $0 = created }
+                    self.isFinished.store(true, ordering: .releasing)
                 })
         else { return nil }
         thread.withLock { $0 = started }
     }
 
-    var isReady: Bool { hasEnded.load(ordering: .acquiring) && file.withLock { $0 != nil } }
+    var isReady: Bool { isFinished.load(ordering: .acquiring) && file.withLock { $0 != nil } }
 
-    var hasFailed: Bool { hasEnded.load(ordering: .acquiring) && !isReady }
+    var hasFailed: Bool { isFinished.load(ordering: .acquiring) && !isReady }
 
     /// Waits for the background thread and returns the file, or nil if it could not be created. Call this at most once.
     func take() -> FileSystem.File? {

@@ -14,7 +14,7 @@ package struct StartHistory: Equatable, Sendable {
     private static let title = "gwnode starts 1"
     private static let countKey = "count"
     private static let markKey = "mark"
-    package static let limit = 256
+    package static let maxMarks = 256
 
     package init(marks: [UInt64] = [], count: UInt64? = nil) {
         self.marks = marks
@@ -36,20 +36,20 @@ package struct StartHistory: Equatable, Sendable {
 
     /// Returns false if `start` never happened in this directory. A start that is older than all retained marks is
     /// trusted.
-    package func has(_ start: Start) -> Bool {
+    package func contains(_ start: Start) -> Bool {
         guard start.number <= count else { return false }
         let age = count - start.number
         return age >= UInt64(marks.count) || marks[marks.count - 1 - Int(age)] == start.mark
     }
 
     mutating func add(_ mark: UInt64) {
-        marks = (marks + [mark]).suffix(Self.limit)
+        marks = (marks + [mark]).suffix(Self.maxMarks)
         count += 1
     }
 
     /// Durably adds this start to the history and returns the result. In an upgrade, the new process continues the old
     /// one's start and adds none.
-    package static func begin<D: Disk>(
+    package static func recordStart<D: Disk>(
         _ mark: UInt64, isUpgrade: Bool, in directory: String, _ disk: D
     ) throws(StorageError) -> StartHistory {
         var history = try load(from: directory, disk)
@@ -75,7 +75,8 @@ package struct StartHistory: Equatable, Sendable {
 
     func encoded() -> [UInt8] {
         let lines = marks.map { ChecksummedTextFile.Line(key: Self.markKey, value: String($0, radix: 16)) }
-        return ChecksummedTextFile(title: Self.title, lines: [.init(key: Self.countKey, value: String(count))] + lines).encoded()
+        return ChecksummedTextFile(title: Self.title, lines: [.init(key: Self.countKey, value: String(count))] + lines)
+            .encoded()
     }
 
     static func decode(_ bytes: [UInt8]) throws(BinaryDecodingError) -> StartHistory {
@@ -90,8 +91,8 @@ package struct StartHistory: Equatable, Sendable {
             }
             marks.append(mark)
         }
-        guard marks.count <= limit, UInt64(marks.count) <= count else {
-            throw .unexpected(at: 0, expected: "at most \(limit) marks, and no more than starts")
+        guard marks.count <= maxMarks, UInt64(marks.count) <= count else {
+            throw .unexpected(at: 0, expected: "at most \(maxMarks) marks, and no more than starts")
         }
         return StartHistory(marks: marks, count: count)
     }

@@ -28,17 +28,17 @@ package struct StartHistoryMessage: Equatable, Sendable {
     }
 
     /// Decodes the message. Returns nil if `bytes` is another kind of peer message.
-    package init?(_ note: [UInt8]) throws(BinaryDecodingError) {
-        guard note.first == Self.kind, note.dropFirst().first == Self.version else { return nil }
-        var reader = BinaryReader(note, in: 2..<note.count)
+    package init?(_ bytes: [UInt8]) throws(BinaryDecodingError) {
+        guard bytes.first == Self.kind, bytes.dropFirst().first == Self.version else { return nil }
+        var reader = BinaryReader(bytes, in: 2..<bytes.count)
         last = try reader.readLogIndex()
         let count = try reader.read(UInt64.self)
-        let kept = Int(try reader.read(UInt32.self))
-        guard kept <= StartHistory.limit, UInt64(kept) <= count else {
-            throw .unexpected(at: reader.offset - 4, expected: "at most \(StartHistory.limit) marks")
+        let markCount = Int(try reader.read(UInt32.self))
+        guard markCount <= StartHistory.maxMarks, UInt64(markCount) <= count else {
+            throw .unexpected(at: reader.offset - 4, expected: "at most \(StartHistory.maxMarks) marks")
         }
         var marks: [UInt64] = []
-        for _ in 0..<kept { marks.append(try reader.read(UInt64.self)) }
+        for _ in 0..<markCount { marks.append(try reader.read(UInt64.self)) }
         // Ignore trailing bytes, because a later version may add fields.
         history = StartHistory(marks: marks, count: count)
     }

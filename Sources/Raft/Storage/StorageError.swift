@@ -15,7 +15,7 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .system(let error):
-            "storage: \(error); \(error.cure)"
+            "storage: \(error); \(error.hint)"
         case .damaged(let file, let offset, let problem):
             "\(file): damaged at byte \(offset): \(problem). Nothing was changed; remove this node and "
                 + "add it again with a new id and an empty data directory"

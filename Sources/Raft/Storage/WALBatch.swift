@@ -17,7 +17,7 @@ enum WALBatch {
     static let headerSize = 28
     static let recordOverhead = 8
     /// The maximum payload of one batch. More records are split into several batches, each with its own sync.
-    static let payloadLimit = 16 << 20
+    static let maxPayloadBytes = 16 << 20
     private static let trailerSize = 4
     private static let magic: UInt32 = 0x4854_4221  // Stored as "!BTH".
     /// The end marker of a batch. Every byte has several bits set, so a torn write, which leaves zeros, can be
@@ -55,7 +55,7 @@ enum WALBatch {
         writer.patch(UInt32(payload), at: 4)
         writer.write(raw: repeatElement(0, count: totalSize(payload: payload) - trailerSize - writer.count))
         writer.write(trailer)
-        let blank = blankSectors(writer.bytes, in: 0..<writer.count, movedBy: offset)
+        let blank = blankSectors(writer.bytes, in: 0..<writer.count, shiftedBy: offset)
         writer.patch(UInt32(blank), at: headerSize - 8)
         writer.patch(Checksum.of(writer.bytes, in: 0..<headerSize - 4, seed: key), at: headerSize - 4)
         return writer.bytes
@@ -77,8 +77,9 @@ enum WALBatch {
             header = try Header.read(bytes, at: start, key: key)
         } catch {
             guard let last = lastWritten(bytes, from: start) else { return .blank }
-            if isUnfinishedHeader(bytes, at: start, lastWritten: last) {
-                return holdsBatch(bytes, from: start + alignment, after: sequence, key: key) ? .damaged(error) : .torn
+            if isTornHeader(bytes, at: start, lastWritten: last) {
+                return hasLaterBatch(bytes, from: start + alignment, after: sequence, key: key)
+                    ? .damaged(error) : .torn
             }
             return .damaged(error)
         }
@@ -89,9 +90,10 @@ enum WALBatch {
         do throws(BinaryDecodingError) {
             return .batch(try records(bytes, header, at: start, end: end, key: key), end: end)
         } catch {
-            let lacksEnd = bytes[end - 1] == 0
-            let lacksSectors = blankSectors(bytes, in: start..<end) > header.blankSectors
-            let isTorn = (lacksEnd || lacksSectors) && !holdsBatch(bytes, from: end, after: sequence, key: key)
+            let isEndMissing = bytes[end - 1] == 0
+            let areSectorsMissing = blankSectors(bytes, in: start..<end) > header.blankSectors
+            let isTorn =
+                (isEndMissing || areSectorsMissing) && !hasLaterBatch(bytes, from: end, after: sequence, key: key)
             return isTorn ? .torn : .damaged(error)
         }
     }
@@ -141,14 +143,14 @@ enum WALBatch {
             guard checksum == Checksum.of(bytes, in: body..<body + length, seed: key) else {
                 throw .unexpected(at: body, expected: "a record that matches its checksum")
             }
-            var inner = BinaryReader(bytes, in: body..<body + length)
-            records.append(try inner.readLogRecord())
-            try inner.finish()
+            var bodyReader = BinaryReader(bytes, in: body..<body + length)
+            records.append(try bodyReader.readLogRecord())
+            try bodyReader.finish()
             _ = try reader.readRaw(length)
         }
         try reader.finish()
-        var closing = BinaryReader(bytes, in: end - trailerSize..<end)
-        guard try closing.read(UInt32.self) == trailer else {
+        var trailerReader = BinaryReader(bytes, in: end - trailerSize..<end)
+        guard try trailerReader.read(UInt32.self) == trailer else {
             throw .unexpected(at: end - trailerSize, expected: "the trailer of the batch")
         }
         return records
@@ -174,14 +176,14 @@ enum WALBatch {
     }
 
     /// Returns whether only a prefix of the header was written, or one of the two sectors that it spans is missing.
-    private static func isUnfinishedHeader(_ bytes: [UInt8], at start: Int, lastWritten: Int) -> Bool {
+    private static func isTornHeader(_ bytes: [UInt8], at start: Int, lastWritten: Int) -> Bool {
         let end = min(start + headerSize, bytes.count)
         return lastWritten < end || blankSectors(bytes, in: start..<end) > 0
     }
 
     /// Counts the sectors whose overlap with `range` is all zeros. `offset` is the file position of the first element
     /// of `bytes`.
-    private static func blankSectors(_ bytes: [UInt8], in range: Range<Int>, movedBy offset: Int = 0) -> Int {
+    private static func blankSectors(_ bytes: [UInt8], in range: Range<Int>, shiftedBy offset: Int = 0) -> Int {
         var count = 0
         var start = range.lowerBound
         while start < range.upperBound {
@@ -194,7 +196,7 @@ enum WALBatch {
 
     /// Returns whether a batch with a higher sequence number follows. If so, batch `sequence` was durable, and any
     /// defect in it is corruption rather than a torn write.
-    private static func holdsBatch(_ bytes: [UInt8], from start: Int, after sequence: UInt64, key: UInt32) -> Bool {
+    private static func hasLaterBatch(_ bytes: [UInt8], from start: Int, after sequence: UInt64, key: UInt32) -> Bool {
         var offset = start
         while let next = nextMagic(bytes, from: offset) {
             if let header = try? Header.read(bytes, at: next, key: key), header.sequence > sequence { return true }

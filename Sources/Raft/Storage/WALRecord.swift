@@ -8,7 +8,7 @@ package enum WALRecord: Sendable {
     /// Marks that a snapshot at this position has replaced the whole log.
     case reset(LogPosition)
 
-    var reach: LogIndex {
+    var highestIndex: LogIndex {
         switch self {
         case .hardState: .zero
         case .entry(let entry): entry.index
@@ -18,7 +18,7 @@ package enum WALRecord: Sendable {
 }
 
 extension WALRecord {
-    var sizeBound: Int {
+    var maxEncodedSize: Int {
         guard case .entry(let entry) = self, case .command(_, let bytes) = entry.payload else { return 2 << 10 }
         return bytes.count + 128
     }

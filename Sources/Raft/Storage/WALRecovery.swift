@@ -4,7 +4,7 @@ import Posix
 struct WALRecovery {
     struct Segment: Sendable {
         var number: UInt64
-        var reach: LogIndex
+        var highestIndex: LogIndex
     }
 
     private let directory: String
@@ -32,7 +32,7 @@ struct WALRecovery {
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try disk.contents(of: file) } catch { throw .system(error) }
         do throws(BinaryDecodingError) {
-            try join(try WALSegmentHeader.decode(bytes), number: number)
+            try addSegment(try WALSegmentHeader.decode(bytes), number: number)
             try readBatches(bytes)
         } catch {
             throw .damaged(file: file, offset: error.offset, problem: error.problem)
@@ -40,13 +40,13 @@ struct WALRecovery {
     }
 
     /// Adds a segment after checking that it directly follows the previous one, and that the previous one is complete.
-    private mutating func join(_ header: WALSegmentHeader, number: UInt64) throws(BinaryDecodingError) {
+    private mutating func addSegment(_ header: WALSegmentHeader, number: UInt64) throws(BinaryDecodingError) {
         guard header.incarnation == incarnation, header.number == number else {
             throw .unexpected(at: 12, expected: "segment \(number) of this data directory")
         }
         guard let previous = segments.last else {
             nextSequence = header.firstSequence
-            segments.append(Segment(number: number, reach: .zero))
+            segments.append(Segment(number: number, highestIndex: .zero))
             return
         }
         guard number == previous.number + 1 else {
@@ -59,7 +59,7 @@ struct WALRecovery {
                 expected: "\(path(previous.number)), which is readable up to byte \(end), to extend to byte "
                     + "\(header.previousEnd)")
         }
-        segments.append(Segment(number: number, reach: .zero))
+        segments.append(Segment(number: number, highestIndex: .zero))
     }
 
     private mutating func readBatches(_ bytes: [UInt8]) throws(BinaryDecodingError) {
@@ -80,7 +80,8 @@ struct WALRecovery {
                     do throws(WALReplayError) { try replay.add(record) } catch {
                         throw .unexpected(at: end, expected: error.expected)
                     }
-                    segments[segments.count - 1].reach = max(segments[segments.count - 1].reach, record.reach)
+                    segments[segments.count - 1].highestIndex = max(
+                        segments[segments.count - 1].highestIndex, record.highestIndex)
                 }
                 lastBatch = (end, bytes[end..<next])
                 end = next

@@ -50,14 +50,15 @@ package struct WALReplay {
         case missing(before: LogIndex)
     }
 
-    package func continuation(after snapshot: RaftSnapshot?) -> LogTail {
+    package func tail(after snapshot: RaftSnapshot?) -> LogTail {
         let end = snapshot.map { LogPosition(term: $0.term, index: $0.index) } ?? .zero
         let start = entries.first?.index.previous ?? base.index
         if start > end.index || (start == end.index && base != end) { return .missing(before: start.next) }
         if start == end.index { return .entries(entries) }
-        guard let place = entries.firstIndex(where: { $0.index == end.index }), entries[place].term == end.term else {
+        guard let position = entries.firstIndex(where: { $0.index == end.index }), entries[position].term == end.term
+        else {
             return .reset
         }
-        return .entries(Array(entries[(place + 1)...]))
+        return .entries(Array(entries[(position + 1)...]))
     }
 }

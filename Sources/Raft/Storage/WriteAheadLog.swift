@@ -23,7 +23,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     private var end: Int
     private var capacity: Int
     /// Whether the file of the next segment is being created in the background.
-    private var preparesNext = false
+    private var isPreparingNext = false
     private var nextSequence: UInt64
     private var hardState: HardState
     /// The total size of the batches written since the log was opened.
@@ -41,7 +41,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         try NewestSegmentMarker(number: 1).save(in: directory, disk)
         return WriteAheadLog(
             disk: disk, directory: directory, incarnation: incarnation, options: options,
-            segments: [WALRecovery.Segment(number: 1, reach: .zero)], file: first.file, end: first.end,
+            segments: [WALRecovery.Segment(number: 1, highestIndex: .zero)], file: first.file, end: first.end,
             capacity: first.capacity, nextSequence: 2, hardState: HardState())
     }
 
@@ -81,7 +81,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         if newest.number < last { try NewestSegmentMarker(number: last).save(in: directory, disk) }
         if recovery.isTorn {
             log.tornAt = recovery.end
-            try log.roll(roomFor: 0)
+            try log.roll(reserving: 0)
         }
         return log
     }
@@ -90,9 +90,9 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     package mutating func append(_ records: [WALRecord]) throws(StorageError) {
         var rest = records[...]
         while !rest.isEmpty {
-            let part = rest.prefix(Self.batchLength(of: rest))
-            try write(part)
-            rest = rest.dropFirst(part.count)
+            let batchRecords = rest.prefix(Self.batchLength(of: rest))
+            try write(batchRecords)
+            rest = rest.dropFirst(batchRecords.count)
         }
     }
 
@@ -100,7 +100,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     /// with `index` is kept, because recovery uses that entry to match the snapshot to the log.
     package mutating func compact(before index: LogIndex) throws(StorageError) {
         do throws(SystemError) {
-            while segments.count > 1, segments[0].reach < index {
+            while segments.count > 1, segments[0].highestIndex < index {
                 try disk.remove("\(directory)/\(WALSegmentHeader.fileName(segments[0].number))")
                 // Sync after each removal. A crash that preserved a later removal but lost an earlier one would leave a
                 // gap.
@@ -112,23 +112,23 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
 
     /// Returns the number of bytes that are certain to fit into the log, or `Int.max` if space is plentiful. A batch
     /// cannot span segments, so this may be less than the free space.
-    package mutating func room() -> Int {
-        guard let free = disk.freeBytes(in: directory), free < Self.plenty else { return .max }
+    package mutating func availableBytes() -> Int {
+        guard let free = disk.freeBytes(in: directory), free < Self.plentifulBytes else { return .max }
         if free > options.segmentBytes * 4 { return free / 2 }
         let next = WALSegmentHeader.fileName(segments[segments.count - 1].number + 1)
         if disk.isPrepared("\(directory)/\(next)\(temporarySuffix)") {
             return max(capacity - end, options.segmentBytes)
         }
         // Preparing the next segment may have failed earlier, and there may be enough space again now.
-        if end > capacity / 2, free > options.segmentBytes + Self.slack { prepareNext() }
+        if end > capacity / 2, free > options.segmentBytes + Self.reservedBytes { prepareNext() }
         return capacity - end
     }
 
     /// The free space above which no accounting is needed. It is several times the amount of data that can be in
     /// flight.
-    private static var plenty: Int { 128 << 20 }
+    private static var plentifulBytes: Int { 128 << 20 }
     /// The disk space that is left for other files when a segment is preallocated.
-    private static var slack: Int { 1 << 20 }
+    private static var reservedBytes: Int { 1 << 20 }
 
     private var key: UInt32 { WALBatch.key(of: incarnation) }
 
@@ -137,8 +137,8 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         var bytes = 0
         var count = 0
         for record in records {
-            bytes += record.sizeBound
-            if count > 0, bytes > WALBatch.payloadLimit { break }
+            bytes += record.maxEncodedSize
+            if count > 0, bytes > WALBatch.maxPayloadBytes { break }
             count += 1
         }
         return count
@@ -147,7 +147,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     private mutating func write(_ records: ArraySlice<WALRecord>) throws(StorageError) {
         let batch = WALBatch.encode(records, sequence: nextSequence, key: key, at: end)
         if end + batch.count > capacity {
-            try roll(roomFor: batch.count)
+            try roll(reserving: batch.count)
             return try write(records)
         }
         do throws(SystemError) {
@@ -155,32 +155,33 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
             try disk.sync(file)
         } catch { throw .system(error) }
         end += batch.count
-        if end > capacity / 2, !preparesNext { prepareNext() }
+        if end > capacity / 2, !isPreparingNext { prepareNext() }
         nextSequence += 1
         bytesAppended += UInt64(batch.count)
         for record in records {
-            segments[segments.count - 1].reach = max(segments[segments.count - 1].reach, record.reach)
+            segments[segments.count - 1].highestIndex = max(
+                segments[segments.count - 1].highestIndex, record.highestIndex)
             if case .hardState(let state) = record { hardState = state }
         }
     }
 
     /// Seals the current segment at its current end and switches to a new one with space for at least `bytes`.
-    private mutating func roll(roomFor bytes: Int) throws(StorageError) {
+    private mutating func roll(reserving bytes: Int) throws(StorageError) {
         let number = segments[segments.count - 1].number + 1
         let segment = try NewSegment(
             number: number, previousEnd: UInt64(end), firstSequence: nextSequence, hardState: hardState,
             incarnation: incarnation, batchBytes: max(options.segmentBytes, bytes), directory: directory, disk: disk)
         try NewestSegmentMarker(number: number).save(in: directory, disk)
-        segments.append(WALRecovery.Segment(number: number, reach: .zero))
+        segments.append(WALRecovery.Segment(number: number, highestIndex: .zero))
         file = segment.file
         end = segment.end
         capacity = segment.capacity
-        preparesNext = false
+        isPreparingNext = false
         nextSequence += 1
     }
 
     private mutating func prepareNext() {
-        preparesNext = true
+        isPreparingNext = true
         NewSegment.prepare(
             number: segments[segments.count - 1].number + 1, batchBytes: options.segmentBytes, directory: directory,
             disk: disk)
@@ -211,7 +212,8 @@ private struct NewSegment<D: Disk> {
         let header = WALSegmentHeader(
             number: number, incarnation: incarnation, previousEnd: previousEnd, firstSequence: firstSequence)
         let first = WALBatch.encode(
-            [.hardState(hardState)], sequence: firstSequence, key: WALBatch.key(of: incarnation), at: WALSegmentHeader.size)
+            [.hardState(hardState)], sequence: firstSequence, key: WALBatch.key(of: incarnation),
+            at: WALSegmentHeader.size)
         let start = header.encoded() + first
         let path = "\(directory)/\(WALSegmentHeader.fileName(number))"
         capacity = Self.startBytes + batchBytes

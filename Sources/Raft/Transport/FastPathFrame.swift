@@ -6,16 +6,16 @@ import Posix
 /// written and parsed without allocating. The general message codec produces identical bytes.
 package struct FastPathFrame {
     package var heartbeat: FastPathHeartbeat
-    package var isAnswer: Bool
+    package var isReply: Bool
 
     /// The body consists of the frame type, the message type, four 64-bit numbers and a flag for the absent grant or
     /// borrower report.
     private static let bodySize = 2 + 4 * 8 + 1
     package static let size = PeerFrame.headerSize + bodySize
 
-    package init(_ heartbeat: FastPathHeartbeat, isAnswer: Bool) {
+    package init(_ heartbeat: FastPathHeartbeat, isReply: Bool) {
         self.heartbeat = heartbeat
-        self.isAnswer = isAnswer
+        self.isReply = isReply
     }
 
     /// Returns nil unless `bytes` is exactly one valid fast-path frame.
@@ -28,10 +28,10 @@ package struct FastPathFrame {
         let round = Self.number(UInt64.self, in: bytes, at: 18)
         let sentAt = Self.number(UInt64.self, in: bytes, at: 26)
         let index = Self.number(UInt64.self, in: bytes, at: 34)
-        guard term <= RaftCodingLimits.largestTerm, max(round, sentAt, index) <= RaftCodingLimits.largestNumber else {
+        guard term <= RaftCodingLimits.maxTerm, max(round, sentAt, index) <= RaftCodingLimits.maxNumber else {
             return nil
         }
-        isAnswer = bytes[9] == 6
+        isReply = bytes[9] == 6
         heartbeat = FastPathHeartbeat(
             term: Term(term), stamp: HeartbeatStamp(round: round, sentAt: Instant(nanoseconds: sentAt)),
             index: LogIndex(index))
@@ -50,7 +50,7 @@ package struct FastPathFrame {
         }
         put(UInt32(Self.bodySize), at: 0)
         put(UInt8(5), at: 8)
-        put(UInt8(isAnswer ? 6 : 5), at: 9)
+        put(UInt8(isReply ? 6 : 5), at: 9)
         put(heartbeat.term.number, at: 10)
         put(heartbeat.stamp.round, at: 18)
         put(heartbeat.stamp.sentAt.nanoseconds, at: 26)
@@ -60,7 +60,7 @@ package struct FastPathFrame {
     }
 
     package var message: RaftMessage {
-        isAnswer ? .heartbeatReply(HeartbeatReply(heartbeat)) : .heartbeat(Heartbeat(heartbeat))
+        isReply ? .heartbeatReply(HeartbeatReply(heartbeat)) : .heartbeat(Heartbeat(heartbeat))
     }
 }
 
@@ -74,7 +74,7 @@ extension PeerTransport {
 
     /// Reads from a connection and returns the data if it is exactly one fast-path frame. Anything else is either
     /// processed on the regular path or left for `handle`.
-    func hear(_ token: UInt64, _ readiness: Readiness) -> ReceivedHeartbeat? {
+    func receiveFastPathFrame(_ token: UInt64, _ readiness: Readiness) -> ReceivedHeartbeat? {
         guard readiness == .read, let connection = connections[token], connection.phase == .open,
             case .accepted(let sender, .control) = connection.purpose
         else { return nil }
@@ -82,18 +82,20 @@ extension PeerTransport {
         // Read the clock after the socket. The recorded contact time must never be earlier than the time at which the
         // leader sent the heartbeat.
         let now = Instant.now()
-        guard case .open = result, connection.output.isEmpty, let frame = connection.parser.nextPlain() else {
-            takeIn(result, on: connection, at: now)
-            lastRead = token
+        guard case .open = result, connection.output.isEmpty, let frame = connection.parser.nextFastPathFrame() else {
+            handleReadResult(result, on: connection, at: now)
+            alreadyReadToken = token
             return nil
         }
-        links[sender]?.heard(at: now)
+        links[sender]?.recordActivity(at: now)
         return ReceivedHeartbeat(frame: frame, sender: sender, at: now)
     }
 
     /// Queues a heartbeat that the core could not handle on the fast path, so that `drainEvents` returns it as a
     /// regular message.
-    func leave(_ heard: ReceivedHeartbeat) { events.append(.message(heard.frame.message, from: heard.sender)) }
+    func deferToRegularPath(_ received: ReceivedHeartbeat) {
+        events.append(.message(received.frame.message, from: received.sender))
+    }
 
     /// Sends the frame immediately, or with the next `flush` if it has to be queued.
     func send(_ frame: FastPathFrame, to peer: NodeID) {
@@ -103,7 +105,7 @@ extension PeerTransport {
             send(frame.message, to: peer)
             return
         }
-        if !connection.output.isEmpty { unsent.append(connection) }
+        if !connection.output.isEmpty { connectionsToFlush.append(connection) }
     }
 }
 
@@ -111,7 +113,7 @@ extension PeerConnection {
     /// Writes the frame directly to the socket. Returns false, having sent nothing, if the frame must go through the
     /// send queue.
     fileprivate func send(_ frame: FastPathFrame) -> Bool {
-        guard !isSecured, output.isEmpty else { return false }
+        guard !usesTLS, output.isEmpty else { return false }
         return withUnsafeTemporaryAllocation(byteCount: FastPathFrame.size, alignment: 8) { bytes in
             frame.write(into: bytes)
             let count = retryingOnInterrupt {

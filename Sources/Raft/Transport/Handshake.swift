@@ -5,7 +5,7 @@ import Posix
 /// The accepting node replies with a welcome, or sends a refusal with a reason and closes the connection. Raft messages
 /// flow only from the dialing node to the accepting one.
 package struct HandshakeHello: Equatable, Sendable {
-    package static let clusterNameBytes = 128
+    package static let maxClusterNameBytes = 128
     static let magic: UInt64 = 0x3154_4652_5747_5721  // Sent as "!WGWRFT1".
     package static let version: UInt16 = 1
 
@@ -47,11 +47,11 @@ package enum PeerFrameBody: Equatable, Sendable {
     case info([UInt8])
     case message(RaftMessage)
     /// A message from one node's host to another's, which is opaque to Raft.
-    case note([UInt8])
+    case peerMessage([UInt8])
 
-    package static let infoLimit = 64 << 10
-    package static let noteLimit = 1 << 20
-    static let refusalLimit = 512
+    package static let maxInfoBytes = 64 << 10
+    package static let maxPeerMessageBytes = 1 << 20
+    static let maxRefusalBytes = 512
 }
 
 extension PeerFrameBody {
@@ -75,7 +75,7 @@ extension PeerFrameBody {
             case .refusal(let reason):
                 writer.write(UInt8(3))
                 writer.write(
-                    bytes: String(decoding: reason.utf8.prefix(Self.refusalLimit - 4), as: UTF8.self).utf8)
+                    bytes: String(decoding: reason.utf8.prefix(Self.maxRefusalBytes - 4), as: UTF8.self).utf8)
             case .info(let blob):
                 writer.write(UInt8(4))
                 writer.write(bytes: blob)
@@ -84,9 +84,9 @@ extension PeerFrameBody {
                 writer.write(message)
             case .removed:
                 writer.write(UInt8(6))
-            case .note(let note):
+            case .peerMessage(let peerMessage):
                 writer.write(UInt8(7))
-                writer.write(bytes: note)
+                writer.write(bytes: peerMessage)
             }
         }
     }
@@ -96,12 +96,13 @@ extension PeerFrameBody {
         let body: PeerFrameBody
         switch try reader.read(UInt8.self) {
         case 1: body = .hello(try reader.readHello())
-        case 2: body = .welcome(HandshakeWelcome(from: try reader.readNodeID(), incarnation: try reader.read(UInt64.self)))
-        case 3: body = .refusal(try reader.readText("reason", limit: refusalLimit))
-        case 4: body = .info(try reader.readBytes("information", limit: infoLimit))
+        case 2:
+            body = .welcome(HandshakeWelcome(from: try reader.readNodeID(), incarnation: try reader.read(UInt64.self)))
+        case 3: body = .refusal(try reader.readString("reason", limit: maxRefusalBytes))
+        case 4: body = .info(try reader.readBytes("information", limit: maxInfoBytes))
         case 5: body = .message(try reader.readMessage())
         case 6: body = .removed
-        case 7: body = .note(try reader.readBytes("note", limit: noteLimit))
+        case 7: body = .peerMessage(try reader.readBytes("note", limit: maxPeerMessageBytes))
         case let kind: throw .unexpected(at: 0, expected: "a frame kind from 1 to 7, not \(kind)")
         }
         try reader.finish()
@@ -119,11 +120,12 @@ extension BinaryReader {
         guard version == HandshakeHello.version else {
             throw .unexpected(at: offset - 2, expected: "protocol version \(HandshakeHello.version), not \(version)")
         }
-        let isBulk = try readFlag("lane")
+        let isBulk = try readBool("lane")
         let from = try readNodeID()
         let to = try readNodeID()
         let incarnation = try read(UInt64.self)
-        let cluster = try readText("name of a cluster", limit: HandshakeHello.clusterNameBytes)
-        return HandshakeHello(cluster: cluster, from: from, to: to, incarnation: incarnation, lane: isBulk ? .bulk : .control)
+        let cluster = try readString("name of a cluster", limit: HandshakeHello.maxClusterNameBytes)
+        return HandshakeHello(
+            cluster: cluster, from: from, to: to, incarnation: incarnation, lane: isBulk ? .bulk : .control)
     }
 }

@@ -12,13 +12,13 @@ package struct LaneDialer {
 
     /// The first retry delay. It is short because a dying process closes its connections just before its listener, and
     /// only the closed listener proves that it is dead.
-    static let shortestPause = Nanoseconds.milliseconds(1)
-    static let longestPause = Nanoseconds.milliseconds(200)
+    static let minBackoff = Nanoseconds.milliseconds(1)
+    static let maxBackoff = Nanoseconds.milliseconds(200)
     /// The retry delay after a connection was refused during the handshake.
-    static let pauseAfterRefusal = Nanoseconds.seconds(1)
+    static let refusalBackoff = Nanoseconds.seconds(1)
 
     package private(set) var state = State.waiting(until: .zero)
-    private var pause = shortestPause
+    private var backoff = minBackoff
     /// Whether an open connection was lost and not yet replaced. In this state, ECONNREFUSED proves that the peer's
     /// process is dead.
     private var isProbing = false
@@ -31,7 +31,7 @@ package struct LaneDialer {
 
     package mutating func opened(token: UInt64) {
         state = .open(token: token)
-        pause = Self.shortestPause
+        backoff = Self.minBackoff
         isProbing = false
     }
 
@@ -43,14 +43,14 @@ package struct LaneDialer {
             isProbing = true
             state = .waiting(until: now)
         case .waiting, .resolving, .dialing:
-            state = .waiting(until: now + pause)
-            pause = min(pause * 2, Self.longestPause)
+            state = .waiting(until: now + backoff)
+            backoff = min(backoff * 2, Self.maxBackoff)
         }
     }
 
     /// Records that a connect failed with ECONNREFUSED. Returns true the first time after an open connection was lost,
     /// which proves that the peer's process is dead.
-    package mutating func foundNobody(at now: Instant) -> Bool {
+    package mutating func foundNoListener(at now: Instant) -> Bool {
         defer { isProbing = false }
         lost(at: now)
         return isProbing
@@ -59,7 +59,7 @@ package struct LaneDialer {
     /// Records that the connection was refused by either node, and delays the next attempt by `refusalBackoff`.
     package mutating func refused(at now: Instant) {
         isProbing = false
-        state = .waiting(until: now + Self.pauseAfterRefusal)
+        state = .waiting(until: now + Self.refusalBackoff)
     }
 
     /// The time of the next connection attempt, or `distantFuture` while one is in progress or the lane is open.

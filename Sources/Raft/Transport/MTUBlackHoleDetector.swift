@@ -5,30 +5,30 @@ import Posix
 package struct MTUBlackHoleDetector {
     /// The time without traffic after which a peer counts as silent. It exceeds the intervals of heartbeats and
     /// reports, but is shorter than an outage that breaks a connection.
-    private static let silence = Nanoseconds.seconds(1)
-    private static let memory = Nanoseconds.seconds(30)
+    private static let silenceThreshold = Nanoseconds.seconds(1)
+    private static let reportDuration = Nanoseconds.seconds(30)
 
-    package private(set) var lastHeard: Instant?
+    package private(set) var lastActivity: Instant?
     /// The start of the current period in which the peer has been heard continuously.
-    private var heardSince = Instant.zero
+    private var activeSince = Instant.zero
     private var lostAt: Instant?
 
     package init() {}
 
-    package mutating func heard(at now: Instant) {
-        if isSilent(at: now) { heardSince = now }
-        lastHeard = now
+    package mutating func recordActivity(at now: Instant) {
+        if isSilent(at: now) { activeSince = now }
+        lastActivity = now
     }
 
     /// Records that the bulk lane timed out because sent data was not acknowledged.
     package mutating func timedOut(at now: Instant) {
-        if !isSilent(at: now), heardSince + PeerTransport.userTimeout <= now { lostAt = now }
+        if !isSilent(at: now), activeSince + PeerTransport.userTimeout <= now { lostAt = now }
     }
 
     /// Returns whether large packets were recently lost while small ones kept arriving.
     package func losesLargePackets(at now: Instant) -> Bool {
-        lostAt.map { heardSince < $0 && now < $0 + Self.memory && !isSilent(at: now) } ?? false
+        lostAt.map { activeSince < $0 && now < $0 + Self.reportDuration && !isSilent(at: now) } ?? false
     }
 
-    private func isSilent(at now: Instant) -> Bool { lastHeard.map { now > $0 + Self.silence } ?? true }
+    private func isSilent(at now: Instant) -> Bool { lastActivity.map { now > $0 + Self.silenceThreshold } ?? true }
 }

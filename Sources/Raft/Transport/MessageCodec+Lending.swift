@@ -7,18 +7,18 @@ extension BinaryWriter {
         write(grant != nil)
         guard let grant else { return }
         write(grant.echo)
-        write(grant.rights)
+        write(grant.resources)
         write(grant.isLong)
     }
 
-    mutating func write(_ statement: BorrowerReport?) {
-        write(statement != nil)
-        guard let statement else { return }
-        write(statement.stamp)
-        write(statement.isWilling)
-        write(statement.returned)
-        write(statement.settled)
-        write(statement.pauses)
+    mutating func write(_ report: BorrowerReport?) {
+        write(report != nil)
+        guard let report else { return }
+        write(report.stamp)
+        write(report.acceptsLoans)
+        write(report.returned)
+        write(report.settledGrant)
+        write(report.wantsLongGrant)
     }
 
     private mutating func write(_ stamp: BorrowerTimestamp) {
@@ -26,42 +26,45 @@ extension BinaryWriter {
         write(stamp.sentAt.nanoseconds)
     }
 
-    private mutating func write(_ rights: [LendableResource]) {
-        write(UInt32(rights.count))
-        for right in rights {
-            write(right.high)
-            write(right.low)
+    private mutating func write(_ resources: [LendableResource]) {
+        write(UInt32(resources.count))
+        for resource in resources {
+            write(resource.high)
+            write(resource.low)
         }
     }
 }
 
 extension BinaryReader {
     mutating func readGrant() throws(BinaryDecodingError) -> LoanGrant? {
-        guard try readFlag("grant") else { return nil }
-        return LoanGrant(echo: try readBorrowerStamp(), rights: try readRights(), isLong: try readFlag("long grant"))
+        guard try readBool("grant") else { return nil }
+        return LoanGrant(
+            echo: try readBorrowerStamp(), resources: try readResources(), isLong: try readBool("long grant"))
     }
 
-    mutating func readStatement() throws(BinaryDecodingError) -> BorrowerReport? {
-        guard try readFlag("borrower report") else { return nil }
+    mutating func readBorrowerReport() throws(BinaryDecodingError) -> BorrowerReport? {
+        guard try readBool("borrower report") else { return nil }
         return BorrowerReport(
-            stamp: try readBorrowerStamp(), isWilling: try readFlag("willingness"), returned: try readRights(),
-            settled: try read(upTo: RaftCodingLimits.largestNumber, "a heartbeat round"),
-            pauses: try readFlag("pause"))
+            stamp: try readBorrowerStamp(), acceptsLoans: try readBool("willingness"), returned: try readResources(),
+            settledGrant: try read(upTo: RaftCodingLimits.maxNumber, "a heartbeat round"),
+            wantsLongGrant: try readBool("pause"))
     }
 
     private mutating func readBorrowerStamp() throws(BinaryDecodingError) -> BorrowerTimestamp {
         BorrowerTimestamp(
             boot: try read(UInt64.self),
-            sentAt: Instant(nanoseconds: try read(upTo: RaftCodingLimits.largestNumber, "an instant")))
+            sentAt: Instant(nanoseconds: try read(upTo: RaftCodingLimits.maxNumber, "an instant")))
     }
 
-    private mutating func readRights() throws(BinaryDecodingError) -> [LendableResource] {
+    private mutating func readResources() throws(BinaryDecodingError) -> [LendableResource] {
         let count = Int(try read(UInt32.self))
-        guard count <= RaftWireLimits.rights else {
-            throw .unexpected(at: offset - 4, expected: "at most \(RaftWireLimits.rights) resources")
+        guard count <= RaftWireLimits.maxResources else {
+            throw .unexpected(at: offset - 4, expected: "at most \(RaftWireLimits.maxResources) resources")
         }
-        var rights: [LendableResource] = []
-        for _ in 0..<count { rights.append(LendableResource(high: try read(UInt64.self), low: try read(UInt64.self))) }
-        return rights
+        var resources: [LendableResource] = []
+        for _ in 0..<count {
+            resources.append(LendableResource(high: try read(UInt64.self), low: try read(UInt64.self)))
+        }
+        return resources
     }
 }

@@ -35,7 +35,7 @@ extension BinaryWriter {
         case .leaseReleased(let notice):
             write(UInt8(12))
             write(notice.term)
-        case .campaignNow(let order):
+        case .timeoutNow(let order):
             write(UInt8(13))
             write(order.term)
         case .proposal(let proposal):
@@ -50,11 +50,11 @@ extension BinaryWriter {
             write(UInt8(16))
             write(request.id)
         case .readReply(let reply): write(kind: 17, reply)
-        case .leaseWish(let wish):
+        case .longLeaseRequest(let wish):
             write(UInt8(18))
             write(wish.term)
             write(wish.sentAt.nanoseconds)
-        case .leaseGrant(let grant):
+        case .longLeaseGrant(let grant):
             write(UInt8(19))
             write(grant.term)
             write(grant.sentAt.nanoseconds)
@@ -76,11 +76,11 @@ extension BinaryWriter {
         write(reply.granted)
         write(reply.contact.term != nil)
         write(reply.contact.term ?? .zero)
-        write(min(reply.contact.age.count, RaftWireLimits.age))
-        write(reply.contact.promised)
-        write(min(reply.contact.promisedFor.count, RaftWireLimits.age))
-        write(reply.contact.newest)
-        write(min(reply.contact.memory.count, RaftWireLimits.age))
+        write(min(reply.contact.age.count, RaftWireLimits.maxAge))
+        write(reply.contact.promisedTerm)
+        write(min(reply.contact.promiseRemaining.count, RaftWireLimits.maxAge))
+        write(reply.contact.newestLeaderTerm)
+        write(min(reply.contact.uptime.count, RaftWireLimits.maxAge))
     }
 
     private mutating func write(kind: UInt8, _ request: AppendRequest) {
@@ -160,10 +160,10 @@ extension BinaryWriter {
 
 enum RaftWireLimits {
     /// The maximum duration on the wire in nanoseconds, about 36 years. A sum of a few such values cannot overflow.
-    static let age: UInt64 = 1 << 60
-    static let entries = 1 << 16
-    static let snapshotBytes: UInt64 = 4 << 30
-    static let rights = 64
+    static let maxAge: UInt64 = 1 << 60
+    static let maxEntries = 1 << 16
+    static let maxSnapshotBytes: UInt64 = 4 << 30
+    static let maxResources = 64
 }
 
 extension BinaryReader {
@@ -181,7 +181,7 @@ extension BinaryReader {
             return .heartbeatReply(
                 HeartbeatReply(
                     term: try readTerm(), stamp: try readStamp(), matched: try readLogIndex(),
-                    borrower: try readStatement()))
+                    borrower: try readBorrowerReport()))
         case 7: return .appendRequest(try readAppendRequest())
         case 8: return .appendReply(try readAppendReply())
         case 9: return .snapshotChunk(try readSnapshotChunk())
@@ -189,19 +189,19 @@ extension BinaryReader {
             return .snapshotReply(
                 SnapshotReply(
                     term: try readTerm(), last: try readLogPosition(),
-                    received: try read(upTo: RaftWireLimits.snapshotBytes, "an offset in a snapshot")))
+                    received: try read(upTo: RaftWireLimits.maxSnapshotBytes, "an offset in a snapshot")))
         case 11: return .newerTerm(NewerTermNotice(term: try readTerm()))
         case 12: return .leaseReleased(LeaseReleased(term: try readTerm()))
-        case 13: return .campaignNow(TimeoutNow(term: try readTerm()))
+        case 13: return .timeoutNow(TimeoutNow(term: try readTerm()))
         case 14:
             let id = try readProposalID()
-            let command = try readBytes("command", limit: RaftCodingLimits.commandBytes)
+            let command = try readBytes("command", limit: RaftCodingLimits.maxCommandBytes)
             return .proposal(ForwardedProposal(id: id, command: command))
         case 15: return .proposalRefused(ProposalRefused(id: try readProposalID(), reason: try readProposalFailure()))
         case 16: return .readRequest(ReadRequest(id: try readReadID()))
         case 17: return .readReply(try readReadReply())
-        case 18: return .leaseWish(LongLeaseRequest(term: try readTerm(), sentAt: try readInstant()))
-        case 19: return .leaseGrant(LongLeaseGrant(term: try readTerm(), sentAt: try readInstant()))
+        case 18: return .longLeaseRequest(LongLeaseRequest(term: try readTerm(), sentAt: try readInstant()))
+        case 19: return .longLeaseGrant(LongLeaseGrant(term: try readTerm(), sentAt: try readInstant()))
         case let kind: throw .unexpected(at: offset - 1, expected: "a message kind from 1 to 19, not \(kind)")
         }
     }
@@ -215,18 +215,19 @@ extension BinaryReader {
     private mutating func readVoteReply() throws(BinaryDecodingError) -> VoteReply {
         let term = try readTerm()
         let attempt = try read(UInt64.self)
-        let granted = try readFlag("vote")
-        let hasContact = try readFlag("contact")
+        let granted = try readBool("vote")
+        let hasContact = try readBool("contact")
         let contactTerm = try readTerm()
-        let age = Nanoseconds(try read(upTo: RaftWireLimits.age, "an age in nanoseconds"))
-        let promised = try readTerm()
-        let promisedFor = Nanoseconds(try read(upTo: RaftWireLimits.age, "a time in nanoseconds"))
+        let age = Nanoseconds(try read(upTo: RaftWireLimits.maxAge, "an age in nanoseconds"))
+        let promisedTerm = try readTerm()
+        let promiseRemaining = Nanoseconds(try read(upTo: RaftWireLimits.maxAge, "a time in nanoseconds"))
         return VoteReply(
             term: term, attempt: attempt, granted: granted,
             contact: LeaderContactAge(
-                term: hasContact ? contactTerm : nil, age: age, promised: promised, promisedFor: promisedFor,
-                newest: try readTerm(),
-                memory: Nanoseconds(try read(upTo: RaftWireLimits.age, "an age in nanoseconds"))))
+                term: hasContact ? contactTerm : nil, age: age, promisedTerm: promisedTerm,
+                promiseRemaining: promiseRemaining,
+                newestLeaderTerm: try readTerm(),
+                uptime: Nanoseconds(try read(upTo: RaftWireLimits.maxAge, "an age in nanoseconds"))))
     }
 
     private mutating func readAppendRequest() throws(BinaryDecodingError) -> AppendRequest {
@@ -234,8 +235,8 @@ extension BinaryReader {
         let previous = try readLogPosition()
         let commit = try readLogIndex()
         let count = Int(try read(UInt32.self))
-        guard count <= RaftWireLimits.entries else {
-            throw .unexpected(at: offset - 4, expected: "at most \(RaftWireLimits.entries) entries")
+        guard count <= RaftWireLimits.maxEntries else {
+            throw .unexpected(at: offset - 4, expected: "at most \(RaftWireLimits.maxEntries) entries")
         }
         var entries: [LogEntry] = []
         var last = previous
@@ -253,7 +254,7 @@ extension BinaryReader {
 
     private mutating func readAppendReply() throws(BinaryDecodingError) -> AppendReply {
         let term = try readTerm()
-        if try readFlag("conflict") {
+        if try readBool("conflict") {
             return AppendReply(
                 term: term, outcome: .conflict(rejected: try readLogIndex(), hint: try readLogPosition()))
         }
@@ -264,28 +265,28 @@ extension BinaryReader {
         let term = try readTerm()
         let last = try readLogPosition()
         let membership = try readMembership()
-        let total = try read(upTo: RaftWireLimits.snapshotBytes, "a snapshot's length")
+        let total = try read(upTo: RaftWireLimits.maxSnapshotBytes, "a snapshot's length")
         let start = try read(upTo: total, "an offset in the snapshot")
-        let bytes = try readBytes("chunk", limit: min(RaftCodingLimits.commandBytes, Int(total - start)))
+        let bytes = try readBytes("chunk", limit: min(RaftCodingLimits.maxCommandBytes, Int(total - start)))
         return SnapshotChunk(
             term: term, last: last, membership: membership, totalBytes: total, offset: start, bytes: bytes)
     }
 
     private mutating func readReadReply() throws(BinaryDecodingError) -> ReadReply {
         let id = try readReadID()
-        guard try readFlag("refusal") else { return ReadReply(id: id, outcome: .index(try readLogIndex())) }
-        if try readFlag("overload") { return ReadReply(id: id, outcome: .refused(.overloaded)) }
+        guard try readBool("refusal") else { return ReadReply(id: id, outcome: .index(try readLogIndex())) }
+        if try readBool("overload") { return ReadReply(id: id, outcome: .refused(.overloaded)) }
         return ReadReply(id: id, outcome: .refused(.notLeader(leader: try readOptionalNodeID())))
     }
 
     private mutating func readStamp() throws(BinaryDecodingError) -> HeartbeatStamp {
         HeartbeatStamp(
-            round: try read(upTo: RaftCodingLimits.largestNumber, "a heartbeat round"),
+            round: try read(upTo: RaftCodingLimits.maxNumber, "a heartbeat round"),
             sentAt: try readInstant())
     }
 
     mutating func readInstant() throws(BinaryDecodingError) -> Instant {
-        Instant(nanoseconds: try read(upTo: RaftCodingLimits.largestNumber, "an instant"))
+        Instant(nanoseconds: try read(upTo: RaftCodingLimits.maxNumber, "an instant"))
     }
 
     private mutating func readReadID() throws(BinaryDecodingError) -> ReadID {

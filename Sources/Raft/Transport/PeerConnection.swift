@@ -10,15 +10,15 @@ final class PeerConnection {
         /// refusal.
         case dialed(NodeID, RaftMessage.Lane)
         /// An inbound connection that has not sent its hello yet.
-        case unknown
+        case unidentified
         /// An inbound connection that has completed the handshake.
         case accepted(NodeID, RaftMessage.Lane)
     }
 
     enum Phase: Equatable {
         case connecting
-        case securing
-        case greeting
+        case tlsHandshake
+        case handshake
         case open
     }
 
@@ -32,12 +32,12 @@ final class PeerConnection {
     var output: SendQueue
     private let session: BufferedTLSConnection?
     /// The value of `PeerTransport.handshakeStepCount` when this connection was last served while unauthenticated.
-    var lastStep: UInt64 = 0
+    var lastServedStep: UInt64 = 0
     /// Whether the first bytes have been checked for a `HostConnectionPreface`.
-    var isLookedAt = false
-    var isForgotten = false
+    var isPrefaceChecked = false
+    var isRemoved = false
     /// Whether the socket is registered with the poller for writability.
-    var awaitsRoom = false
+    var awaitsWritable = false
     private let socket: FileDescriptor
 
     /// The maximum number of bytes to read from a control lane at a time, so that one peer cannot starve the others.
@@ -63,25 +63,25 @@ final class PeerConnection {
     var lane: RaftMessage.Lane {
         switch purpose {
         case .dialed(_, let lane), .accepted(_, let lane): lane
-        case .unknown: .control
+        case .unidentified: .control
         }
     }
 
     var isDialed: Bool {
         switch purpose {
         case .dialed: true
-        case .unknown, .accepted: false
+        case .unidentified, .accepted: false
         }
     }
 
     /// Whether the remote end has yet to prove its identity. Its input may be a TLS handshake, which costs far more
     /// than any message.
-    var isStranger: Bool { purpose == .unknown || phase == .securing }
+    var isUnauthenticated: Bool { purpose == .unidentified || phase == .tlsHandshake }
 
-    func isWith(_ node: NodeID) -> Bool {
+    func hasPeer(_ node: NodeID) -> Bool {
         switch purpose {
         case .dialed(let peer, _), .accepted(let peer, _): peer == node
-        case .unknown: false
+        case .unidentified: false
         }
     }
 
@@ -89,83 +89,85 @@ final class PeerConnection {
         case open
         case closed
         case failed(SystemError)
-        case insecure(TLSError)
+        case tlsFailed(TLSError)
     }
 
-    var isSecured: Bool { session != nil }
+    var usesTLS: Bool { session != nil }
 
     /// Whether the TLS handshake is complete or TLS is not in use.
-    var mayGreet: Bool { session?.state != .handshake }
+    var canSendFrames: Bool { session?.state != .handshake }
 
     /// Returns whether the peer's certificate was issued for `name`. It is always true without TLS.
     func isCertified(as name: CertificateNodeName) -> Bool { session.map { $0.peerURIs.contains(name.uri) } ?? true }
 
-    var certifiedFor: String { session?.peerURIs.joined(separator: ", ") ?? "" }
+    var certificateURIs: String { session?.peerURIs.joined(separator: ", ") ?? "" }
 
     /// Queues a complete frame. Returns false, and queues nothing, if the frame does not fit.
     @discardableResult
     func queue(_ frame: PeerFrameBody) -> Bool {
         let bytes = frame.encoded()
         guard let session else {
-            guard output.hasRoom(for: bytes.count) else { return false }
+            guard output.hasCapacity(for: bytes.count) else { return false }
             output.append(bytes)
             return true
         }
-        guard mayGreet, output.hasRoom(for: BufferedTLSConnection.wireBytes(of: bytes.count)) else { return false }
+        guard canSendFrames, output.hasCapacity(for: BufferedTLSConnection.maxCiphertextBytes(for: bytes.count)) else {
+            return false
+        }
         do throws(TLSError) { try session.send(bytes) } catch { return false }
-        takeSecured()
+        queueTLSOutput()
         return true
     }
 
     /// Starts the TLS handshake if the connection uses TLS.
-    func secure() throws(TLSError) {
-        try session?.begin()
-        takeSecured()
+    func startTLS() throws(TLSError) {
+        try session?.startHandshake()
+        queueTLSOutput()
     }
 
     /// Writes as much queued output as the socket accepts without blocking.
     func flush() throws(SystemError) { try output.flush(into: descriptor) }
 
     /// Makes a best-effort attempt to send a frame that explains why the connection is about to be closed.
-    func sayLast(_ frame: PeerFrameBody) {
-        if mayGreet { queue(frame) }
+    func sendFinalFrame(_ frame: PeerFrameBody) {
+        if canSendFrames { queue(frame) }
         try? flush()
     }
 
     /// Sends a final frame unencrypted, for a peer that does not speak TLS.
-    func sayLastInPlain(_ frame: PeerFrameBody) {
+    func sendFinalPlaintextFrame(_ frame: PeerFrameBody) {
         output = SendQueue(limit: frame.encoded().count)
         output.append(frame.encoded())
         try? flush()
     }
 
-    private func takeSecured() { session?.takeOutput { output.append($0) } }
+    private func queueTLSOutput() { session?.takeOutput { output.append($0) } }
 
     /// Reads the available bytes into the parser, up to the lane's read limit. `scratch` is a temporary buffer.
     func read(using scratch: UnsafeMutableRawBufferPointer) -> ReadResult {
-        var rest = lane == .bulk ? Self.bulkReadLimit : Self.controlReadLimit
-        while rest > 0 {
+        var budget = lane == .bulk ? Self.bulkReadLimit : Self.controlReadLimit
+        while budget > 0 {
             let count = retryingOnInterrupt { recv(descriptor, scratch.baseAddress!, scratch.count, 0) }
             if count == 0 { return .closed }
             if count < 0 { return errno == EAGAIN ? .open : .failed(SystemError("receive")) }
             let bytes = UnsafeRawBufferPointer(rebasing: scratch[..<count])
-            do throws(TLSError) { try takeIn(bytes) } catch { return .insecure(error) }
+            do throws(TLSError) { try ingest(bytes) } catch { return .tlsFailed(error) }
             if session?.state == .closed { return .closed }
-            rest -= count
+            budget -= count
             if count < scratch.count { return .open }
         }
         return .open
     }
 
-    private func takeIn(_ bytes: UnsafeRawBufferPointer) throws(TLSError) {
+    private func ingest(_ bytes: UnsafeRawBufferPointer) throws(TLSError) {
         guard let session else { return parser.append(bytes) }
         // Queue the TLS output even if receiving throws, because an alert tells the peer what went wrong.
-        defer { takeSecured() }
+        defer { queueTLSOutput() }
         try session.receive(bytes) { parser.append($0) }
     }
 
     /// Makes the kernel abort the connection if sent data stays unacknowledged for `timeout` (TCP_USER_TIMEOUT).
-    func setUserTimeout(_ limit: Nanoseconds) {
-        try? Socket.set(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(limit.count / 1_000_000))
+    func setUserTimeout(_ timeout: Nanoseconds) {
+        try? Socket.set(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(timeout.count / 1_000_000))
     }
 }

@@ -5,14 +5,14 @@ import Posix
 package enum PeerFrame {
     static let headerSize = 8
     /// The maximum body size after the handshake. It fits an append with one entry of the maximum size, plus overhead.
-    package static let bodyLimit = RaftCodingLimits.commandBytes + (1 << 20)
+    package static let maxBodyBytes = RaftCodingLimits.maxCommandBytes + (1 << 20)
     /// The initial buffer capacity for a frame, which is enough for a heartbeat or its reply.
-    private static let usualSize = 128
+    private static let typicalSize = 128
     /// The maximum body size until the handshake is complete.
-    package static let greetingLimit = 1 << 10
+    package static let maxHandshakeBodyBytes = 1 << 10
 
     package static func wrap(_ body: (inout BinaryWriter) -> Void) -> [UInt8] {
-        var writer = BinaryWriter(reserving: usualSize)
+        var writer = BinaryWriter(reserving: typicalSize)
         writer.write(UInt64(0))
         body(&writer)
         writer.patch(UInt32(writer.count - headerSize), at: 0)
@@ -25,12 +25,12 @@ package enum PeerFrame {
 package struct PeerFrameParser: Sendable {
     private var bytes: [UInt8] = []
     private var start = 0
-    package var bodyLimit = PeerFrame.greetingLimit
+    package var maxBodyBytes = PeerFrame.maxHandshakeBodyBytes
 
     package init() {}
 
     /// Whether the buffered bytes start like a TLS handshake record (RFC 8446 section 5.1).
-    var beginsAsTLS: Bool { bytes.count - start > 1 && bytes[start] == 22 && bytes[start + 1] == 3 }
+    var looksLikeTLS: Bool { bytes.count - start > 1 && bytes[start] == 22 && bytes[start + 1] == 3 }
 
     package mutating func append(_ received: some Collection<UInt8>) {
         if start > 0, start >= bytes.count / 2 {
@@ -42,9 +42,10 @@ package struct PeerFrameParser: Sendable {
 
     /// Consumes and returns the buffered bytes if they are exactly one fast-path heartbeat or reply. Otherwise returns
     /// nil and leaves them for `next`.
-    package mutating func nextPlain() -> FastPathFrame? {
+    package mutating func nextFastPathFrame() -> FastPathFrame? {
         let first = start
-        guard let frame = bytes.withUnsafeBytes({ FastPathFrame(UnsafeRawBufferPointer(rebasing: $0[first...])) }) else {
+        guard let frame = bytes.withUnsafeBytes({ FastPathFrame(UnsafeRawBufferPointer(rebasing: $0[first...])) })
+        else {
             return nil
         }
         bytes.removeAll(keepingCapacity: true)
@@ -58,8 +59,8 @@ package struct PeerFrameParser: Sendable {
         guard reader.remaining >= PeerFrame.headerSize else { return nil }
         let length = Int(try reader.read(UInt32.self))
         let checksum = try reader.read(UInt32.self)
-        guard length > 0, length <= bodyLimit else {
-            throw .unexpected(at: 0, expected: "a frame of 1 to \(bodyLimit) bytes, not \(length)")
+        guard length > 0, length <= maxBodyBytes else {
+            throw .unexpected(at: 0, expected: "a frame of 1 to \(maxBodyBytes) bytes, not \(length)")
         }
         guard reader.remaining >= length else { return nil }
         let body = try reader.readRaw(length)

@@ -8,14 +8,14 @@ final class PeerLink {
     private let isNumeric: Bool
     var control = LaneDialer()
     var bulk = LaneDialer()
-    var packets = MTUBlackHoleDetector()
+    var packetLoss = MTUBlackHoleDetector()
     var framesDropped: UInt64 = 0
     /// Whether the newest published info has yet to be sent to this peer.
-    var owesInfo = false
+    var needsInfo = false
     /// The reason why an outbound connection to the peer was refused, or nil once one is accepted.
-    var refusalThere: String?
+    var outboundRefusal: String?
     /// The reason why this node refuses the peer's inbound connections, or nil once it accepts one.
-    var refusalHere: String?
+    var inboundRefusal: String?
     /// The time at which the control lane was last opened.
     var openedAt = Instant.zero
 
@@ -29,26 +29,26 @@ final class PeerLink {
     /// The address to dial next, or nil if the host name must be resolved first.
     var resolved: SocketAddress? { candidates.first }
 
-    func found(_ addresses: [SocketAddress]) { candidates = addresses }
+    func setCandidates(_ addresses: [SocketAddress]) { candidates = addresses }
 
     /// Records that the expected peer was not reached at `address`, so that the next candidate is tried.
     func failed(at address: SocketAddress) {
         if !isNumeric, candidates.first == address { candidates.removeFirst() }
     }
 
-    func heard(at now: Instant) {
-        packets.heard(at: now)
-        if refusalHere != nil { refusalHere = nil }
+    func recordActivity(at now: Instant) {
+        packetLoss.recordActivity(at: now)
+        if inboundRefusal != nil { inboundRefusal = nil }
     }
 
     /// Returns whether a peer that refused this node earlier has now kept a connection open long enough to count as
     /// accepting it. The welcome is no proof, because the peer detects a rolled-back data directory only after sending
     /// it.
     func isAccepted(at now: Instant) -> Bool {
-        refusalThere != nil && control.openToken != nil && now >= openedAt + Self.probation
+        outboundRefusal != nil && control.openToken != nil && now >= openedAt + Self.acceptanceDelay
     }
 
-    private static let probation = Nanoseconds.seconds(1)
+    private static let acceptanceDelay = Nanoseconds.seconds(1)
 
     subscript(lane: RaftMessage.Lane) -> LaneDialer {
         get { lane == .control ? control : bulk }

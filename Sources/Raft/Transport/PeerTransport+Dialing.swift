@@ -10,11 +10,11 @@ extension PeerTransport {
         guard let address = link.resolved else {
             // One lookup serves both lanes, and its result restarts both.
             links[peer]![lane].resolve()
-            let isUnderWay = link[lane == .control ? .bulk : .control].state == .resolving
-            if !isUnderWay, !resolve(link.address) { links[peer]![lane].refused(at: now) }
+            let isResolving = link[lane == .control ? .bulk : .control].state == .resolving
+            if !isResolving, !resolve(link.address) { links[peer]![lane].refused(at: now) }
             return
         }
-        let token = takeToken()
+        let token = allocateToken()
         let session: BufferedTLSConnection?
         do throws(TLSError) { session = try makeSession(.client, at: now) } catch {
             limiter.warn("dial \(peer)", at: now, "raft: cannot connect to node \(peer): \(error)")
@@ -24,7 +24,7 @@ extension PeerTransport {
             let socket = try Socket.startConnecting(to: address)
             let connection = PeerConnection(
                 socket, token: token, address: address, purpose: .dialed(peer, lane), phase: .connecting,
-                deadline: now + Self.greetingTime,
+                deadline: now + Self.handshakeTimeout,
                 queueLimit: lane == .control ? Self.controlQueueBytes : Self.bulkQueueBytes, session: session)
             try poller.add(connection.descriptor, .write, token: token)
             connections[token] = connection
@@ -38,21 +38,21 @@ extension PeerTransport {
     func finishConnecting(_ connection: PeerConnection, _ peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant) {
         let code = Socket.pendingError(connection.descriptor)
         guard code == 0 else {
-            forget(connection.token)
+            removeConnection(connection.token)
             return dialFailed(
                 peer, lane, at: connection.address,
                 SystemError("connect to", connection.address.description, code: code), now)
         }
         connection.setUserTimeout(Self.userTimeout)
-        connection.awaitsRoom = true
-        guard connection.isSecured else { return sayHello(on: connection, peer, lane, at: now) }
-        connection.phase = .securing
-        do throws(TLSError) { try connection.secure() } catch { return refuse(connection, "\(error)", at: now) }
+        connection.awaitsWritable = true
+        guard connection.usesTLS else { return sendHello(on: connection, peer, lane, at: now) }
+        connection.phase = .tlsHandshake
+        do throws(TLSError) { try connection.startTLS() } catch { return refuse(connection, "\(error)", at: now) }
         flush(connection, at: now)
     }
 
-    func sayHello(on connection: PeerConnection, _ peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant) {
-        connection.phase = .greeting
+    func sendHello(on connection: PeerConnection, _ peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant) {
+        connection.phase = .handshake
         let hello = HandshakeHello(
             cluster: local.cluster.description, from: local.id, to: peer, incarnation: local.incarnation, lane: lane)
         connection.queue(.hello(hello))
@@ -67,9 +67,9 @@ extension PeerTransport {
     /// Handles the result of a host name lookup, whether it succeeded or not.
     package func resolved(_ answer: PeerNameResolver.Answer, at now: Instant) {
         for id in links.keys where links[id]!.address == answer.address {
-            links[id]!.found(answer.found)
+            links[id]!.setCandidates(answer.found)
             for lane in [RaftMessage.Lane.control, .bulk] where links[id]![lane].state == .resolving {
-                links[id]![lane].lost(at: answer.found.isEmpty ? now + LaneDialer.pauseAfterRefusal : now)
+                links[id]![lane].lost(at: answer.found.isEmpty ? now + LaneDialer.refusalBackoff : now)
             }
             if answer.found.isEmpty {
                 limiter.warn(
@@ -83,41 +83,43 @@ extension PeerTransport {
         _ peer: NodeID, _ lane: RaftMessage.Lane, at address: SocketAddress, _ error: SystemError, _ now: Instant
     ) {
         if error.code == ECONNREFUSED {
-            let isGone = links[peer]![lane].foundNobody(at: now)
+            let isGone = links[peer]![lane].foundNoListener(at: now)
             if isGone, lane == .control { events.append(.processGone(peer)) }
         } else {
             links[peer]![lane].lost(at: now)
         }
         links[peer]!.failed(at: address)
-        links[peer]!.refusalThere = nil
+        links[peer]!.outboundRefusal = nil
         limiter.warn("dial \(peer)", at: now, "raft: node \(peer) is unreachable: \(error)")
     }
 
-    func welcomed(_ connection: PeerConnection, by welcome: HandshakeWelcome, as peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant)
-    {
+    func handleWelcome(
+        _ connection: PeerConnection, by welcome: HandshakeWelcome, as peer: NodeID, _ lane: RaftMessage.Lane,
+        at now: Instant
+    ) {
         guard welcome.from == peer else {
             return refuse(connection, "found node \(welcome.from) at that address, expected node \(peer)", at: now)
         }
-        guard knows(peer, welcome.incarnation) else {
-            return refuse(connection, Self.strangerReason(peer), at: now)
+        guard checkIncarnation(peer, welcome.incarnation) else {
+            return refuse(connection, Self.mismatchReason(peer), at: now)
         }
         connection.phase = .open
         connection.deadline = nil
         links[peer]![lane].opened(token: connection.token)
         openedCount += 1
-        links[peer]!.owesInfo = true
-        owesInfo = true
+        links[peer]!.needsInfo = true
+        needsInfo = true
         if !local.starts.marks.isEmpty {
-            connection.queue(.note(StartHistoryMessage(history: local.starts, last: lastEntry).encoded()))
+            connection.queue(.peerMessage(StartHistoryMessage(history: local.starts, last: lastLogIndex).encoded()))
             flush(connection, at: now)
         }
         guard lane == .control else { return }
         links[peer]!.openedAt = now
-        if links[peer]!.refusalThere == nil { notePeerConnected(peer) }
+        if links[peer]!.outboundRefusal == nil { markPeerConnected(peer) }
     }
 
-    func notePeerConnected(_ peer: NodeID) {
-        links[peer]!.refusalThere = nil
+    func markPeerConnected(_ peer: NodeID) {
+        links[peer]!.outboundRefusal = nil
         let address = links[peer]!.resolved?.description ?? links[peer]!.address
         Log.info(
             "raft: connected to node \(peer) at \(address)",
@@ -125,24 +127,24 @@ extension PeerTransport {
     }
 
     /// Returns whether the peer has the incarnation that was first seen with its ID. The first contact records it.
-    func knows(_ peer: NodeID, _ incarnation: UInt64) -> Bool {
-        switch registry.meet(peer, incarnation: incarnation) {
+    func checkIncarnation(_ peer: NodeID, _ incarnation: UInt64) -> Bool {
+        switch registry.register(peer, incarnation: incarnation) {
         case .known: return true
         case .new:
-            events.append(.met(registry))
+            events.append(.registryChanged(registry))
             return true
-        case .stranger: return false
+        case .mismatch: return false
         }
     }
 
-    static func strangerReason(_ peer: NodeID) -> String {
+    static func mismatchReason(_ peer: NodeID) -> String {
         "node \(peer) has a different data directory than when it first connected, so it may have lost votes and "
-            + "entries; \(cure)"
+            + "entries; \(hint)"
     }
 
-    static func setBackReason(_ peer: NodeID) -> String {
-        "the data directory of node \(peer) was rolled back to an older copy, so it lost votes and entries; \(cure)"
+    static func rollbackReason(_ peer: NodeID) -> String {
+        "the data directory of node \(peer) was rolled back to an older copy, so it lost votes and entries; \(hint)"
     }
 
-    private static let cure = "remove it from the cluster and add it again with a new id and an empty data directory"
+    private static let hint = "remove it from the cluster and add it again with a new id and an empty data directory"
 }

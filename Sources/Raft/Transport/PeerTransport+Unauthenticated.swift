@@ -6,35 +6,37 @@ import TLS
 extension PeerTransport {
     /// The maximum number of unauthenticated inbound connections. The two lanes of each authenticated peer do not count
     /// toward it.
-    static let strangerLimit = 128
+    static let maxUnauthenticated = 128
     /// The maximum number of unauthenticated connections from one IP address that is not a peer's.
-    static let strangerShare = 32
+    static let maxUnauthenticatedPerAddress = 32
     private static let acceptsPerTurn = 16
 
     /// Accepts new connections and performs one step of one handshake. Outbound connections have priority, followed by
     /// those from a peer's address, and ties go to the one that has waited longest. The others are reported by the
     /// poller again in the next turn.
-    package func receiveStrangers(_ events: [(token: UInt64, readiness: Readiness)], at now: Instant) {
+    package func serveUnauthenticated(_ events: [(token: UInt64, readiness: Readiness)], at now: Instant) {
         var next: (event: (token: UInt64, readiness: Readiness), rank: (UInt64, UInt64))?
         for event in events {
             if event.token == listenerToken { accept(at: now) }
-            guard let connection = connections[event.token], connection.isStranger, !passOn(connection) else {
+            guard let connection = connections[event.token], connection.isUnauthenticated, !divertToHost(connection)
+            else {
                 continue
             }
             let rank = (
-                connection.isDialed ? 0 : isOfNode(connection.address.ip) ? 1 : 2 as UInt64, connection.lastStep
+                connection.isDialed ? 0 : isPeerAddress(connection.address.ip) ? 1 : 2 as UInt64,
+                connection.lastServedStep
             )
             if next.map({ rank < $0.rank }) ?? true { next = (event, rank) }
         }
         guard let event = next?.event else { return }
-        stepsOfStrangers += 1
-        connections[event.token]?.lastStep = stepsOfStrangers
+        handshakeStepCount += 1
+        connections[event.token]?.lastServedStep = handshakeStepCount
         handle(token: event.token, readiness: event.readiness, at: now)
     }
 
     package var hasEvents: Bool { !events.isEmpty }
 
-    private func isOfNode(_ ip: IPAddress) -> Bool {
+    private func isPeerAddress(_ ip: IPAddress) -> Bool {
         links.values.contains { link in link.candidates.contains { $0.ip == ip } }
     }
 
@@ -43,31 +45,32 @@ extension PeerTransport {
             var address = SocketAddress(ip: IPAddress(v4: 0), port: 0)
             do throws(SystemError) {
                 guard let socket = try Socket.accept(from: listener.raw, peer: &address) else { return }
-                adopt(socket, from: address, at: now)
+                addInbound(socket, from: address, at: now)
             } catch {
                 limiter.warn("accept", at: now, "raft: \(error); peers may be unable to connect until this is fixed")
-                acceptsAgainAt = now + Self.acceptPause
+                acceptResumesAt = now + Self.acceptBackoff
                 try? poller.modify(listener.raw, [], token: listenerToken)
                 return
             }
         }
     }
 
-    private func adopt(_ socket: consuming FileDescriptor, from address: SocketAddress, at now: Instant) {
-        guard makeRoom(for: address, at: now) else {
+    private func addInbound(_ socket: consuming FileDescriptor, from address: SocketAddress, at now: Instant) {
+        guard reserveSlot(for: address, at: now) else {
             return limiter.warn(
                 "places", at: now,
                 "raft: \(address) refused: too many unauthenticated connections")
         }
         Socket.setNoDelay(socket.raw)
-        let token = takeToken()
+        let token = allocateToken()
         let session: BufferedTLSConnection?
         do throws(TLSError) { session = try makeSession(.server, at: now) } catch {
             return limiter.warn("accepted", at: now, "raft: \(address) refused: \(error)")
         }
         let connection = PeerConnection(
-            socket, token: token, address: address, purpose: .unknown, phase: session == nil ? .greeting : .securing,
-            deadline: now + Self.greetingTime, queueLimit: Self.controlQueueBytes, session: session)
+            socket, token: token, address: address, purpose: .unidentified,
+            phase: session == nil ? .handshake : .tlsHandshake,
+            deadline: now + Self.handshakeTimeout, queueLimit: Self.controlQueueBytes, session: session)
         do throws(SystemError) {
             try poller.add(connection.descriptor, .read, token: token)
             connections[token] = connection
@@ -78,16 +81,17 @@ extension PeerTransport {
 
     /// Returns whether a new connection from `address` may be admitted. If all slots are taken, a connection from a
     /// peer's address evicts the oldest one from an unknown address.
-    private func makeRoom(for address: SocketAddress, at now: Instant) -> Bool {
-        let strangers = connections.values.filter { $0.purpose == .unknown }
-        guard isOfNode(address.ip) else {
-            let own = strangers.count { $0.address.ip == address.ip }
-            return own < Self.strangerShare && strangers.count < Self.strangerLimit
+    private func reserveSlot(for address: SocketAddress, at now: Instant) -> Bool {
+        let unauthenticated = connections.values.filter { $0.purpose == .unidentified }
+        guard isPeerAddress(address.ip) else {
+            let fromSameAddress = unauthenticated.count { $0.address.ip == address.ip }
+            return fromSameAddress < Self.maxUnauthenticatedPerAddress
+                && unauthenticated.count < Self.maxUnauthenticated
         }
-        if strangers.count < Self.strangerLimit { return true }
-        let others = strangers.filter { !isOfNode($0.address.ip) }
+        if unauthenticated.count < Self.maxUnauthenticated { return true }
+        let others = unauthenticated.filter { !isPeerAddress($0.address.ip) }
         guard let oldest = others.min(by: { $0.token < $1.token }) else { return false }
-        lose(oldest, "evicted in favor of a connection from a peer", at: now)
+        dropConnection(oldest, "evicted in favor of a connection from a peer", at: now)
         return true
     }
 }

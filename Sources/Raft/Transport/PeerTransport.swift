@@ -16,7 +16,9 @@ package final class PeerTransport {
         package var incarnation: UInt64
         package var starts: StartHistory
 
-        package init(cluster: QualifiedClusterName, id: NodeID, incarnation: UInt64, starts: StartHistory = StartHistory()) {
+        package init(
+            cluster: QualifiedClusterName, id: NodeID, incarnation: UInt64, starts: StartHistory = StartHistory()
+        ) {
             self.cluster = cluster
             self.id = id
             self.incarnation = incarnation
@@ -27,25 +29,25 @@ package final class PeerTransport {
     package enum Event: Sendable {
         case message(RaftMessage, from: NodeID)
         case info([UInt8], from: NodeID)
-        case note([UInt8], from: NodeID)
+        case peerMessage([UInt8], from: NodeID)
         /// A connection that is meant for the host rather than for consensus (see `HostConnectionPreface`). The
         /// receiver owns the descriptor.
-        case visitor(Int32, word: UInt64)
+        case hostConnection(Int32, tag: UInt64)
         /// The peer's connection closed and reconnecting failed with ECONNREFUSED, which proves that its process is
         /// dead.
         case processGone(NodeID)
         /// The given peer reports that this node was removed from the cluster.
         case removed(by: NodeID)
         /// The registry has changed, for example on first contact with a peer, and must be persisted.
-        case met(PeerRegistry)
+        case registryChanged(PeerRegistry)
         /// The record of the peers' starts and logs has changed and must be persisted.
-        case learnt(PeerStartRegistry)
+        case peerStartsChanged(PeerStartRegistry)
     }
 
     static let controlQueueBytes = 1 << 20
     static let bulkQueueBytes = 16 << 20
-    static let greetingTime = Nanoseconds.seconds(1)
-    static let acceptPause = Nanoseconds.milliseconds(100)
+    static let handshakeTimeout = Nanoseconds.seconds(1)
+    static let acceptBackoff = Nanoseconds.milliseconds(100)
     static let userTimeout = Nanoseconds.seconds(2)
 
     var local: LocalNode
@@ -54,52 +56,54 @@ package final class PeerTransport {
     let listener: FileDescriptor
     let listenerToken: UInt64
     var registry: PeerRegistry
-    package internal(set) var memory: PeerStartRegistry
-    var hasUnsavedMemory = false
+    package internal(set) var peerStarts: PeerStartRegistry
+    var hasUnsavedPeerStarts = false
     /// The last index of the local log, which is sent to peers on each new outbound connection.
-    package var lastEntry = LogIndex.zero
+    package var lastLogIndex = LogIndex.zero
     var links: [NodeID: PeerLink] = [:]
     /// The total number of outbound connections opened so far, on both lanes.
     var openedCount: UInt64 = 0
     /// A counter that increases whenever an outbound connection opens or any connection closes.
-    var turnover: UInt64 { openedCount + endedCount }
-    private var endedCount: UInt64 = 0
+    var connectionChanges: UInt64 { openedCount + closedCount }
+    private var closedCount: UInt64 = 0
     /// The removed members, which are notified of their removal when they reconnect.
     var removed: Set<NodeID> = []
     var connections: [UInt64: PeerConnection] = [:]
     var events: [Event] = []
     /// The events that `drainEvents` returned last. The array is retained so that its storage can be reused.
-    private var taken: [Event] = []
+    private var drainedEvents: [Event] = []
     var limiter = LogLimiter()
     let resolve: (String) -> Bool
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 16)
     private var nextToken: UInt64
     private var info: [UInt8] = []
     /// Whether any peer may still be waiting for the newest published info.
-    var owesInfo = false
+    var needsInfo = false
     /// The connections that have queued output since the last `flush`, except those that are waiting to become
     /// writable.
-    var unsent: [PeerConnection] = []
+    var connectionsToFlush: [PeerConnection] = []
     /// The token of a connection that `receiveFastPathFrame` has already read, so that `handle` skips its event.
-    var lastRead: UInt64?
+    var alreadyReadToken: UInt64?
     /// The time at which to resume accepting connections after a failure, such as running out of descriptors.
-    var acceptsAgainAt: Instant?
+    var acceptResumesAt: Instant?
     /// Counts the handshake steps of unauthenticated connections, so that the least recently served one goes first.
-    var stepsOfStrangers: UInt64 = 0
+    var handshakeStepCount: UInt64 = 0
 
     /// - Parameter certificate: If set, all connections use TLS, and a peer is accepted only if its certificate names
     ///   it.
     /// - Parameter firstToken: The lowest poller token that the transport uses. It also owns all higher ones.
     /// - Parameter resolve: Starts the lookup of an address. The result must be passed to `resolved`.
     package init(
-        local: LocalNode, certificate: NodeCertificate? = nil, listener: consuming FileDescriptor, registry: PeerRegistry,
-        memory: PeerStartRegistry = PeerStartRegistry(), poller: SharedPoller, firstToken: UInt64, resolve: @escaping (String) -> Bool
+        local: LocalNode, certificate: NodeCertificate? = nil, listener: consuming FileDescriptor,
+        registry: PeerRegistry,
+        peerStarts: PeerStartRegistry = PeerStartRegistry(), poller: SharedPoller, firstToken: UInt64,
+        resolve: @escaping (String) -> Bool
     ) throws(SystemError) {
         self.local = local
         self.certificate = certificate
         self.listener = listener
         self.registry = registry
-        self.memory = memory
+        self.peerStarts = peerStarts
         self.poller = poller
         self.resolve = resolve
         listenerToken = firstToken
@@ -112,12 +116,12 @@ package final class PeerTransport {
     /// Replaces the list of peer addresses. Connections to peers whose address is unchanged stay open.
     package func connect(to peers: [PeerAddress], removed: Set<NodeID> = []) {
         self.removed = removed
-        let wanted = Dictionary(peers.filter { $0.id != local.id }.map { ($0.id, $0.address) }) { first, _ in first }
-        for (id, link) in links where wanted[id] != link.address {
-            for token in connections.values.filter({ $0.isWith(id) }).map(\.token) { forget(token) }
+        let addresses = Dictionary(peers.filter { $0.id != local.id }.map { ($0.id, $0.address) }) { first, _ in first }
+        for (id, link) in links where addresses[id] != link.address {
+            for token in connections.values.filter({ $0.hasPeer(id) }).map(\.token) { removeConnection(token) }
             links[id] = nil
         }
-        for (id, address) in wanted where links[id] == nil { links[id] = PeerLink(address: address) }
+        for (id, address) in addresses where links[id] == nil { links[id] = PeerLink(address: address) }
     }
 
     /// Queues a Raft message for the next `flush`. Returns false if it was dropped and will certainly not be sent.
@@ -129,8 +133,8 @@ package final class PeerTransport {
     /// Queues a message for the host of `peer` on the bulk lane. Returns false if it was dropped and will certainly not
     /// be sent.
     @discardableResult
-    package func send(note: [UInt8], to peer: NodeID) -> Bool {
-        fits(note, PeerFrameBody.noteLimit) && send(.note(note), to: peer, on: .bulk)
+    package func send(peerMessage: [UInt8], to peer: NodeID) -> Bool {
+        fits(peerMessage, PeerFrameBody.maxPeerMessageBytes) && send(.peerMessage(peerMessage), to: peer, on: .bulk)
     }
 
     /// Checks a payload against its size limit and logs an error if it is too large, because the peer would close the
@@ -145,7 +149,7 @@ package final class PeerTransport {
     private func send(_ body: PeerFrameBody, to peer: NodeID, on lane: RaftMessage.Lane) -> Bool {
         guard let link = links[peer] else { return false }
         if let token = link[lane].openToken, let connection = connections[token] {
-            if !connection.awaitsRoom { unsent.append(connection) }
+            if !connection.awaitsWritable { connectionsToFlush.append(connection) }
             if connection.queue(body) { return true }
         }
         links[peer]!.framesDropped += 1
@@ -154,62 +158,62 @@ package final class PeerTransport {
 
     /// Schedules `info` to be sent to every peer. It replaces any earlier value that has not been sent yet.
     package func publish(info: [UInt8]) {
-        guard fits(info, PeerFrameBody.infoLimit) else { return }
+        guard fits(info, PeerFrameBody.maxInfoBytes) else { return }
         self.info = info
-        for id in links.keys { links[id]?.owesInfo = true }
-        owesInfo = true
+        for id in links.keys { links[id]?.needsInfo = true }
+        needsInfo = true
     }
 
     /// Writes as much queued output as the sockets accept, control lanes first. The rest is sent when they become
     /// writable.
     package func flush(at now: Instant) {
-        if owesInfo { queueInfo() }
-        if unsent.isEmpty { return }
-        for connection in unsent where connection.lane == .control { flush(connection, at: now) }
-        for connection in unsent where connection.lane == .bulk { flush(connection, at: now) }
-        unsent.removeAll(keepingCapacity: true)
+        if needsInfo { queueInfo() }
+        if connectionsToFlush.isEmpty { return }
+        for connection in connectionsToFlush where connection.lane == .control { flush(connection, at: now) }
+        for connection in connectionsToFlush where connection.lane == .bulk { flush(connection, at: now) }
+        connectionsToFlush.removeAll(keepingCapacity: true)
     }
 
     private func queueInfo() {
-        owesInfo = false
-        for link in links.values where link.owesInfo {
+        needsInfo = false
+        for link in links.values where link.needsInfo {
             guard let token = link.bulk.openToken, let connection = connections[token] else { continue }
             guard connection.output.isEmpty else {
-                owesInfo = true
+                needsInfo = true
                 continue
             }
-            unsent.append(connection)
+            connectionsToFlush.append(connection)
             connection.queue(.info(info))
-            link.owesInfo = false
+            link.needsInfo = false
         }
     }
 
     func flush(_ connection: PeerConnection, at now: Instant) {
-        if connection.isForgotten { return }
+        if connection.isRemoved { return }
         do throws(SystemError) {
             try connection.flush()
-            let awaitsRoom = !connection.output.isEmpty
-            guard awaitsRoom != connection.awaitsRoom else { return }
-            connection.awaitsRoom = awaitsRoom
-            try poller.modify(connection.descriptor, awaitsRoom ? [.read, .write] : .read, token: connection.token)
+            let awaitsWritable = !connection.output.isEmpty
+            guard awaitsWritable != connection.awaitsWritable else { return }
+            connection.awaitsWritable = awaitsWritable
+            try poller.modify(connection.descriptor, awaitsWritable ? [.read, .write] : .read, token: connection.token)
         } catch {
-            lose(connection, error, at: now)
+            dropConnection(connection, error, at: now)
         }
     }
 
-    private static let arrival: Readiness = [.read, .peerClosed, .hangUp, .error]
+    private static let readEvents: Readiness = [.read, .peerClosed, .hangUp, .error]
 
     /// Handles one poller event. Events of unauthenticated connections must go through `serveUnauthenticated`.
     package func handle(token: UInt64, readiness: Readiness, at now: Instant) {
-        if token == lastRead {
-            lastRead = nil
+        if token == alreadyReadToken {
+            alreadyReadToken = nil
             return
         }
         guard let connection = connections[token] else { return }
         if connection.phase == .connecting, case .dialed(let peer, let lane) = connection.purpose {
             return finishConnecting(connection, peer, lane, at: now)
         }
-        if !readiness.isDisjoint(with: Self.arrival) { receive(on: connection, at: now) }
+        if !readiness.isDisjoint(with: Self.readEvents) { receive(on: connection, at: now) }
         if readiness.contains(.write) { flush(connection, at: now) }
     }
 
@@ -219,32 +223,32 @@ package final class PeerTransport {
         /// Bulk lanes are handled after all control lanes have been read.
         case bulk
         /// Unauthenticated connections are handled at the very end of the turn, by `serveUnauthenticated`.
-        case stranger
+        case unauthenticated
     }
 
-    package func order(of token: UInt64) -> Priority {
-        guard let connection = connections[token] else { return token == listenerToken ? .stranger : .control }
-        if connection.isStranger { return .stranger }
+    package func priority(of token: UInt64) -> Priority {
+        guard let connection = connections[token] else { return token == listenerToken ? .unauthenticated : .control }
+        if connection.isUnauthenticated { return .unauthenticated }
         return connection.lane == .bulk ? .bulk : .control
     }
 
     package var nextDeadline: Instant {
-        var deadline = acceptsAgainAt ?? .distantFuture
+        var deadline = acceptResumesAt ?? .distantFuture
         for link in links.values { deadline = min(deadline, link.control.nextAttempt, link.bulk.nextAttempt) }
         for connection in connections.values { deadline = min(deadline, connection.deadline ?? .distantFuture) }
         return deadline
     }
 
     package func tick(at now: Instant) {
-        certificate?.remind(at: now)
-        for (id, link) in links where link.isAccepted(at: now) { notePeerConnected(id) }
+        certificate?.logExpiryWarning(at: now)
+        for (id, link) in links where link.isAccepted(at: now) { markPeerConnected(id) }
         guard nextDeadline <= now else { return }
-        if let instant = acceptsAgainAt, instant <= now {
-            acceptsAgainAt = nil
+        if let instant = acceptResumesAt, instant <= now {
+            acceptResumesAt = nil
             try? poller.modify(listener.raw, .read, token: listenerToken)
         }
         for connection in connections.values.filter({ $0.deadline.map { $0 <= now } ?? false }) {
-            lose(connection, "no handshake within \(Self.greetingTime)", at: now)
+            dropConnection(connection, "no handshake within \(Self.handshakeTimeout)", at: now)
         }
         for id in links.keys.sorted() {
             for lane in [RaftMessage.Lane.control, .bulk] where links[id]![lane].nextAttempt <= now {
@@ -255,15 +259,15 @@ package final class PeerTransport {
 
     /// Records that the log of `peer` is durable and committed up to `index`. The record is persisted when a connection
     /// from a peer is lost.
-    package func note(_ peer: NodeID, holds index: LogIndex) {
-        if memory.note(peer, holds: index) { hasUnsavedMemory = true }
+    package func recordCommit(_ peer: NodeID, through index: LogIndex) {
+        if peerStarts.recordCommit(peer, through: index) { hasUnsavedPeerStarts = true }
     }
 
-    package func takeEvents() -> [Event] {
+    package func drainEvents() -> [Event] {
         if events.isEmpty { return [] }
-        swap(&events, &taken)
+        swap(&events, &drainedEvents)
         events.removeAll(keepingCapacity: true)
-        return taken
+        return drainedEvents
     }
 
     package struct PeerState: Sendable {
@@ -284,22 +288,22 @@ package final class PeerTransport {
             let link = links[id]!
             return PeerState(
                 id: id, address: link.address, resolved: link.resolved,
-                isConnected: link.control.openToken != nil, lastReceived: link.packets.lastHeard,
-                framesDropped: link.framesDropped, refusal: link.refusalHere ?? link.refusalThere,
-                losesLargePackets: link.packets.losesLargePackets(at: now))
+                isConnected: link.control.openToken != nil, lastReceived: link.packetLoss.lastActivity,
+                framesDropped: link.framesDropped, refusal: link.inboundRefusal ?? link.outboundRefusal,
+                losesLargePackets: link.packetLoss.losesLargePackets(at: now))
         }
     }
 
-    func takeToken() -> UInt64 {
+    func allocateToken() -> UInt64 {
         defer { nextToken += 1 }
         return nextToken
     }
 
     /// Unregisters a connection without logging or scheduling a redial.
-    func forget(_ token: UInt64) {
+    func removeConnection(_ token: UInt64) {
         guard let connection = connections.removeValue(forKey: token) else { return }
         poller.remove(connection.descriptor)
-        connection.isForgotten = true
-        endedCount += 1
+        connection.isRemoved = true
+        closedCount += 1
     }
 }

@@ -3,45 +3,47 @@
 /// peer that connects to it. Cluster names never contain `@`.
 package struct QualifiedClusterName: Sendable, CustomStringConvertible {
     package enum IncarnationState: Equatable, Sendable {
-        case founding
+        case original
         case later(ClusterIncarnation)
         /// The node is joining and has not voted or stored anything, so it has no incarnation yet.
         case unknown
     }
 
     package var name: String
-    package var life: IncarnationState
+    package var incarnationState: IncarnationState
 
-    package init(name: String, life: IncarnationState) {
+    package init(name: String, incarnationState: IncarnationState) {
         self.name = name
-        self.life = life
+        self.incarnationState = incarnationState
     }
 
     /// Parses the handshake form. If the part after `@` is not a valid incarnation, the whole text is treated as the
     /// name.
     package init(_ text: String) {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
-        self.init(name: String(parts[0]), life: .founding)
+        self.init(name: String(parts[0]), incarnationState: .original)
         guard parts.count == 2 else { return }
         if parts[1] == "?" {
-            life = .unknown
+            incarnationState = .unknown
         } else if let incarnation = ClusterIncarnation(parts[1]) {
-            life = .later(incarnation)
+            incarnationState = .later(incarnation)
         } else {
             name = text
         }
     }
 
     package var description: String {
-        switch life {
-        case .founding: name
+        switch incarnationState {
+        case .original: name
         case .later(let incarnation): "\(name)@\(incarnation)"
         case .unknown: "\(name)@?"
         }
     }
 
     /// Returns whether a node of this cluster and incarnation may communicate with a node of `other`.
-    package func goes(with other: QualifiedClusterName) -> Bool {
-        name == other.name && (life == other.life || life == .unknown || other.life == .unknown)
+    package func isCompatible(with other: QualifiedClusterName) -> Bool {
+        name == other.name
+            && (incarnationState == other.incarnationState || incarnationState == .unknown
+                || other.incarnationState == .unknown)
     }
 }

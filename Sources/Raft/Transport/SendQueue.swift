@@ -13,9 +13,9 @@ struct SendQueue {
 
     var isEmpty: Bool { start == bytes.count }
 
-    func hasRoom(for count: Int) -> Bool { bytes.count - start + count <= limit }
+    func hasCapacity(for count: Int) -> Bool { bytes.count - start + count <= limit }
 
-    mutating func append(_ more: some Collection<UInt8>) { bytes.append(contentsOf: more) }
+    mutating func append(_ newBytes: some Collection<UInt8>) { bytes.append(contentsOf: newBytes) }
 
     /// Writes as many queued bytes as the socket accepts without blocking.
     mutating func flush(into descriptor: Int32) throws(SystemError) {
@@ -32,7 +32,7 @@ struct SendQueue {
             start += count
         }
         if start == bytes.count {
-            bytes.removeAll(keepingCapacity: bytes.capacity <= Self.keptCapacity)
+            bytes.removeAll(keepingCapacity: bytes.capacity <= Self.maxRetainedCapacity)
             start = 0
         } else if start > bytes.count / 2 {
             bytes.removeFirst(start)
@@ -40,5 +40,5 @@ struct SendQueue {
         }
     }
 
-    private static let keptCapacity = 1 << 20
+    private static let maxRetainedCapacity = 1 << 20
 }

@@ -5,12 +5,12 @@ package final class TLSClientContext: @unchecked Sendable {
     private let raw: OpaquePointer
     private let name: String?
     /// The expiry times of the configured CA file and of the client certificate.
-    package let ends: [CertificateExpiry]
+    package let expiries: [CertificateExpiry]
     private let secret: InstalledPreSharedKey?
 
     package init(_ settings: TLSClientSettings) throws(TLSError) {
-        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .noted("cannot set up TLS") }
-        do throws(TLSError) { ends = try Self.prepare(raw, settings) } catch {
+        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .fromErrorQueue("cannot set up TLS") }
+        do throws(TLSError) { expiries = try Self.configure(raw, settings) } catch {
             SSL_CTX_free(raw)
             throw error
         }
@@ -21,7 +21,7 @@ package final class TLSClientContext: @unchecked Sendable {
 
     /// Creates a client context that accepts only servers that know the pre-shared key.
     package init(_ secret: PreSharedKey) throws(TLSError) {
-        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .noted("cannot set up TLS") }
+        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_client(raw)
         // No CA is trusted, so a server that presents a certificate instead of the pre-shared key fails verification.
         SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, nil)
@@ -31,44 +31,44 @@ package final class TLSClientContext: @unchecked Sendable {
         }
         self.raw = raw
         name = nil
-        ends = []
+        expiries = []
     }
 
     /// Shares the OpenSSL context of `client`, but uses `name` for SNI and host name verification.
-    package init(_ client: TLSClientContext, naming name: String) {
+    package init(_ client: TLSClientContext, serverName name: String) {
         SSL_CTX_up_ref(client.raw)
         raw = client.raw
-        ends = client.ends
+        expiries = client.expiries
         self.name = name
         secret = nil
     }
 
     deinit { SSL_CTX_free(raw) }
 
-    private static func prepare(
+    private static func configure(
         _ raw: OpaquePointer, _ settings: TLSClientSettings
     ) throws(TLSError) -> [CertificateExpiry] {
         gw_prepare_client(raw)
-        guard gw_set_minimum_version(raw, settings.minimumVersion.number) == 1 else {
-            throw .noted("cannot use TLS \(settings.minimumVersion.rawValue)")
+        guard gw_set_minimum_version(raw, settings.minimumVersion.openSSLVersion) == 1 else {
+            throw .fromErrorQueue("cannot use TLS \(settings.minimumVersion.rawValue)")
         }
-        SSL_CTX_set_verify(raw, settings.isVerified ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nil)
-        var ends: [CertificateExpiry] = []
+        SSL_CTX_set_verify(raw, settings.verifiesCertificate ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nil)
+        var expiries: [CertificateExpiry] = []
         if let authority = settings.authority {
             let authorities = try PEMFile.certificates(authority)
-            for one in authorities where gw_believe(raw, one.raw) != 1 {
-                throw .noted("\(authority): cannot use this file")
+            for certificate in authorities where gw_believe(raw, certificate.raw) != 1 {
+                throw .fromErrorQueue("\(authority): cannot use this file")
             }
-            ends.append(CertificateExpiry(file: authority, ofLast: authorities))
-        } else if settings.isVerified, SSL_CTX_set_default_verify_paths(raw) != 1 {
-            throw .noted("cannot read the system's CA certificates")
+            expiries.append(CertificateExpiry(file: authority, latestOf: authorities))
+        } else if settings.verifiesCertificate, SSL_CTX_set_default_verify_paths(raw) != 1 {
+            throw .fromErrorQueue("cannot read the system's CA certificates")
         }
-        guard let pair = settings.certificate else { return ends }
+        guard let pair = settings.certificate else { return expiries }
         let credentials = try CertifiedKey(pair)
         do throws(TLSError) { try credentials.install(in: raw) } catch {
             throw TLSError("\(pair.certificate), \(pair.key): \(error)")
         }
-        return ends + [CertificateExpiry(file: pair.certificate, seconds: credentials.chain[0].expirySeconds)]
+        return expiries + [CertificateExpiry(file: pair.certificate, seconds: credentials.chain[0].notAfterSeconds)]
     }
 
     /// Creates an `SSL` object in client mode. `address` is the server's numeric IP address without a port. Returns nil

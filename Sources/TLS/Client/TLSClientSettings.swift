@@ -7,23 +7,24 @@ package struct TLSClientSettings: Hashable, Sendable {
     package var serverName: String?
     /// If false, any server certificate is accepted, which protects against eavesdropping but not against
     /// impersonation.
-    package var isVerified: Bool
+    package var verifiesCertificate: Bool
     /// The client certificate to present if the server requests one.
     package var certificate: TLSServerSettings.CertificateFiles?
     package var minimumVersion: TLSServerSettings.MinimumVersion
 
     package init(
-        authority: String? = nil, serverName: String? = nil, isVerified: Bool = true,
-        certificate: TLSServerSettings.CertificateFiles? = nil, minimumVersion: TLSServerSettings.MinimumVersion = .tls12
+        authority: String? = nil, serverName: String? = nil, verifiesCertificate: Bool = true,
+        certificate: TLSServerSettings.CertificateFiles? = nil,
+        minimumVersion: TLSServerSettings.MinimumVersion = .tls12
     ) {
         self.authority = authority
         self.serverName = serverName
-        self.isVerified = isVerified
+        self.verifiesCertificate = verifiesCertificate
         self.certificate = certificate
         self.minimumVersion = minimumVersion
     }
 
-    package func naming(_ name: String?) -> TLSClientSettings {
+    package func withDefaultServerName(_ name: String?) -> TLSClientSettings {
         var settings = self
         settings.serverName = serverName ?? name
         return settings

@@ -6,16 +6,16 @@ extension InboundTLSFailure {
     func explanation(of ssl: OpaquePointer) -> String {
         switch self {
         case .alert:
-            let alert = (TLSError.notedReason ?? SSL_AD_REASON_OFFSET) - SSL_AD_REASON_OFFSET
+            let alert = (TLSError.lastSSLReason ?? SSL_AD_REASON_OFFSET) - SSL_AD_REASON_OFFSET
             return Self.explanation(ofAlert: UInt8(clamping: alert))
         case .clientCertificate:
-            let verdict = SSL_get_verify_result(ssl)
-            if verdict == Int(X509_V_OK) { return "it sent no certificate" }
+            let verifyResult = SSL_get_verify_result(ssl)
+            if verifyResult == Int(X509_V_OK) { return "it sent no certificate" }
             // `gw_check_subject` sets this result when the subject is too long.
-            if verdict == Int(X509_V_ERR_APPLICATION_VERIFICATION) {
+            if verifyResult == Int(X509_V_ERR_APPLICATION_VERIFICATION) {
                 return "the subject of its certificate is longer than \(GW_SUBJECT_BYTES) bytes"
             }
-            return "its certificate is refused: \(String(cString: X509_verify_cert_error_string(verdict)))"
+            return "its certificate is refused: \(String(cString: X509_verify_cert_error_string(verifyResult)))"
         case .malformed:
             guard let reason = ERR_reason_error_string(ERR_peek_last_error()) else { return explanation }
             return "\(explanation): \(String(cString: reason))"

@@ -33,8 +33,8 @@ package enum InboundTLSFailure: Int, CaseIterable, Sendable {
     }
 
     /// Classifies the newest entry in this thread's OpenSSL error queue.
-    static func noted(verification: Int) -> InboundTLSFailure {
-        switch TLSError.notedReason {
+    static func fromErrorQueue(verifyResult: Int) -> InboundTLSFailure {
+        switch TLSError.lastSSLReason {
         case SSL_R_HTTP_REQUEST: return .plainHTTP
         case SSL_R_UNSUPPORTED_PROTOCOL, SSL_R_VERSION_TOO_LOW, SSL_R_UNKNOWN_PROTOCOL, SSL_R_WRONG_VERSION_NUMBER,
             SSL_R_INAPPROPRIATE_FALLBACK, SSL_R_NO_PROTOCOLS_AVAILABLE, SSL_R_WRONG_SSL_VERSION:
@@ -46,7 +46,7 @@ package enum InboundTLSFailure: Int, CaseIterable, Sendable {
         case SSL_R_CALLBACK_FAILED, SSL_R_CLIENTHELLO_TLSEXT: return .unknownServerName
         case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, SSL_R_CERTIFICATE_VERIFY_FAILED: return .clientCertificate
         case let reason? where reason > SSL_AD_REASON_OFFSET: return .alert
-        case _: return verification == Int(X509_V_OK) ? .malformed : .clientCertificate
+        case _: return verifyResult == Int(X509_V_OK) ? .malformed : .clientCertificate
         }
     }
 }

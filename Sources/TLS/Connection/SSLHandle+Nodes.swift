@@ -3,8 +3,8 @@ import COpenSSL
 /// Mutual TLS connections, on which both sides present a certificate from the cluster's CA.
 extension SSLHandle {
     /// Returns nil if OpenSSL runs out of memory.
-    init?(_ role: BufferedTLSConnection.Role, of context: ClusterTLSContext, on wire: SharedBIO) {
-        guard let ssl = gw_wire_connection(context.raw, wire.bio) else { return nil }
+    init?(_ role: BufferedTLSConnection.Role, of context: ClusterTLSContext, on bio: SharedBIO) {
+        guard let ssl = gw_wire_connection(context.raw, bio.raw) else { return nil }
         switch role {
         case .client: SSL_set_connect_state(ssl)
         case .server: SSL_set_accept_state(ssl)
@@ -16,21 +16,22 @@ extension SSLHandle {
     var peerURIs: [String] { SSL_get1_peer_certificate(ssl).map { Certificate(owning: $0).uris } ?? [] }
 
     /// The reason why the last call failed, in either role. Reading this property clears OpenSSL's error queue.
-    var failure: TLSError {
-        let verdict = SSL_get_verify_result(ssl)
-        if verdict != Int(X509_V_OK) {
-            _ = TLSError.noted("")
-            return TLSError("its certificate is refused: \(String(cString: X509_verify_cert_error_string(verdict)))")
+    var lastError: TLSError {
+        let verifyResult = SSL_get_verify_result(ssl)
+        if verifyResult != Int(X509_V_OK) {
+            _ = TLSError.fromErrorQueue("")
+            return TLSError(
+                "its certificate is refused: \(String(cString: X509_verify_cert_error_string(verifyResult)))")
         }
-        switch TLSError.notedReason {
+        switch TLSError.lastSSLReason {
         case SSL_R_WRONG_VERSION_NUMBER, SSL_R_HTTP_REQUEST, SSL_R_PACKET_LENGTH_TOO_LONG,
             SSL_R_RECORD_LENGTH_MISMATCH, SSL_R_UNEXPECTED_MESSAGE:
             ERR_clear_error()
-            return .noTLS
+            return .notTLS
         case let reason? where reason > SSL_AD_REASON_OFFSET:
             ERR_clear_error()
             return TLSError("\(OutboundTLSFailure.alert(UInt8(clamping: reason - SSL_AD_REASON_OFFSET)))")
-        case _: return .noted("TLS")
+        case _: return .fromErrorQueue("TLS")
         }
     }
 }

@@ -5,15 +5,15 @@ import COpenSSL
 package struct SSLHandle: BitwiseCopyable {
     package enum HandshakeResult {
         case done
-        case waits
+        case wantRead
         case failed(InboundTLSFailure)
     }
 
     package enum ReadResult {
         case bytes(Int)
-        case nothing
+        case wantRead
         /// The peer has sent close_notify.
-        case end
+        case closed
         case failed
     }
 
@@ -22,19 +22,19 @@ package struct SSLHandle: BitwiseCopyable {
     init(owning ssl: OpaquePointer) { self.ssl = ssl }
 
     /// Creates the server side of a connection. Returns nil if OpenSSL runs out of memory.
-    package init?(serving server: TLSServerContext, on wire: SharedBIO) {
-        guard let ssl = gw_wire_connection(server.initial, wire.bio) else { return nil }
+    package init?(serving server: TLSServerContext, on bio: SharedBIO) {
+        guard let ssl = gw_wire_connection(server.initialContext, bio.raw) else { return nil }
         self.ssl = ssl
         SSL_set_accept_state(ssl)
     }
 
     /// Creates the client side of a connection. `address` is the server's numeric IP address without a port.
     package init?(
-        dialling address: String, as client: TLSClientContext, on wire: SharedBIO,
+        connectingTo address: String, as client: TLSClientContext, on bio: SharedBIO,
         offering protocols: ApplicationProtocol.Offer = .none
     ) {
-        guard let ssl = client.makeConnection(address: address, bio: wire.bio) else { return nil }
-        guard protocols.make(on: ssl) else {
+        guard let ssl = client.makeConnection(address: address, bio: bio.raw) else { return nil }
+        guard protocols.apply(to: ssl) else {
             SSL_free(ssl)
             return nil
         }
@@ -45,19 +45,19 @@ package struct SSLHandle: BitwiseCopyable {
 
     /// The reason why the last call failed on a client connection. Read it before any other OpenSSL call on this
     /// thread.
-    package var serverFault: OutboundTLSFailure { OutboundTLSFailure.noted(of: ssl) }
+    package var outboundFailure: OutboundTLSFailure { OutboundTLSFailure.fromErrorQueue(of: ssl) }
 
     /// Describes why `continueHandshake` failed on a server connection. Call it before any other OpenSSL call on this
     /// thread.
-    package func explain(_ fault: InboundTLSFailure) -> String { fault.explanation(of: ssl) }
+    package func explain(_ failure: InboundTLSFailure) -> String { failure.explanation(of: ssl) }
 
-    package func shakeHands() -> HandshakeResult {
+    package func continueHandshake() -> HandshakeResult {
         ERR_clear_error()
         let result = SSL_do_handshake(ssl)
         if result == 1 { return .done }
         switch SSL_get_error(ssl, result) {
-        case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .waits
-        default: return .failed(InboundTLSFailure.noted(verification: SSL_get_verify_result(ssl)))
+        case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .wantRead
+        default: return .failed(InboundTLSFailure.fromErrorQueue(verifyResult: SSL_get_verify_result(ssl)))
         }
     }
 
@@ -68,14 +68,14 @@ package struct SSLHandle: BitwiseCopyable {
         let result = SSL_read_ex(ssl, target.baseAddress, target.count, &count)
         if result == 1 { return .bytes(count) }
         switch SSL_get_error(ssl, result) {
-        case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .nothing
-        case SSL_ERROR_ZERO_RETURN: return .end
+        case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .wantRead
+        case SSL_ERROR_ZERO_RETURN: return .closed
         default: return .failed
         }
     }
 
     @inline(__always)
-    package var hasPending: Bool { SSL_pending(ssl) > 0 }
+    package var hasPendingPlaintext: Bool { SSL_pending(ssl) > 0 }
 
     /// Encrypts the bytes into the BIO. Returns false if the connection is broken.
     @inline(__always)
@@ -85,7 +85,7 @@ package struct SSLHandle: BitwiseCopyable {
         return SSL_write_ex(ssl, bytes.baseAddress, bytes.count, &count) == 1
     }
 
-    package func sayEnd() {
+    package func sendCloseNotify() {
         ERR_clear_error()
         _ = SSL_shutdown(ssl)
         ERR_clear_error()
@@ -105,10 +105,10 @@ package struct SSLHandle: BitwiseCopyable {
     package var isResumed: Bool { SSL_session_reused(ssl) == 1 }
 
     /// The protocol that ALPN selected during the handshake, or nil if none was negotiated.
-    package var applicationProtocol: ApplicationProtocol? { .chosen(by: ssl) }
+    package var applicationProtocol: ApplicationProtocol? { .negotiated(by: ssl) }
 
     /// The maximum length of a client certificate's subject. Certificates with a longer one fail verification.
-    package static var subjectBytes: Int { Int(GW_SUBJECT_BYTES) }
+    package static var maxSubjectBytes: Int { Int(GW_SUBJECT_BYTES) }
 
     /// Writes the subject of the peer's verified certificate as an ASCII string (RFC 4514) and returns its length,
     /// which is 0 without such a certificate.

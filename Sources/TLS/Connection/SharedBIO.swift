@@ -3,7 +3,7 @@ import COpenSSL
 /// A memory BIO that all TLS connections of one thread use in turn, so that an idle connection holds no buffer.
 package final class SharedBIO {
     private let state: UnsafeMutablePointer<gw_wire>
-    let bio: OpaquePointer
+    let raw: OpaquePointer
 
     // The BIO method is never freed; it lives as long as the process.
     private nonisolated(unsafe) static let method = gw_wire_method()
@@ -15,16 +15,16 @@ package final class SharedBIO {
         let output = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
         state.initialize(
             to: gw_wire(input: nil, input_count: 0, output: output, output_count: 0, output_capacity: capacity))
-        guard let method = Self.method, let bio = gw_wire_bio(method, state) else {
+        guard let method = Self.method, let raw = gw_wire_bio(method, state) else {
             output.deallocate()
             state.deallocate()
-            throw .noted("cannot set up TLS")
+            throw .fromErrorQueue("cannot set up TLS")
         }
-        self.bio = bio
+        self.raw = raw
     }
 
     deinit {
-        BIO_free(bio)
+        BIO_free(raw)
         state.pointee.output.deallocate()
         state.deallocate()
     }
@@ -32,13 +32,13 @@ package final class SharedBIO {
     /// Sets the ciphertext that the next connection reads. The bytes are not copied and must stay valid until they are
     /// consumed.
     @inline(__always)
-    package func offer(_ bytes: UnsafeRawBufferPointer) {
+    package func setInput(_ bytes: UnsafeRawBufferPointer) {
         state.pointee.input = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
         state.pointee.input_count = bytes.count
     }
 
     @inline(__always)
-    package var isRead: Bool { state.pointee.input_count == 0 }
+    package var isInputConsumed: Bool { state.pointee.input_count == 0 }
 
     @inline(__always)
     package var output: UnsafeRawBufferPointer {
@@ -46,5 +46,5 @@ package final class SharedBIO {
     }
 
     @inline(__always)
-    package func clear() { state.pointee.output_count = 0 }
+    package func clearOutput() { state.pointee.output_count = 0 }
 }

@@ -4,18 +4,19 @@ import COpenSSL
 package final class ClientCABundle: @unchecked Sendable {
     let certificates: [Certificate]
     let digest: [UInt8]
-    package let end: CertificateExpiry
+    package let expiry: CertificateExpiry
 
     package init(_ path: String) throws(TLSError) {
         certificates = try PEMFile.certificates(path)
-        end = CertificateExpiry(file: path, ofLast: certificates)
-        digest = SHA256.digest(of: certificates.flatMap(\.text))
+        expiry = CertificateExpiry(file: path, latestOf: certificates)
+        digest = SHA256.digest(of: certificates.flatMap(\.pem))
     }
 
     func install(in context: OpaquePointer) throws(TLSError) {
-        for one in certificates {
-            guard gw_believe(context, one.raw) == 1, gw_name_client_authority(context, one.raw) == 1 else {
-                throw .noted("cannot use the client CA certificate")
+        for certificate in certificates {
+            guard gw_believe(context, certificate.raw) == 1, gw_name_client_authority(context, certificate.raw) == 1
+            else {
+                throw .fromErrorQueue("cannot use the client CA certificate")
             }
         }
     }

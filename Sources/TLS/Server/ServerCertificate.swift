@@ -4,13 +4,13 @@ import COpenSSL
 package final class ServerCertificate: @unchecked Sendable {
     /// The files that the certificate was loaded from, or nil if the cluster obtained it through ACME.
     package let files: TLSServerSettings.CertificateFiles?
-    package let end: CertificateExpiry
-    let credentials: CertifiedKey
+    package let expiry: CertificateExpiry
+    let certifiedKey: CertifiedKey
     package let names: [String]
 
     package convenience init(_ files: TLSServerSettings.CertificateFiles) throws(TLSError) {
-        let credentials = try CertifiedKey(files)
-        do throws(TLSError) { try self.init(credentials, files, name: files.certificate) } catch {
+        let certifiedKey = try CertifiedKey(files)
+        do throws(TLSError) { try self.init(certifiedKey, files, name: files.certificate) } catch {
             throw TLSError("\(files.certificate), \(files.key): \(error)")
         }
     }
@@ -22,20 +22,20 @@ package final class ServerCertificate: @unchecked Sendable {
     }
 
     private init(
-        _ credentials: CertifiedKey, _ files: TLSServerSettings.CertificateFiles?, name: String
+        _ certifiedKey: CertifiedKey, _ files: TLSServerSettings.CertificateFiles?, name: String
     ) throws(TLSError) {
         self.files = files
-        self.credentials = credentials
-        names = credentials.chain[0].serverNames
-        end = CertificateExpiry(file: name, seconds: credentials.chain[0].expirySeconds)
-        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
+        self.certifiedKey = certifiedKey
+        names = certifiedKey.chain[0].serverNames
+        expiry = CertificateExpiry(file: name, seconds: certifiedKey.chain[0].notAfterSeconds)
+        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         defer { SSL_CTX_free(context) }
-        try credentials.install(in: context)
+        try certifiedKey.install(in: context)
     }
 
     /// The time at which the certificate becomes valid, in seconds since the Unix epoch.
-    package var startSeconds: Int { credentials.chain[0].startSeconds }
+    package var notBeforeSeconds: Int { certifiedKey.chain[0].notBeforeSeconds }
 
     /// A warning about a chain that is usable but out of order, or nil.
-    package var advice: String? { credentials.disorder.map { "\(end.file): \($0)" } }
+    package var warning: String? { certifiedKey.chainOrderWarning.map { "\(expiry.file): \($0)" } }
 }

@@ -18,15 +18,15 @@ package struct SessionTicketKey: Equatable, Sendable {
     }
 
     package static func random() -> SessionTicketKey {
-        var source = SystemRandomNumberGenerator()
-        return SessionTicketKey(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &source) })!
+        var generator = SystemRandomNumberGenerator()
+        return SessionTicketKey(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &generator) })!
     }
 
     fileprivate var name: ArraySlice<UInt8> { bytes[..<Self.nameBytes] }
     fileprivate var cipherKey: ArraySlice<UInt8> { bytes[Self.nameBytes..<Self.nameBytes + Self.cipherBytes] }
     fileprivate var authenticationKey: ArraySlice<UInt8> { bytes[(Self.nameBytes + Self.cipherBytes)...] }
 
-    fileprivate func prepare(
+    fileprivate func initializeCipher(
         _ cipher: OpaquePointer?, _ mac: OpaquePointer?, _ algorithm: OpaquePointer, iv: UnsafePointer<UInt8>,
         encrypts: Bool
     ) -> Bool {
@@ -48,7 +48,7 @@ package final class SessionTicketKeyRing: Sendable {
 
     // The cipher and the ex_data index are never freed; they live as long as the process.
     private nonisolated(unsafe) static let algorithm = EVP_CIPHER_fetch(nil, "AES-256-CBC", nil)
-    private static let place = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, nil, nil, nil, nil)
+    private static let exDataIndex = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, nil, nil, nil, nil)
 
     /// Starts with a random process-local key, which is used until the cluster's replicated keys are known.
     package init(now: @escaping @Sendable () -> Int = { time(nil) }) {
@@ -65,10 +65,11 @@ package final class SessionTicketKeyRing: Sendable {
     /// Installs the ticket callbacks on an `SSL_CTX`. The caller must keep the key ring alive for as long as the
     /// context.
     func attach(to context: OpaquePointer) {
-        SSL_CTX_set_ex_data(context, Self.place, Unmanaged.passUnretained(self).toOpaque())
-        SSL_CTX_set_tlsext_ticket_key_evp_cb(context, Self.prepare)
+        SSL_CTX_set_ex_data(context, Self.exDataIndex, Unmanaged.passUnretained(self).toOpaque())
+        SSL_CTX_set_tlsext_ticket_key_evp_cb(context, Self.ticketKeyCallback)
         SSL_CTX_set_session_ticket_cb(
-            context, TLSSessionExpiry.note, TLSSessionExpiry.check, Unmanaged.passUnretained(self).toOpaque())
+            context, TLSSessionExpiry.onGenerateTicket, TLSSessionExpiry.onDecryptTicket,
+            Unmanaged.passUnretained(self).toOpaque())
     }
 
     private var newest: SessionTicketKey { keys.withLock { $0[0] } }
@@ -81,23 +82,25 @@ package final class SessionTicketKeyRing: Sendable {
 
     /// Supplies a ticket key to OpenSSL; see SSL_CTX_set_tlsext_ticket_key_evp_cb(3). Returns 0 if the key is unknown
     /// and 2 if the ticket should be renewed.
-    private static let prepare:
+    private static let ticketKeyCallback:
         @convention(c) (
             OpaquePointer?, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<UInt8>?, OpaquePointer?, OpaquePointer?,
             Int32
         ) -> Int32 = { ssl, name, iv, cipher, mac, encrypts in
             guard let ssl, let name, let iv, let algorithm = SessionTicketKeyRing.algorithm,
-                let data = SSL_CTX_get_ex_data(SSL_get_SSL_CTX(ssl), SessionTicketKeyRing.place)
+                let data = SSL_CTX_get_ex_data(SSL_get_SSL_CTX(ssl), SessionTicketKeyRing.exDataIndex)
             else { return -1 }
             let keys = Unmanaged<SessionTicketKeyRing>.fromOpaque(data).takeUnretainedValue()
             if encrypts == 1 {
                 let key = keys.newest
                 for (index, byte) in key.name.enumerated() { name[index] = byte }
                 guard RAND_bytes(iv, EVP_CIPHER_get_iv_length(algorithm)) == 1 else { return -1 }
-                return key.prepare(cipher, mac, algorithm, iv: iv, encrypts: true) ? 1 : -1
+                return key.initializeCipher(cipher, mac, algorithm, iv: iv, encrypts: true) ? 1 : -1
             }
-            guard let found = keys.find(UnsafeBufferPointer(start: name, count: SessionTicketKey.nameBytes)) else { return 0 }
-            guard found.key.prepare(cipher, mac, algorithm, iv: iv, encrypts: false) else { return -1 }
+            guard let found = keys.find(UnsafeBufferPointer(start: name, count: SessionTicketKey.nameBytes)) else {
+                return 0
+            }
+            guard found.key.initializeCipher(cipher, mac, algorithm, iv: iv, encrypts: false) else { return -1 }
             // TLS 1.3 tickets should be used only once (RFC 8446, appendix C.4), so always issue a new one there.
             return found.isNewest && SSL_version(ssl) < TLS1_3_VERSION ? 1 : 2
         }

@@ -9,14 +9,14 @@ package final class TLSServerContext: @unchecked Sendable {
     private let contexts: [OpaquePointer]
     private let challenge: OpaquePointer?
     private let names: SNICertificateMap
-    private let refusesUnknown: Bool
-    package let speaksHTTP2: Bool
+    private let rejectsUnknownNames: Bool
+    package let supportsHTTP2: Bool
     /// Retained here because OpenSSL's ticket callbacks use the keys for as long as the contexts live.
-    private let tickets: SessionTicketKeyRing
+    private let ticketKeys: SessionTicketKeyRing
     private let secret: InstalledPreSharedKey?
 
     /// The `SSL_CTX` that a connection starts with, before SNI selects another.
-    var initial: OpaquePointer { contexts[0] }
+    var initialContext: OpaquePointer { contexts[0] }
 
     /// Creates the TLS contexts of a listener.
     ///
@@ -26,27 +26,27 @@ package final class TLSServerContext: @unchecked Sendable {
     ///   - name: The listener's name.
     ///   - challenge: The certificate to present to an ACME server that validates a challenge.
     package init(
-        _ settings: TLSServerSettings, _ certificates: [ServerCertificate], clients: ClientCABundle?, name: String,
-        tickets: SessionTicketKeyRing, challenge: ACMEChallengeCertificate? = nil
+        _ settings: TLSServerSettings, _ certificates: [ServerCertificate], clientCAs: ClientCABundle?, name: String,
+        ticketKeys: SessionTicketKeyRing, challenge: ACMEChallengeCertificate? = nil
     ) throws(TLSError) {
         var contexts: [OpaquePointer] = []
         var names = SNICertificateMap()
-        let identity = Self.identity(settings, clients, name: name)
+        let sessionIDContext = Self.sessionIDContext(settings, clientCAs, name: name)
         do throws(TLSError) {
             for (index, certificate) in certificates.enumerated() {
-                let context = try Self.context(settings)
+                let context = try Self.makeContext(settings)
                 contexts.append(context)
-                try certificate.credentials.install(in: context)
-                gw_verify_clients(context, settings.clientCertificates?.mode.verification ?? SSL_VERIFY_NONE)
-                try clients?.install(in: context)
+                try certificate.certifiedKey.install(in: context)
+                gw_verify_clients(context, settings.clientCertificates?.mode.verifyMode ?? SSL_VERIFY_NONE)
+                try clientCAs?.install(in: context)
                 names.add(certificate.names, index: index)
-                SSL_CTX_set_session_id_context(context, identity, UInt32(identity.count))
+                SSL_CTX_set_session_id_context(context, sessionIDContext, UInt32(sessionIDContext.count))
             }
-            if certificates.isEmpty { contexts.append(try Self.context(settings)) }
+            if certificates.isEmpty { contexts.append(try Self.makeContext(settings)) }
             if let challenge {
-                let context = try Self.context(settings)
+                let context = try Self.makeContext(settings)
                 contexts.append(context)
-                try challenge.credentials.install(in: context)
+                try challenge.certifiedKey.install(in: context)
             }
         } catch {
             for context in contexts { SSL_CTX_free(context) }
@@ -55,25 +55,25 @@ package final class TLSServerContext: @unchecked Sendable {
         self.contexts = contexts
         self.challenge = challenge == nil ? nil : contexts.last
         self.names = names
-        self.tickets = tickets
+        self.ticketKeys = ticketKeys
         secret = nil
-        refusesUnknown = settings.unknownName == .refuse || certificates.isEmpty
-        speaksHTTP2 = settings.speaksHTTP2
-        let own = Unmanaged.passUnretained(self).toOpaque()
+        rejectsUnknownNames = settings.unknownName == .refuse || certificates.isEmpty
+        supportsHTTP2 = settings.supportsHTTP2
+        let userData = Unmanaged.passUnretained(self).toOpaque()
         for context in contexts {
-            gw_on_server_name(context, Self.chooseCertificate, own)
-            SSL_CTX_set_alpn_select_cb(context, Self.chooseProtocol, own)
-            if settings.givesTickets { tickets.attach(to: context) } else { gw_give_no_tickets(context) }
+            gw_on_server_name(context, Self.selectCertificate, userData)
+            SSL_CTX_set_alpn_select_cb(context, Self.selectProtocol, userData)
+            if settings.issuesTickets { ticketKeys.attach(to: context) } else { gw_give_no_tickets(context) }
         }
-        guard let challenged = self.challenge else { return }
-        gw_on_server_name(challenged, { _, _, _ in SSL_TLSEXT_ERR_OK }, nil)
-        SSL_CTX_set_alpn_select_cb(challenged, ACMEChallengeCertificate.chooseProtocol, nil)
-        SSL_CTX_set_client_hello_cb(initial, Self.lookForChallenge, own)
+        guard let challengeContext = self.challenge else { return }
+        gw_on_server_name(challengeContext, { _, _, _ in SSL_TLSEXT_ERR_OK }, nil)
+        SSL_CTX_set_alpn_select_cb(challengeContext, ACMEChallengeCertificate.selectProtocol, nil)
+        SSL_CTX_set_client_hello_cb(initialContext, Self.onClientHello, userData)
     }
 
     /// Creates a server context that accepts only clients that know the pre-shared key.
     package init(_ secret: PreSharedKey) throws(TLSError) {
-        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
+        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_server(context)
         gw_give_no_tickets(context)
         do throws(TLSError) { self.secret = try InstalledPreSharedKey(secret, in: context) } catch {
@@ -83,37 +83,37 @@ package final class TLSServerContext: @unchecked Sendable {
         contexts = [context]
         challenge = nil
         names = SNICertificateMap()
-        tickets = SessionTicketKeyRing()
-        refusesUnknown = false
-        speaksHTTP2 = false
+        ticketKeys = SessionTicketKeyRing()
+        rejectsUnknownNames = false
+        supportsHTTP2 = false
     }
 
     deinit { for context in contexts { SSL_CTX_free(context) } }
 
     /// Returns a digest of all settings that decide whether a client is admitted. All listeners share the ticket keys,
     /// so OpenSSL compares this value to reject tickets that were issued under other settings.
-    private static func identity(
-        _ settings: TLSServerSettings, _ clients: ClientCABundle?, name: String
+    private static func sessionIDContext(
+        _ settings: TLSServerSettings, _ clientCAs: ClientCABundle?, name: String
     ) -> [UInt8] {
         let mode = settings.clientCertificates?.mode.rawValue ?? "none"
-        return SHA256.digest(of: Array("\(name)\n\(mode)\n".utf8) + (clients?.digest ?? []))
+        return SHA256.digest(of: Array("\(name)\n\(mode)\n".utf8) + (clientCAs?.digest ?? []))
     }
 
     /// Returns whether a request for `host` may use a connection that was opened with a different SNI name. It may
     /// unless a handshake for `host` would have been rejected.
     package func mayServe(_ host: UnsafeRawBufferPointer) -> Bool {
-        !refusesUnknown || names.certificate(for: String(decoding: host, as: UTF8.self)) != nil
+        !rejectsUnknownNames || names.certificate(for: String(decoding: host, as: UTF8.self)) != nil
     }
 
     /// Returns whether the handshake was an ACME validation, which skips client authentication. The negotiated ALPN
     /// protocol is not a reliable sign, because a client can offer a different one after a HelloRetryRequest.
-    package func showedChallenge(to link: SSLHandle) -> Bool {
+    package func presentedChallenge(on connection: SSLHandle) -> Bool {
         guard let challenge else { return false }
-        return SSL_get_SSL_CTX(link.ssl) == challenge
+        return SSL_get_SSL_CTX(connection.ssl) == challenge
     }
 
-    private static func context(_ settings: TLSServerSettings) throws(TLSError) -> OpaquePointer {
-        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
+    private static func makeContext(_ settings: TLSServerSettings) throws(TLSError) -> OpaquePointer {
+        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_server(context)
         let isModern = settings.profile == .modern || settings.minimumVersion == .tls13
         if gw_set_minimum_version(context, isModern ? TLS1_3_VERSION : TLS1_2_VERSION) == 1,
@@ -123,7 +123,7 @@ package final class TLSServerContext: @unchecked Sendable {
             return context
         }
         SSL_CTX_free(context)
-        throw .noted("cannot set the ciphers")
+        throw .fromErrorQueue("cannot set the ciphers")
     }
 
     /// The ciphers of Mozilla's intermediate profile, except DHE, which needs parameters and costs the server far more
@@ -145,14 +145,16 @@ package final class TLSServerContext: @unchecked Sendable {
 
     /// Switches to the ACME challenge context if the client requests it. OpenSSL runs this before all other handshake
     /// callbacks.
-    private static let lookForChallenge: SSL_client_hello_cb_fn = { ssl, _, argument in
-        guard let ssl, let argument, ACMEChallengeCertificate.isWanted(by: ssl) else { return SSL_CLIENT_HELLO_SUCCESS }
+    private static let onClientHello: SSL_client_hello_cb_fn = { ssl, _, argument in
+        guard let ssl, let argument, ACMEChallengeCertificate.isRequested(by: ssl) else {
+            return SSL_CLIENT_HELLO_SUCCESS
+        }
         SSL_set_SSL_CTX(ssl, Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue().challenge)
         SSL_set_verify(ssl, SSL_VERIFY_NONE, nil)
         return SSL_CLIENT_HELLO_SUCCESS
     }
 
-    private static let chooseCertificate: gw_name_callback = { ssl, alert, argument in
+    private static let selectCertificate: gw_name_callback = { ssl, alert, argument in
         guard let ssl, let argument else { return SSL_TLSEXT_ERR_NOACK }
         let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
         let name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name)
@@ -160,25 +162,25 @@ package final class TLSServerContext: @unchecked Sendable {
             if index > 0 { SSL_set_SSL_CTX(ssl, server.contexts[index]) }
             return SSL_TLSEXT_ERR_OK
         }
-        guard server.refusesUnknown else { return SSL_TLSEXT_ERR_NOACK }
+        guard server.rejectsUnknownNames else { return SSL_TLSEXT_ERR_NOACK }
         alert?.pointee = SSL_AD_UNRECOGNIZED_NAME
         return SSL_TLSEXT_ERR_ALERT_FATAL
     }
 
     /// The ALPN callback. It selects HTTP/2 if both sides support it, otherwise HTTP/1.1, and rejects a client that
     /// offers only other protocols (RFC 7301, section 3.2).
-    private static let chooseProtocol: SSL_CTX_alpn_select_cb_func = {
-        _, chosen, chosenCount, offered, count, argument in
-        guard let offered, let chosen, let chosenCount, let argument else { return SSL_TLSEXT_ERR_NOACK }
+    private static let selectProtocol: SSL_CTX_alpn_select_cb_func = {
+        _, selected, selectedLength, offered, count, argument in
+        guard let offered, let selected, let selectedLength, let argument else { return SSL_TLSEXT_ERR_NOACK }
         let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
         let list = UnsafeBufferPointer(start: offered, count: Int(count))
-        let isChosen = (server.speaksHTTP2 ? ["h2", "http/1.1"] : ["http/1.1"]).contains { (name: StaticString) in
-            guard let place = find(name, in: list) else { return false }
-            chosen.pointee = offered + place
-            chosenCount.pointee = UInt8(name.utf8CodeUnitCount)
+        let isSelected = (server.supportsHTTP2 ? ["h2", "http/1.1"] : ["http/1.1"]).contains { (name: StaticString) in
+            guard let offset = find(name, in: list) else { return false }
+            selected.pointee = offered + offset
+            selectedLength.pointee = UInt8(name.utf8CodeUnitCount)
             return true
         }
-        return isChosen ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
+        return isSelected ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
     }
 
     /// Returns the offset of `name` in an ALPN list of length-prefixed names.
@@ -195,7 +197,7 @@ package final class TLSServerContext: @unchecked Sendable {
 }
 
 extension TLSServerSettings.ClientCertificates.Mode {
-    fileprivate var verification: Int32 {
+    fileprivate var verifyMode: Int32 {
         switch self {
         case .optional: SSL_VERIFY_PEER
         case .required: SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT

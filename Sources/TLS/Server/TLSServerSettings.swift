@@ -6,7 +6,7 @@ package struct TLSServerSettings: Equatable, Sendable {
         case tls12 = "1.2"
         case tls13 = "1.3"
 
-        var number: Int32 {
+        var openSSLVersion: Int32 {
             switch self {
             case .tls12: TLS1_2_VERSION
             case .tls13: TLS1_3_VERSION
@@ -61,21 +61,21 @@ package struct TLSServerSettings: Equatable, Sendable {
     package var profile: Profile
     package var unknownName: UnknownNamePolicy
     package var clientCertificates: ClientCertificates?
-    package var givesTickets: Bool
-    package var speaksHTTP2: Bool
+    package var issuesTickets: Bool
+    package var supportsHTTP2: Bool
 
     package init(
         certificates: [CertificateFiles], minimumVersion: MinimumVersion = .tls12, profile: Profile = .intermediate,
         unknownName: UnknownNamePolicy = .firstCertificate, clientCertificates: ClientCertificates? = nil,
-        givesTickets: Bool = true, speaksHTTP2: Bool = true
+        issuesTickets: Bool = true, supportsHTTP2: Bool = true
     ) {
         self.certificates = certificates
         self.minimumVersion = minimumVersion
         self.profile = profile
         self.unknownName = unknownName
         self.clientCertificates = clientCertificates
-        self.givesTickets = givesTickets
-        self.speaksHTTP2 = speaksHTTP2
+        self.issuesTickets = issuesTickets
+        self.supportsHTTP2 = supportsHTTP2
     }
 
     package var paths: [String] {

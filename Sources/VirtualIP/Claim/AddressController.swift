@@ -7,7 +7,7 @@ package protocol AddressController: AnyObject {
     /// The virtual addresses that this node currently holds, as far as this process knows.
     var held: [IPAddress] { get }
     var fence: AddressFence { get }
-    var canHold: Bool { get }
+    var canHoldAddresses: Bool { get }
     /// The guard process that manages the addresses, or nil if there is none.
     var guardIdentity: GuardIdentity? { get }
     /// Whether every address claimed before the last turn without a lease has been removed from the machine.
@@ -21,44 +21,44 @@ package protocol AddressController: AnyObject {
     func configure(addresses: [IPAddress], ports: [UInt16])
     /// Blocks inbound traffic to `addresses` ahead of a planned move. Affects only held addresses, and only if the
     /// fence supports blocking.
-    func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>)
+    func blockIngress(_ block: IngressBlock, for addresses: Set<IPAddress>)
     /// The most recent `blockIngress` request that has taken effect.
-    var onHold: IngressBlock { get }
+    var ingressBlock: IngressBlock { get }
     /// Reconciles the held addresses with the lease. Call it after each event on the consensus thread and at
     /// `nextDeadline`. A nil lease (this node is not the leader, or is surrendering its lease) releases every address.
     func turn(now: Instant, lease: Lease?, share: AddressShare, isShuttingDown: Bool) -> AddressTurnResult
     /// A fast path for when only the lease has been extended since the last turn. Returns the deadline for the next
     /// turn, or nil if the extension needs a full turn now.
-    func extended(to lease: Lease) -> Instant?
+    func leaseExtended(to lease: Lease) -> Instant?
     /// Leaves the addresses in place when this controller is destroyed, because the new process of an upgrade takes
     /// them over.
-    func leaveToNewProcess()
+    func detachForUpgrade()
 }
 
 extension AddressController {
     package var guardIdentity: GuardIdentity? { nil }
-    package func extended(to lease: Lease) -> Instant? { nil }
+    package func leaseExtended(to lease: Lease) -> Instant? { nil }
 }
 
 /// The subset of the configured virtual addresses that a node should hold under its lease.
 package enum AddressShare: Equatable, Sendable {
     case all
     /// The addresses that the leader keeps while others are lent out.
-    case own([IPAddress])
+    case leader([IPAddress])
     /// The addresses that the leader lent to the process identified by `bootID`.
-    case borrowed([IPAddress], boot: UInt64)
+    case borrowed([IPAddress], bootID: UInt64)
 
-    package func wanted(of configured: [IPAddress]) -> [IPAddress] {
+    package func wanted(of configuredAddresses: [IPAddress]) -> [IPAddress] {
         switch self {
-        case .all: configured
-        case .own(let addresses), .borrowed(let addresses, _): configured.filter(addresses.contains)
+        case .all: configuredAddresses
+        case .leader(let addresses), .borrowed(let addresses, _): configuredAddresses.filter(addresses.contains)
         }
     }
 
     package var tenure: VirtualIPClaimState.Tenure {
         switch self {
         case .all: .sole
-        case .own: .shared
+        case .leader: .shared
         case .borrowed: .borrowed
         }
     }
@@ -68,5 +68,5 @@ package struct AddressTurnResult: Sendable {
     package var nextDeadline: Instant
     /// The reason why this node should give up leadership, or nil if it should not.
     package var resignation: VirtualIPClaimState.Reason?
-    package var hasChanged: Bool
+    package var didHeldAddressesChange: Bool
 }

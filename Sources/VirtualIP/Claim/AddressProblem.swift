@@ -9,7 +9,7 @@ package struct AddressProblem: Equatable, Sendable {
         /// Another machine also answers for the address (an address conflict).
         case heldElsewhere = 2
         /// Another program removed the address from this machine. It will be claimed again.
-        case takenAway = 3
+        case removedExternally = 3
     }
 
     package var address: IPAddress
@@ -25,12 +25,12 @@ package struct AddressProblem: Equatable, Sendable {
 
     package enum Limit {
         /// The maximum number of address problems in one report from the guard.
-        package static let count = 12
-        package static let detailBytes = 200
+        package static let maxCount = 12
+        package static let maxDetailBytes = 200
     }
 
-    static func heldElsewhere(_ address: IPAddress, by hardware: [UInt8]) -> AddressProblem {
-        let digits = hardware.map { String($0, radix: 16, digits: 2) }
+    static func heldElsewhere(_ address: IPAddress, by macAddress: [UInt8]) -> AddressProblem {
+        let digits = macAddress.map { String($0, radix: 16, digits: 2) }
         return AddressProblem(address, .heldElsewhere, digits.joined(separator: ":"))
     }
 }

@@ -5,19 +5,19 @@ import Posix
 package struct ClaimBackoff: Equatable, Sendable {
     /// The initial delay between two attempts. It doubles up to `maxDelay`, and resets after twice `maxDelay` without
     /// an attempt.
-    package static let shortestPause = Nanoseconds.seconds(1)
-    package static let longestPause = Nanoseconds.seconds(5)
+    package static let minDelay = Nanoseconds.seconds(1)
+    package static let maxDelay = Nanoseconds.seconds(5)
 
-    private var last: Instant?
-    private var pause = shortestPause
+    private var lastAttemptAt: Instant?
+    private var delay = minDelay
 
     package init() {}
 
-    package var next: Instant { last.map { $0 + pause } ?? .zero }
+    package var nextAllowedAt: Instant { lastAttemptAt.map { $0 + delay } ?? .zero }
 
     package mutating func record(at now: Instant) {
-        let wasCalm = last.map { now - $0 >= Self.longestPause * 2 } ?? true
-        pause = wasCalm ? Self.shortestPause : min(pause * 2, Self.longestPause)
-        last = now
+        let shouldReset = lastAttemptAt.map { now - $0 >= Self.maxDelay * 2 } ?? true
+        delay = shouldReset ? Self.minDelay : min(delay * 2, Self.maxDelay)
+        lastAttemptAt = now
     }
 }

@@ -6,29 +6,29 @@ import Posix
 /// advertisement announces them, and the kernel gate fences them if nftables is available.
 package final class NetlinkProvider: VirtualIPProvider {
     private let name: String
-    private var link: InterfaceResources
+    private var attachment: InterfaceResources
     private let onChange: @Sendable () -> Void
     private var netlink: NetlinkSocket
     /// The nftables gate, or nil if the kernel does not support or permit one.
     private var gate: KernelGate?
-    private let ownFence: AddressFence
+    private let fallbackFence: AddressFence
     private let claim: InterfaceLock?
-    private var wanted: Set<IPAddress> = []
+    private var configured: Set<IPAddress> = []
     /// The configured virtual addresses that are in fact the machine's own, due to a configuration mistake. They are
     /// never gated, added or removed.
-    private var own: Set<IPAddress> = []
+    private var hostAddresses: Set<IPAddress> = []
     private var claimed: Set<IPAddress> = []
     /// The link monitor's count of address removals at the last check. Nil after the interface was recreated, which
     /// forces a check.
     private var seenRemovals: UInt64?
-    private var seenArrivals: UInt64
+    private var seenAdditions: UInt64
     private var lifetimesSetAt = Instant.zero
-    private var nextFollowing = Instant.zero
+    private var nextReattachAt = Instant.zero
 
-    private static let lifetimeRenewal = Nanoseconds.seconds(1)
-    private static let followingPause = Nanoseconds.seconds(1)
+    private static let lifetimeRenewalInterval = Nanoseconds.seconds(1)
+    private static let reattachInterval = Nanoseconds.seconds(1)
     /// The time allowed for the last admitted client to get its response from a fast backend before the gate closes.
-    private static let lastExchange = Nanoseconds.milliseconds(2)
+    private static let lastExchangeAllowance = Nanoseconds.milliseconds(2)
 
     /// Looks up the interface, checks the process's privileges and warns about sysctl settings that would delay a
     /// failover.
@@ -38,121 +38,122 @@ package final class NetlinkProvider: VirtualIPProvider {
     ///   - claim: The lock on the interface, which is held for the provider's lifetime.
     ///   - onChange: Called on another thread when the link or its addresses change. Run a turn then.
     package init(
-        interface name: String, ownFence: AddressFence, claim: InterfaceLock? = nil,
+        interface name: String, fallbackFence: AddressFence, claim: InterfaceLock? = nil,
         onChange: @escaping @Sendable () -> Void
     ) throws(VirtualIPError) {
         let index = if_nametoindex(name)
         guard index != 0 else {
             throw VirtualIPError(
-                "there is no interface \(name)", cure: "set virtualAddress.interface to one that `ip link` lists")
+                "there is no interface \(name)", hint: "set virtualAddress.interface to one that `ip link` lists")
         }
         self.name = name
-        self.ownFence = ownFence
+        self.fallbackFence = fallbackFence
         self.claim = claim
         self.onChange = onChange
-        do throws(SystemError) { gate = try KernelGate.closing(name) } catch {
+        do throws(SystemError) { gate = try KernelGate.makeClosed(name) } catch {
             Log.warning(
                 "vip: no kernel fence on \(name), so a hanging node could keep the address for too long: \(error)")
             gate = nil
         }
-        netlink = try Self.explaining(name) { () throws(SystemError) in try NetlinkSocket() }
-        link = try Self.explaining(name) { () throws(SystemError) in
+        netlink = try Self.mapErrors(name) { () throws(SystemError) in try NetlinkSocket() }
+        attachment = try Self.mapErrors(name) { () throws(SystemError) in
             try InterfaceResources(
                 index, name: name, try Self.privilegedSocket(interface: index), onChange: onChange)
         }
-        seenRemovals = link.monitor.removals
-        seenArrivals = link.monitor.arrivals
+        seenRemovals = attachment.monitor.removals
+        seenAdditions = attachment.monitor.additions
         for warning in SysctlCheck.warnings(interface: name) { Log.warning("vip: \(warning)") }
     }
 
     deinit {
-        link.stop()
+        attachment.stop()
         // Keep the gate if an address could not be removed, so that the address stays fenced.
-        if let present = try? presentAddresses(), present.isDisjoint(with: wanted.subtracting(own)) {
+        if let present = try? presentAddresses(), present.isDisjoint(with: configured.subtracting(hostAddresses)) {
             try? gate?.remove()
         }
     }
 
     private func presentAddresses() throws(SystemError) -> Set<IPAddress> {
-        Set(try netlink.addresses().filter { $0.interface == link.interface }.map(\.address))
+        Set(try netlink.addresses().filter { $0.interface == attachment.interface }.map(\.address))
     }
 
-    package var fence: AddressFence { gate == nil ? ownFence : .kernel }
+    package var fence: AddressFence { gate == nil ? fallbackFence : .kernel }
 
-    package var hasCarrier: Bool { link.monitor.hasCarrier }
+    package var hasCarrier: Bool { attachment.monitor.hasCarrier }
 
-    package func look() {
-        if let replacement = link.monitor.replacement, Instant.now() >= nextFollowing { follow(replacement) }
-        let arrivals = link.monitor.arrivals
-        guard arrivals != seenArrivals else { return }
-        seenArrivals = arrivals
+    package func pollChanges() {
+        if let replacement = attachment.monitor.replacement, Instant.now() >= nextReattachAt { reattach(replacement) }
+        let additions = attachment.monitor.additions
+        guard additions != seenAdditions else { return }
+        seenAdditions = additions
         closeGate()
     }
 
     /// Attaches to an interface that was deleted and recreated, because everything bound to the old index is invalid.
-    private func follow(_ interface: UInt32) {
-        nextFollowing = .now() + Self.followingPause
+    private func reattach(_ interface: UInt32) {
+        nextReattachAt = .now() + Self.reattachInterval
         do throws(SystemError) {
             let next = try InterfaceResources(
                 interface, name: name, try Self.privilegedSocket(interface: interface), onChange: onChange)
-            link.abandon()
-            link = next
+            attachment.abandon()
+            attachment = next
         } catch {
-            return Log.error("vip: \(name) was recreated but cannot be used yet: \(error); \(error.cure)")
+            return Log.error("vip: \(name) was recreated but cannot be used yet: \(error); \(error.hint)")
         }
-        (seenRemovals, seenArrivals) = (nil, link.monitor.arrivals)
+        (seenRemovals, seenAdditions) = (nil, attachment.monitor.additions)
         if gate != nil {
             // The kernel may have deleted the gate's rules together with the old interface.
             try? gate?.remove()
-            do throws(SystemError) { gate = try KernelGate.closing(name) } catch { giveUpGate(error) }
+            do throws(SystemError) { gate = try KernelGate.makeClosed(name) } catch { disableGate(error) }
         }
         closeGate()
         Log.info("vip: \(name) was recreated; using it again", [.event("interface-followed")])
     }
 
     package func configure(addresses: [IPAddress], ports: [UInt16]) {
-        wanted = Set(addresses)
+        configured = Set(addresses)
         closeGate()
     }
 
     /// Puts all configured addresses behind the gate, except for the machine's own.
     private func closeGate() {
         let present = try? netlink.addresses()
-        if let present { own = present.machineOwn.intersection(wanted) }
-        let virtual = wanted.subtracting(own)
-        let isClean = present?.allSatisfy { $0.interface != link.interface || !virtual.contains($0.address) } ?? false
+        if let present { hostAddresses = present.hostAddresses.intersection(configured) }
+        let virtual = configured.subtracting(hostAddresses)
+        let isClean =
+            present?.allSatisfy { $0.interface != attachment.interface || !virtual.contains($0.address) } ?? false
         do throws(SystemError) {
-            try gate?.guardAddresses(virtual, keepingOthers: !isClean)
-            try gate?.free(own)
-        } catch { giveUpGate(error) }
+            try gate?.setGatedAddresses(virtual, keepingOthers: !isClean)
+            try gate?.ungate(hostAddresses)
+        } catch { disableGate(error) }
     }
 
-    private func giveUpGate(_ error: SystemError) {
+    private func disableGate(_ error: SystemError) {
         Log.error("vip: continuing without the kernel fence: \(error)")
         gate = nil
     }
 
     package func claim(_ address: IPAddress, until end: Instant) throws(VirtualIPError) {
-        if own.contains(address) {
+        if hostAddresses.contains(address) {
             throw VirtualIPError(
-                "\(address) is this machine's own address", cure: "remove it from virtualAddresses in the gateway file")
+                "\(address) is this machine's own address", hint: "remove it from virtualAddresses in the gateway file")
         }
-        try Self.explaining(name) { () throws(SystemError) in
+        try Self.mapErrors(name) { () throws(SystemError) in
             // If the gate fails to open in time here, the `extend` call that follows opens it.
             _ = try openGate([address], until: end)
-            try link.addresses.add(address)
+            try attachment.addresses.add(address)
             claimed.insert(address)
-            link.neighbours.hold(claimed)
+            attachment.conflictMonitor.setHeld(claimed)
         }
     }
 
     package func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool {
-        try Self.explaining(name) { () throws(SystemError) in
+        try Self.mapErrors(name) { () throws(SystemError) in
             let isOpen = try openGate(held, until: end)
             let now = Instant.now()
-            guard now - lifetimesSetAt >= Self.lifetimeRenewal else { return isOpen }
+            guard now - lifetimesSetAt >= Self.lifetimeRenewalInterval else { return isOpen }
             lifetimesSetAt = now
-            link.addresses.renew()
+            attachment.addresses.renew()
             return isOpen
         }
     }
@@ -162,31 +163,31 @@ package final class NetlinkProvider: VirtualIPProvider {
         do throws(SystemError) { return try gate?.open(addresses, until: end) ?? true } catch {
             guard error.code == ENOENT else { throw error }
             Log.warning("vip: another program removed the kernel fence of \(name); restoring it")
-            gate = try KernelGate.closing(name)
-            try gate?.guardAddresses(wanted.subtracting(own), keepingOthers: true)
+            gate = try KernelGate.makeClosed(name)
+            try gate?.setGatedAddresses(configured.subtracting(hostAddresses), keepingOthers: true)
             return try gate?.open(addresses, until: end) ?? true
         }
     }
 
     package func announce(_ address: IPAddress) throws(VirtualIPError) {
-        try Self.explaining(name) { () throws(SystemError) in try link.announcements.announce(address) }
+        try Self.mapErrors(name) { () throws(SystemError) in try attachment.announcer.announce(address) }
     }
 
-    package var closingTime: Nanoseconds? {
-        guard let earliness = gate?.earliness else { return nil }
-        return earliness + Self.lastExchange
+    package var expiryLeadTime: Nanoseconds? {
+        guard let earliness = gate?.maxEarlyClose else { return nil }
+        return earliness + Self.lastExchangeAllowance
     }
 
-    package func hold(_ hold: IngressBlock, for addresses: [IPAddress]) throws(VirtualIPError) {
+    package func blockIngress(_ block: IngressBlock, for addresses: [IPAddress]) throws(VirtualIPError) {
         guard gate != nil else { return }
-        try Self.explaining(name) { () throws(SystemError) in
-            switch hold {
+        try Self.mapErrors(name) { () throws(SystemError) in
+            switch block {
             case .nothing:
-                try gate?.hold([])
-                link.relay.letIn(claimed)
-            case .newConnections: try holdConnections(addresses, .newConnections)
+                try gate?.blockNewConnections([])
+                attachment.relay.deliverLocally(claimed)
+            case .newConnections: try blockAndBuffer(addresses, .newConnections)
             case .everything:
-                try holdConnections(addresses, .everything)
+                try blockAndBuffer(addresses, .everything)
                 for address in addresses { try gate?.close(address) }
             }
         }
@@ -195,62 +196,62 @@ package final class NetlinkProvider: VirtualIPProvider {
     /// Starts buffering packets for `addresses` until their next holder has restored the open connections.
     ///
     /// - Returns: The relay, which must be notified once the connections are restored.
-    package func keepArrivals(for addresses: [IPAddress]) -> PacketRelay {
-        link.relay.begin(Set(addresses), .everything, awaitsConnections: true)
-        return link.relay
+    package func bufferPackets(for addresses: [IPAddress]) -> PacketRelay {
+        attachment.relay.start(Set(addresses), .everything, awaitsConnections: true)
+        return attachment.relay
     }
 
-    private func holdConnections(
+    private func blockAndBuffer(
         _ addresses: [IPAddress], _ scope: PacketRelayBuffer.Scope
     ) throws(SystemError) {
-        if !addresses.isEmpty { link.relay.begin(Set(addresses), scope) }
-        try gate?.hold(Set(addresses))
+        if !addresses.isEmpty { attachment.relay.start(Set(addresses), scope) }
+        try gate?.blockNewConnections(Set(addresses))
     }
 
     package func release(_ address: IPAddress) throws(VirtualIPError) {
-        if own.contains(address), !claimed.contains(address) { return }
+        if hostAddresses.contains(address), !claimed.contains(address) { return }
         if claimed.remove(address) != nil {
-            link.neighbours.hold(claimed)
-            link.relay.begin([address])
+            attachment.conflictMonitor.setHeld(claimed)
+            attachment.relay.start([address])
         }
-        try Self.explaining(name) { () throws(SystemError) in
+        try Self.mapErrors(name) { () throws(SystemError) in
             // A failure to close the gate is harmless: the address is removed next, and the gate closes when the lease
             // ends.
             try? gate?.close(address)
-            try link.addresses.remove(address)
+            try attachment.addresses.remove(address)
         }
     }
 
     /// Returns the held addresses that have disappeared. Netlink notifications arrive late and include this process's
     /// own removals, so they only trigger a check of the actual address list.
-    package func lost(of held: [IPAddress]) -> [IPAddress] {
-        let unrenewed = link.addresses.takeLost()
-        let removals = link.monitor.removals
+    package func lostAddresses(among held: [IPAddress]) -> [IPAddress] {
+        let unrenewed = attachment.addresses.takeLost()
+        let removals = attachment.monitor.removals
         guard removals != seenRemovals || !unrenewed.isEmpty else { return [] }
         seenRemovals = removals
         guard let present = try? presentAddresses() else { return held }
         return held.filter { !present.contains($0) || unrenewed.contains($0) }
     }
 
-    package var otherHolders: [IPAddress: [UInt8]] { link.neighbours.found }
+    package var conflicts: [IPAddress: [UInt8]] { attachment.conflictMonitor.conflicts }
 
     /// Opens a netlink socket and tests for privileges by deleting a documentation address (RFC 5737) that cannot be
     /// present. Checking capabilities instead would be unreliable in a container.
     private static func privilegedSocket(interface: UInt32) throws(SystemError) -> NetlinkSocket {
         var socket = try NetlinkSocket()
-        let documentation = IPAddress(v4: 0xc000_0201)
-        try socket.deleteIfPresent(documentation, interface: interface)
+        let testAddress = IPAddress(v4: 0xc000_0201)
+        try socket.deleteIfPresent(testAddress, interface: interface)
         return socket
     }
 
-    private static func explaining<Result: ~Copyable>(
+    private static func mapErrors<Result: ~Copyable>(
         _ interface: String, _ body: () throws(SystemError) -> Result
     ) throws(VirtualIPError) -> Result {
-        do throws(SystemError) { return try body() } catch { throw explained(error, interface) }
+        do throws(SystemError) { return try body() } catch { throw makeError(error, interface) }
     }
 
-    private static func explained(_ error: SystemError, _ interface: String) -> VirtualIPError {
-        let cure =
+    private static func makeError(_ error: SystemError, _ interface: String) -> VirtualIPError {
+        let hint =
             switch error.code {
             case EACCES:
                 "IPv6 is disabled: enable it (`sysctl net.ipv6.conf.\(interface).disable_ipv6=0`), or remove "
@@ -263,6 +264,6 @@ package final class NetlinkProvider: VirtualIPProvider {
             case EAGAIN: "the netlink request timed out"
             default: "see `ip address show dev \(interface)`"
             }
-        return VirtualIPError("cannot manage addresses of \(interface): \(error)", cure: cure)
+        return VirtualIPError("cannot manage addresses of \(interface): \(error)", hint: hint)
     }
 }

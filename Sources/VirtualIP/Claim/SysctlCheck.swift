@@ -4,7 +4,7 @@ import Glibc
 package enum SysctlCheck {
     /// Returns a warning, with the fix, for each harmful sysctl setting of `interface`. `read` returns the value of a
     /// file below /proc/sys, or nil if the file does not exist.
-    package static func warnings(interface: String, read: (String) -> Int? = readSetting) -> [String] {
+    package static func warnings(interface: String, read: (String) -> Int? = readSysctl) -> [String] {
         func effective(_ name: String) -> Int? {
             let values = ["all", interface].compactMap { read("net/ipv4/conf/\($0)/\(name)") }
             return values.max()
@@ -23,7 +23,7 @@ package enum SysctlCheck {
         return warnings
     }
 
-    package static func readSetting(_ path: String) -> Int? {
+    package static func readSysctl(_ path: String) -> Int? {
         guard let file = fopen("/proc/sys/\(path)", "re") else { return nil }
         defer { fclose(file) }
         var value: Int32 = 0

@@ -11,7 +11,7 @@ import Raft
 /// - Resignations back off while no node can hold the addresses for long; see `ClaimBackoff`.
 /// - An address is announced twice when it is claimed, and again at each of `announcementOffsets`.
 package struct VirtualIPClaimState: Equatable, Sendable {
-    package static let addressLimit = 16
+    package static let maxAddresses = 16
 
     /// A snapshot of the inputs from which the claim state decides which addresses to hold.
     package struct Conditions: Sendable {
@@ -60,7 +60,7 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         case leaseExpired
         case carrierLost
         case claimFailed
-        case addressTakenAway
+        case removedExternally
         case removedFromConfiguration
         case shuttingDown
         case guardLost
@@ -72,7 +72,7 @@ package struct VirtualIPClaimState: Equatable, Sendable {
             case .leaseExpired: "the lease expired"
             case .carrierLost: "the interface has no carrier"
             case .claimFailed: "the claim failed"
-            case .addressTakenAway: "another program removed the address"
+            case .removedExternally: "another program removed the address"
             case .removedFromConfiguration: "it was removed from the configuration"
             case .shuttingDown: "the node is stopping"
             case .guardLost: "the guard process does not respond"
@@ -98,9 +98,9 @@ package struct VirtualIPClaimState: Equatable, Sendable {
     private var heldUntil = Instant.zero
     private var tenure = Tenure.sole
     private var claimedAt = Instant.zero
-    private var announcementsDone = 0
+    private var announcementsSent = 0
     private var released: ReleasedTerm?
-    private var resignations = ClaimBackoff()
+    private var resignationBackoff = ClaimBackoff()
     /// The addresses that failed while others stayed held, each with its retry backoff.
     private var refused: [IPAddress: ClaimBackoff] = [:]
 
@@ -111,7 +111,7 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         if !refused.isEmpty { refused = refused.filter { all.contains($0.key) } }
         let conditions = withoutRefused(conditions)
         var actions: [Action] = []
-        if let reason = reasonToGiveUp(conditions) { giveUp(because: reason, at: conditions.now, &actions) }
+        if let reason = reasonToRelease(conditions) { releaseAll(because: reason, at: conditions.now, &actions) }
         if let lease = conditions.lease {
             if let reason = reasonAgainstHolding(lease, conditions) {
                 resign(because: reason, at: conditions.now, &actions)
@@ -139,7 +139,7 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         if refused.isEmpty { return conditions }
         var conditions = conditions
         conditions.wanted.removeAll { address in
-            !held.contains(address) && refused[address].map { conditions.now < $0.next } ?? false
+            !held.contains(address) && refused[address].map { conditions.now < $0.nextAllowedAt } ?? false
         }
         return conditions
     }
@@ -160,15 +160,15 @@ package struct VirtualIPClaimState: Equatable, Sendable {
     /// Releases all addresses and resigns. Call this when no address can be held any longer.
     package mutating func fail(because reason: Reason, _ conditions: Conditions) -> [Action] {
         var actions: [Action] = []
-        giveUp(because: reason, at: conditions.now, &actions)
+        releaseAll(because: reason, at: conditions.now, &actions)
         if conditions.lease != nil { resign(because: reason, at: conditions.now, &actions) }
         nextDeadline = deadline(conditions)
         return actions
     }
 
-    private func reasonToGiveUp(_ conditions: Conditions) -> Reason? {
+    private func reasonToRelease(_ conditions: Conditions) -> Reason? {
         guard !held.isEmpty else { return nil }
-        guard let lease = conditions.lease, isContinued(by: lease, conditions) else {
+        guard let lease = conditions.lease, isCovered(by: lease, conditions) else {
             return tenure == .borrowed ? .leaseExpired : .leadershipLost
         }
         if conditions.now >= lease.validUntil { return .leaseExpired }
@@ -177,7 +177,7 @@ package struct VirtualIPClaimState: Equatable, Sendable {
 
     /// Returns whether the held addresses can carry over to `lease` without a gap in which another node could claim
     /// them.
-    private func isContinued(by lease: Lease, _ conditions: Conditions) -> Bool {
+    private func isCovered(by lease: Lease, _ conditions: Conditions) -> Bool {
         if lease.term == heldTerm { return true }
         switch conditions.tenure {
         case .sole: return false
@@ -196,18 +196,18 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         return conditions.hasCarrier ? nil : .carrierLost
     }
 
-    private mutating func giveUp(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
+    private mutating func releaseAll(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
         guard !held.isEmpty else { return }
         // The addresses were held for a while, so resigning is likely to help. Reset the backoff.
-        if now - claimedAt >= ClaimBackoff.shortestPause { resignations = ClaimBackoff() }
+        if now - claimedAt >= ClaimBackoff.minDelay { resignationBackoff = ClaimBackoff() }
         actions += held.map { .release($0, because: reason) }
         held = []
         if tenure != .borrowed { released = ReleasedTerm(term: heldTerm, reason: reason) }
     }
 
     private mutating func resign(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
-        guard now >= resignations.next else { return }
-        resignations.record(at: now)
+        guard now >= resignationBackoff.nextAllowedAt else { return }
+        resignationBackoff.record(at: now)
         actions.append(.resign(because: reason))
     }
 
@@ -224,12 +224,12 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         tenure = conditions.tenure
         if !added.isEmpty {
             claimedAt = conditions.now
-            announcementsDone = 0
+            announcementsSent = 0
             return
         }
         let due = Self.announcementOffsets.count { claimedAt + $0 <= conditions.now }
-        if due > announcementsDone {
-            announcementsDone = due
+        if due > announcementsSent {
+            announcementsSent = due
             actions += held.map { .announce($0) }
         }
     }
@@ -237,12 +237,12 @@ package struct VirtualIPClaimState: Equatable, Sendable {
     private func deadline(_ conditions: Conditions) -> Instant {
         guard let lease = conditions.lease else { return .distantFuture }
         guard held.isEmpty else {
-            let left = Self.announcementOffsets.dropFirst(announcementsDone)
-            let retry = refused.values.map(\.next).filter { $0 > conditions.now }.min() ?? .distantFuture
-            return min(lease.validUntil, left.first.map { claimedAt + $0 } ?? .distantFuture, retry)
+            let remaining = Self.announcementOffsets.dropFirst(announcementsSent)
+            let retry = refused.values.map(\.nextAllowedAt).filter { $0 > conditions.now }.min() ?? .distantFuture
+            return min(lease.validUntil, remaining.first.map { claimedAt + $0 } ?? .distantFuture, retry)
         }
-        if reasonAgainstHolding(lease, conditions) != nil { return resignations.next }
-        let isAhead = !conditions.wanted.isEmpty && conditions.now < lease.claimableFrom
-        return isAhead ? lease.claimableFrom : .distantFuture
+        if reasonAgainstHolding(lease, conditions) != nil { return resignationBackoff.nextAllowedAt }
+        let isWaitingToClaim = !conditions.wanted.isEmpty && conditions.now < lease.claimableFrom
+        return isWaitingToClaim ? lease.claimableFrom : .distantFuture
     }
 }

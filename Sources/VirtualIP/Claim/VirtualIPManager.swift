@@ -3,70 +3,70 @@ import Raft
 
 /// Executes the decisions of `VirtualIPClaimState` synchronously in the calling process, through a `VirtualIPProvider`.
 package final class VirtualIPManager: AddressController {
-    package static let removalRetry = Nanoseconds.milliseconds(10)
+    package static let removalRetryInterval = Nanoseconds.milliseconds(10)
 
     private let provider: any VirtualIPProvider
     private var claim = VirtualIPClaimState()
-    private var wanted: [IPAddress] = []
+    private var configured: [IPAddress] = []
     private var extendedUntil = Instant.zero
     /// The time since which the gate has been closed because a lease extension reached the kernel too late.
-    private var closedSince: Instant?
-    private var stuck: Set<IPAddress> = []
+    private var gateClosedSince: Instant?
+    private var pendingRemoval: Set<IPAddress> = []
     /// The held addresses for which all inbound traffic is blocked until `ingressBlock` changes.
-    private var shut: Set<IPAddress> = []
+    private var blocked: Set<IPAddress> = []
     /// Whether new connections are blocked because the lease is about to expire.
-    private var isClosing = false
+    private var isBlockingForExpiry = false
     /// The reason for each address that this machine should hold but does not.
     private var refusals: [IPAddress: AddressProblem] = [:]
-    package private(set) var troubles: [AddressProblem] = []
-    private let noteTroubles: ([AddressProblem]) -> Void
+    package private(set) var problems: [AddressProblem] = []
+    private let onProblemsChanged: ([AddressProblem]) -> Void
 
-    package init(provider: any VirtualIPProvider, noteTroubles: @escaping ([AddressProblem]) -> Void = { _ in }) {
+    package init(provider: any VirtualIPProvider, onProblemsChanged: @escaping ([AddressProblem]) -> Void = { _ in }) {
         self.provider = provider
-        self.noteTroubles = noteTroubles
+        self.onProblemsChanged = onProblemsChanged
     }
 
-    private var isLeft = false
+    private var isDetached = false
 
-    package func leaveToNewProcess() { isLeft = true }
+    package func detachForUpgrade() { isDetached = true }
 
     /// Releases all addresses, so that no error path can leave them on the machine.
     deinit {
-        if isLeft { return }
-        for address in stuck.union(claim.held) { remove(address) }
+        if isDetached { return }
+        for address in pendingRemoval.union(claim.held) { remove(address) }
     }
 
     package var held: [IPAddress] { claim.held }
     package var fence: AddressFence { provider.fence }
-    package var canHold: Bool { provider.canHold }
-    package var isClear: Bool { claim.held.isEmpty && stuck.isEmpty }
-    package var occupied: Set<IPAddress> { stuck.union(claim.held) }
-    package var refused: Set<IPAddress> { troubles.refused }
+    package var canHoldAddresses: Bool { provider.canHoldAddresses }
+    package var isClear: Bool { claim.held.isEmpty && pendingRemoval.isEmpty }
+    package var occupied: Set<IPAddress> { pendingRemoval.union(claim.held) }
+    package var refused: Set<IPAddress> { problems.refused }
 
     package func configure(addresses: [IPAddress], ports: [UInt16]) {
-        guard provider.canHold else { return }
-        let unknown = addresses.filter { !wanted.contains($0) && !claim.held.contains($0) }
-        wanted = addresses
+        guard provider.canHoldAddresses else { return }
+        let added = addresses.filter { !configured.contains($0) && !claim.held.contains($0) }
+        configured = addresses
         provider.configure(addresses: addresses, ports: ports)
-        for address in unknown { remove(address) }
+        for address in added { remove(address) }
     }
 
-    package private(set) var onHold = IngressBlock.nothing
+    package private(set) var ingressBlock = IngressBlock.nothing
 
-    package func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>) {
-        onHold = hold
-        switch hold {
-        case .nothing, .newConnections: shut = []
-        case .everything: shut = addresses
+    package func blockIngress(_ block: IngressBlock, for addresses: Set<IPAddress>) {
+        ingressBlock = block
+        switch block {
+        case .nothing, .newConnections: blocked = []
+        case .everything: blocked = addresses
         }
         // Force the next lease extension through, so that it reopens the gate for the addresses that were blocked.
         extendedUntil = .zero
-        isClosing = false
-        carryOut(hold, for: claim.held.filter(addresses.contains))
+        isBlockingForExpiry = false
+        applyBlock(block, for: claim.held.filter(addresses.contains))
     }
 
-    private func carryOut(_ hold: IngressBlock, for addresses: [IPAddress]) {
-        do throws(VirtualIPError) { try provider.hold(hold, for: addresses) } catch {
+    private func applyBlock(_ block: IngressBlock, for addresses: [IPAddress]) {
+        do throws(VirtualIPError) { try provider.blockIngress(block, for: addresses) } catch {
             Log.warning("vip: cannot block new connections: \(error)")
         }
     }
@@ -75,15 +75,16 @@ package final class VirtualIPManager: AddressController {
     /// holder, which may be this node again.
     ///
     /// - Returns: The time at which blocking should start, or `distantFuture` if nothing is to be scheduled.
-    private func close(_ conditions: VirtualIPClaimState.Conditions) -> Instant {
-        guard !claim.held.isEmpty, let end = conditions.lease?.validUntil, let closingTime = provider.closingTime else {
+    private func blockBeforeExpiry(_ conditions: VirtualIPClaimState.Conditions) -> Instant {
+        guard !claim.held.isEmpty, let end = conditions.lease?.validUntil, let expiryLeadTime = provider.expiryLeadTime
+        else {
             return .distantFuture
         }
-        let start = end - closingTime
+        let start = end - expiryLeadTime
         let isDue = conditions.now >= start
-        if isDue != isClosing, onHold == .nothing {
-            isClosing = isDue
-            carryOut(isDue ? .newConnections : .nothing, for: isDue ? claim.held : [])
+        if isDue != isBlockingForExpiry, ingressBlock == .nothing {
+            isBlockingForExpiry = isDue
+            applyBlock(isDue ? .newConnections : .nothing, for: isDue ? claim.held : [])
         }
         return isDue ? .distantFuture : start
     }
@@ -92,110 +93,115 @@ package final class VirtualIPManager: AddressController {
         now: Instant, lease: Lease?, share: AddressShare = .all, isShuttingDown: Bool = false
     ) -> AddressTurnResult {
         let before = claim.held
-        provider.look()
+        provider.pollChanges()
         let conditions = VirtualIPClaimState.Conditions(
-            now: now, lease: lease.map(fenced), wanted: share.wanted(of: wanted), tenure: share.tenure,
+            now: now, lease: lease.map(subtractingMargin), wanted: share.wanted(of: configured), tenure: share.tenure,
             hasCarrier: provider.hasCarrier,
             isShuttingDown: isShuttingDown)
-        for address in stuck { remove(address) }
-        var resignation = carryOut(claim.turn(conditions), conditions)
-        for address in claim.held.isEmpty ? [] : provider.lost(of: claim.held) where claim.held.contains(address) {
+        for address in pendingRemoval { remove(address) }
+        var resignation = execute(claim.turn(conditions), conditions)
+        for address in claim.held.isEmpty ? [] : provider.lostAddresses(among: claim.held)
+        where claim.held.contains(address) {
             resignation =
                 refuse(
-                    AddressProblem(address, .takenAway, "another program removed it"), because: .addressTakenAway,
+                    AddressProblem(address, .removedExternally, "another program removed it"),
+                    because: .removedExternally,
                     conditions)
                 ?? resignation
         }
         resignation = extend(conditions) ?? resignation
-        judge(conditions)
-        let closing = close(conditions)
-        let retry = stuck.isEmpty ? Instant.distantFuture : now + Self.removalRetry
+        updateProblems(conditions)
+        let blockDeadline = blockBeforeExpiry(conditions)
+        let retry = pendingRemoval.isEmpty ? Instant.distantFuture : now + Self.removalRetryInterval
         return AddressTurnResult(
-            nextDeadline: min(claim.nextDeadline, retry, closing), resignation: resignation,
-            hasChanged: claim.held != before)
+            nextDeadline: min(claim.nextDeadline, retry, blockDeadline), resignation: resignation,
+            didHeldAddressesChange: claim.held != before)
     }
 
-    package func extended(to lease: Lease) -> Instant? {
-        guard !provider.followsLease, stuck.isEmpty, claim.extend(fenced(lease)) else { return nil }
+    package func leaseExtended(to lease: Lease) -> Instant? {
+        guard !provider.needsLeaseUpdates, pendingRemoval.isEmpty, claim.extend(subtractingMargin(lease)) else {
+            return nil
+        }
         return claim.nextDeadline
     }
 
     private func refuse(
-        _ trouble: AddressProblem, because reason: VirtualIPClaimState.Reason, _ conditions: VirtualIPClaimState.Conditions
+        _ problem: AddressProblem, because reason: VirtualIPClaimState.Reason,
+        _ conditions: VirtualIPClaimState.Conditions
     ) -> VirtualIPClaimState.Reason? {
-        let address = trouble.address
-        if refusals.updateValue(trouble, forKey: address) != trouble {
+        let address = problem.address
+        if refusals.updateValue(problem, forKey: address) != problem {
             Log.error(
-                "vip: cannot hold \(address): \(trouble.detail)",
-                [.event("address-refused"), .address("\(address)"), .reason(trouble.detail)])
+                "vip: cannot hold \(address): \(problem.detail)",
+                [.event("address-refused"), .address("\(address)"), .reason(problem.detail)])
         }
-        return carryOut(claim.refuse(address, because: reason, conditions), conditions)
+        return execute(claim.refuse(address, because: reason, conditions), conditions)
     }
 
-    private func judge(_ conditions: VirtualIPClaimState.Conditions) {
+    private func updateProblems(_ conditions: VirtualIPClaimState.Conditions) {
         if !refusals.isEmpty {
-            let isToHold = conditions.lease != nil
-            refusals = refusals.filter { isToHold && wanted.contains($0.key) && !claim.held.contains($0.key) }
+            let hasLease = conditions.lease != nil
+            refusals = refusals.filter { hasLease && configured.contains($0.key) && !claim.held.contains($0.key) }
         }
-        let others = provider.otherHolders
-        guard !(refusals.isEmpty && others.isEmpty && troubles.isEmpty) else { return }
+        let others = provider.conflicts
+        guard !(refusals.isEmpty && others.isEmpty && problems.isEmpty) else { return }
         let found =
-            wanted.compactMap { address in refusals[address] }
+            configured.compactMap { address in refusals[address] }
             + claim.held.compactMap { address in
                 others[address].map { AddressProblem.heldElsewhere(address, by: $0) }
             }
-        guard found != troubles else { return }
-        for trouble in found where trouble.kind == .heldElsewhere && !troubles.contains(trouble) {
+        guard found != problems else { return }
+        for problem in found where problem.kind == .heldElsewhere && !problems.contains(problem) {
             Log.error(
-                "vip: another machine, \(trouble.detail), also answers for \(trouble.address): remove the address there",
-                [.event("address-held-elsewhere"), .address("\(trouble.address)"), .reason(trouble.detail)])
+                "vip: another machine, \(problem.detail), also answers for \(problem.address): remove the address there",
+                [.event("address-held-elsewhere"), .address("\(problem.address)"), .reason(problem.detail)])
         }
-        troubles = found
-        noteTroubles(found)
+        problems = found
+        onProblemsChanged(found)
     }
 
-    private func fenced(_ lease: Lease) -> Lease {
+    private func subtractingMargin(_ lease: Lease) -> Lease {
         var lease = lease
-        lease.validUntil = lease.validUntil - provider.fence.allowance
+        lease.validUntil = lease.validUntil - provider.fence.safetyMargin
         return lease
     }
 
     private func extend(_ conditions: VirtualIPClaimState.Conditions) -> VirtualIPClaimState.Reason? {
-        let open = claim.held.filter { !shut.contains($0) }
+        let open = claim.held.filter { !blocked.contains($0) }
         guard !open.isEmpty, let end = conditions.lease?.validUntil, end != extendedUntil else { return nil }
         do throws(VirtualIPError) {
             let isOpen = try provider.extend(open, until: end)
             if isOpen { extendedUntil = end }
-            noteClosed(!isOpen, at: conditions.now)
+            recordGateState(!isOpen, at: conditions.now)
             return nil
         } catch {
             Log.error("vip: \(error)")
-            return carryOut(claim.fail(because: .leaseExpired, conditions), conditions)
+            return execute(claim.fail(because: .leaseExpired, conditions), conditions)
         }
     }
 
     /// Logs when a late extension closes the gate and when it reopens. No address is released for this: a later
     /// extension reopens the gate, and only the lease's expiry ends the claim.
-    private func noteClosed(_ isClosed: Bool, at now: Instant) {
-        if isClosed, closedSince == nil {
-            closedSince = now
+    private func recordGateState(_ isClosed: Bool, at now: Instant) {
+        if isClosed, gateClosedSince == nil {
+            gateClosedSince = now
             Log.warning(
                 "vip: the kernel renewed the lease too late; packets are blocked until the next renewal",
                 [.event("gate-late")])
-        } else if !isClosed, let since = closedSince.take() {
+        } else if !isClosed, let since = gateClosedSince.take() {
             Log.info("vip: packets are accepted again after \((now - since).milliseconds) ms")
         }
     }
 
     /// Executes the actions and returns the reason for resigning, if one of them calls for that.
-    private func carryOut(
+    private func execute(
         _ actions: [VirtualIPClaimState.Action], _ conditions: VirtualIPClaimState.Conditions
     ) -> VirtualIPClaimState.Reason? {
         var resignation: VirtualIPClaimState.Reason?
         for action in actions {
             switch action {
             case .claim(let address):
-                if let error = take(address, conditions) {
+                if let error = tryClaim(address, conditions) {
                     let own = refuse(
                         AddressProblem(address, .refused, "\(error)"), because: .claimFailed, conditions)
                     resignation = own ?? resignation
@@ -218,12 +224,12 @@ package final class VirtualIPManager: AddressController {
         return resignation
     }
 
-    private func take(_ address: IPAddress, _ conditions: VirtualIPClaimState.Conditions) -> VirtualIPError? {
-        shut.remove(address)
+    private func tryClaim(_ address: IPAddress, _ conditions: VirtualIPClaimState.Conditions) -> VirtualIPError? {
+        blocked.remove(address)
         do throws(VirtualIPError) {
             try provider.claim(address, until: conditions.lease?.validUntil ?? conditions.now)
         } catch { return error }
-        stuck.remove(address)
+        pendingRemoval.remove(address)
         Log.info(
             "vip: claimed \(address) term=\(conditions.lease?.term.description ?? "?")",
             [.event("address-claimed"), .address("\(address)"), .term(conditions.lease?.term.number ?? 0)])
@@ -241,9 +247,9 @@ package final class VirtualIPManager: AddressController {
     private func remove(_ address: IPAddress) {
         do throws(VirtualIPError) {
             try provider.release(address)
-            stuck.remove(address)
+            pendingRemoval.remove(address)
         } catch {
-            if stuck.insert(address).inserted { Log.error("vip: \(error)") }
+            if pendingRemoval.insert(address).inserted { Log.error("vip: \(error)") }
         }
     }
 }

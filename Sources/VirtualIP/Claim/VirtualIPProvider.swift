@@ -5,9 +5,9 @@ import Posix
 package protocol VirtualIPProvider: AnyObject {
     /// The mechanism that stops this machine from serving an address after its lease has expired.
     var fence: AddressFence { get }
-    var canHold: Bool { get }
+    var canHoldAddresses: Bool { get }
     /// Picks up changes to the machine's network state. Call it at the start of each turn.
-    func look()
+    func pollChanges()
     var hasCarrier: Bool { get }
     /// Sets the addresses that may be claimed later. `ports` are the gateway's ports, for providers that open the
     /// listeners themselves.
@@ -20,30 +20,30 @@ package protocol VirtualIPProvider: AnyObject {
     func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool
     /// Whether each lease extension needs a full turn, because `extend` has work to do or other programs can remove
     /// addresses. If false, only the lease's expiry matters.
-    var followsLease: Bool { get }
+    var needsLeaseUpdates: Bool { get }
     /// Announces to the neighbours on the link that `address` is now on this machine.
     func announce(_ address: IPAddress) throws(VirtualIPError)
     /// How long before the lease expires new connections should be held back for the next holder, because they could
     /// not be served completely here. Nil if the provider cannot block traffic.
-    var closingTime: Nanoseconds? { get }
+    var expiryLeadTime: Nanoseconds? { get }
     /// Blocks inbound traffic to `addresses` and replaces any earlier block, so that other held addresses accept new
     /// connections again.
-    func hold(_ hold: IngressBlock, for addresses: [IPAddress]) throws(VirtualIPError)
+    func blockIngress(_ block: IngressBlock, for addresses: [IPAddress]) throws(VirtualIPError)
     /// Stops serving `address`. It is not an error if the address is already gone.
     func release(_ address: IPAddress) throws(VirtualIPError)
     /// Returns the addresses in `held` that another program has removed since the last call, or that could not be
     /// renewed.
-    func lost(of held: [IPAddress]) -> [IPAddress]
+    func lostAddresses(among held: [IPAddress]) -> [IPAddress]
     /// The MAC addresses of other machines that also answer for an address that this node holds.
-    var otherHolders: [IPAddress: [UInt8]] { get }
+    var conflicts: [IPAddress: [UInt8]] { get }
 }
 
 extension VirtualIPProvider {
-    package var followsLease: Bool { true }
-    package var canHold: Bool { true }
-    package var closingTime: Nanoseconds? { nil }
-    package var otherHolders: [IPAddress: [UInt8]] { [:] }
-    package func look() {}
+    package var needsLeaseUpdates: Bool { true }
+    package var canHoldAddresses: Bool { true }
+    package var expiryLeadTime: Nanoseconds? { nil }
+    package var conflicts: [IPAddress: [UInt8]] { [:] }
+    package func pollChanges() {}
 }
 
 /// The inbound traffic that is blocked for virtual addresses before they move to another node.
@@ -67,7 +67,7 @@ package enum AddressFence: UInt8, Hashable, Sendable, CaseIterable, CustomString
     case lease = 3
 
     /// How long before the lease expires the address is released, because the release may run late.
-    package var allowance: Nanoseconds {
+    package var safetyMargin: Nanoseconds {
         switch self {
         case .kernel: .zero
         case .guard, .lease: .milliseconds(5)
@@ -85,29 +85,29 @@ package enum AddressFence: UInt8, Hashable, Sendable, CaseIterable, CustomString
 
 /// An error in managing virtual addresses, with a hint that tells the operator how to fix it.
 package struct VirtualIPError: Error, Sendable, CustomStringConvertible {
-    package let what: String
-    package let cure: String
+    package let message: String
+    package let hint: String
 
-    package init(_ what: String, cure: String) {
-        self.what = what
-        self.cure = cure
+    package init(_ message: String, hint: String) {
+        self.message = message
+        self.hint = hint
     }
 
-    package var description: String { "\(what); \(cure)" }
+    package var description: String { "\(message); \(hint)" }
 }
 
 /// The provider for a node that never holds a virtual address, because it is a witness or an external load balancer
 /// distributes the traffic.
 package final class NullAddressProvider: VirtualIPProvider {
     package init() {}
-    package var canHold: Bool { false }
+    package var canHoldAddresses: Bool { false }
     package var fence: AddressFence { .lease }
     package var hasCarrier: Bool { true }
     package func configure(addresses: [IPAddress], ports: [UInt16]) {}
     package func claim(_ address: IPAddress, until end: Instant) {}
     package func extend(_ held: [IPAddress], until end: Instant) -> Bool { true }
     package func announce(_ address: IPAddress) {}
-    package func hold(_ hold: IngressBlock, for addresses: [IPAddress]) {}
+    package func blockIngress(_ block: IngressBlock, for addresses: [IPAddress]) {}
     package func release(_ address: IPAddress) {}
-    package func lost(of held: [IPAddress]) -> [IPAddress] { [] }
+    package func lostAddresses(among held: [IPAddress]) -> [IPAddress] { [] }
 }

@@ -9,8 +9,8 @@ import Raft
 /// - The addresses move for this reason at most once per `minMoveInterval`, across all nodes.
 /// - There is no failback: a node that has recovered waits until it is needed.
 package struct FitnessEvaluator: Sendable {
-    package static let patience = Nanoseconds.seconds(3)
-    package static let movePause = Nanoseconds.seconds(300)
+    package static let gracePeriod = Nanoseconds.seconds(3)
+    package static let minMoveInterval = Nanoseconds.seconds(300)
 
     private var worseSince: [NodeID: Instant] = [:]
     private var leader: NodeID?
@@ -24,23 +24,23 @@ package struct FitnessEvaluator: Sendable {
     /// - Parameters:
     ///   - nodes: The impairments of each node that is reachable and reports them.
     ///   - candidates: The subset of `nodes` that could become the leader.
-    package mutating func judge(
+    package mutating func evaluate(
         _ nodes: [NodeID: NodeImpairments], candidates: Set<NodeID>, leader: NodeID?, at now: Instant
     ) {
-        if let former = self.leader, let leader, leader != former, unfit.contains(former) { movedAt = now }
+        if let previous = self.leader, let leader, leader != previous, unfit.contains(previous) { movedAt = now }
         self.leader = leader ?? self.leader
-        let least = nodes.filter { candidates.contains($0.key) }.values.min()
-        let worse = nodes.filter { node in least.map { $0 < node.value } ?? false }.keys
+        let best = nodes.filter { candidates.contains($0.key) }.values.min()
+        let worse = nodes.filter { node in best.map { $0 < node.value } ?? false }.keys
         worseSince = worseSince.filter { worse.contains($0.key) }
         for node in worse where worseSince[node] == nil { worseSince[node] = now }
-        unfit = Set(worseSince.filter { now - $0.value >= Self.patience }.keys)
+        unfit = Set(worseSince.filter { now - $0.value >= Self.gracePeriod }.keys)
     }
 
     /// Returns the node to which `node` should transfer leadership now, or nil if it may stay the leader.
     package func nextHolder(
         of node: NodeID, among nodes: [NodeID: NodeImpairments], _ candidates: Set<NodeID>, at now: Instant
     ) -> NodeID? {
-        guard unfit.contains(node), movedAt.map({ now - $0 >= Self.movePause }) ?? true else { return nil }
+        guard unfit.contains(node), movedAt.map({ now - $0 >= Self.minMoveInterval }) ?? true else { return nil }
         let others = nodes.filter { $0.key != node && candidates.contains($0.key) }
         return others.min { ($0.value, $0.key) < ($1.value, $1.key) }?.key
     }

@@ -7,27 +7,27 @@ package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
     /// The number of client ports that the node could not open, for example because another program uses them.
     package var closedPorts: Int
     /// The number of upstreams for which the node reaches no backend while other nodes do.
-    package var lostUpstreams: Int
+    package var unreachableUpstreams: Int
     /// The number of virtual addresses that the node failed to claim when it should have held them.
     package var refusedAddresses: Int
 
-    package init(closedPorts: Int = 0, lostUpstreams: Int = 0, refusedAddresses: Int = 0) {
+    package init(closedPorts: Int = 0, unreachableUpstreams: Int = 0, refusedAddresses: Int = 0) {
         self.closedPorts = closedPorts
-        self.lostUpstreams = lostUpstreams
+        self.unreachableUpstreams = unreachableUpstreams
         self.refusedAddresses = refusedAddresses
     }
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.closedPorts, left.lostUpstreams, left.refusedAddresses)
-            < (right.closedPorts, right.lostUpstreams, right.refusedAddresses)
+        (left.closedPorts, left.unreachableUpstreams, left.refusedAddresses)
+            < (right.closedPorts, right.unreachableUpstreams, right.refusedAddresses)
     }
 
     package var description: String {
         var parts: [String] = []
         if closedPorts > 0 { parts.append("it cannot open \(counted(closedPorts, "client port"))") }
-        if lostUpstreams > 0 {
+        if unreachableUpstreams > 0 {
             parts.append(
-                "it cannot reach any backend of \(counted(lostUpstreams, "upstream")), but other nodes can"
+                "it cannot reach any backend of \(counted(unreachableUpstreams, "upstream")), but other nodes can"
             )
         }
         if refusedAddresses > 0 {

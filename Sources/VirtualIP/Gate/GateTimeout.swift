@@ -8,24 +8,24 @@ import Posix
 package struct GateTimeout: Sendable {
     /// The longest kernel tick for which permits are used. With a longer one (HZ=100), a permit would take up most of a
     /// lease.
-    private static let longestTick = Nanoseconds.milliseconds(5)
-    private static let shortestPermit = Nanoseconds.milliseconds(4)
+    private static let maxTick = Nanoseconds.milliseconds(5)
+    private static let minPermitDuration = Nanoseconds.milliseconds(4)
 
     /// The length of one kernel tick (jiffy).
     package let tick: Nanoseconds
     /// The maximum lifetime of a permit, or nil if permits are not used. It spans at least two ticks, because a
     /// one-tick timeout could expire immediately.
-    package let permit: Nanoseconds?
+    package let permitDuration: Nanoseconds?
     /// How long before the lease expires the kernel may already close the gate. Nil if that would be most of a lease.
-    package let earliness: Nanoseconds?
+    package let maxEarlyClose: Nanoseconds?
 
     /// Creates the timeout calculator. `tolerance` is the time that submitting a transaction to the kernel may take.
     package init(tick: Nanoseconds, tolerance: Nanoseconds = .zero) {
         self.tick = tick
         // Timeouts are rounded down to whole milliseconds, which can cost up to one more.
-        earliness = tick > Self.longestTick ? nil : tick + tolerance + .milliseconds(1)
+        maxEarlyClose = tick > Self.maxTick ? nil : tick + tolerance + .milliseconds(1)
         let ticks = Nanoseconds.milliseconds(UInt64((tick * 2).milliseconds.rounded(.up)))
-        permit = tick > Self.longestTick ? nil : max(ticks, Self.shortestPermit)
+        permitDuration = tick > Self.maxTick ? nil : max(ticks, Self.minPermitDuration)
     }
 
     /// Returns the timeout for a transaction that the kernel commits no later than `latest`, or nil if less than a tick

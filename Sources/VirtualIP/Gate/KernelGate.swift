@@ -12,26 +12,26 @@ import Posix
 package struct KernelGate: ~Copyable {
     /// The time that submitting a renewal to the kernel may take. Timeouts are shortened by this amount.
     private static let tolerance = Nanoseconds.milliseconds(1)
-    private static let attempts = 5
+    private static let maxAttempts = 5
 
     private var table: NftablesTable
     private let timeouts = GateTimeout(tick: KernelGate.tick(), tolerance: tolerance)
     /// The addresses behind the gate, or nil if they are unknown because an earlier process may have left some.
-    private var virtual: Set<IPAddress>?
+    private var gated: Set<IPAddress>?
     /// The addresses for which the gate was opened, each with the latest time at which the kernel closes it again.
-    private var alive: [IPAddress: Instant] = [:]
-    private var permits: UInt32 = 0
-    private static let holdMilliseconds: UInt64 = 1000
+    private var openUntil: [IPAddress: Instant] = [:]
+    private var permitCounter: UInt32 = 0
+    private static let blockMilliseconds: UInt64 = 1000
 
     /// Creates a closed gate on `interface`. It covers the addresses that an earlier process gated there and those
     /// passed to `setGatedAddresses` later. Throws if nf_tables is unavailable or not permitted.
-    package static func closing(_ interface: String) throws(SystemError) -> KernelGate {
-        var gate = KernelGate(table: try NftablesTable(table(of: interface), .netdev))
+    package static func makeClosed(_ interface: String) throws(SystemError) -> KernelGate {
+        var gate = KernelGate(table: try NftablesTable(tableName(for: interface), .netdev))
         do throws(SystemError) {
             try gate.table.commit("close the gate of \(interface)") { batch in
                 batch.addTable()
                 batch.addIngressChain(on: interface)
-                for set in NftablesBatch.AddressSet.ofGate { batch.add(set) }
+                for set in NftablesBatch.AddressSet.gateSets { batch.add(set) }
                 batch.addGateRules()
             }
         } catch {
@@ -42,14 +42,14 @@ package struct KernelGate: ~Copyable {
                 batch.clear(.alive4)
                 batch.clear(.alive6)
             }
-            try gate.hangIn(interface)
+            try gate.restoreChain(interface)
         }
         return gate
     }
 
     /// Recreates the gate's chain and rules if they are missing. Some kernels delete them with the interface but keep
     /// the table and sets.
-    private mutating func hangIn(_ interface: String) throws(SystemError) {
+    private mutating func restoreChain(_ interface: String) throws(SystemError) {
         do throws(SystemError) {
             try table.commit("close the gate of \(interface)") { batch in
                 batch.addIngressChain(on: interface)
@@ -69,15 +69,15 @@ package struct KernelGate: ~Copyable {
         return max(Nanoseconds(UInt64(resolution.tv_nsec)), .milliseconds(1))
     }
 
-    package var earliness: Nanoseconds? { timeouts.earliness }
+    package var maxEarlyClose: Nanoseconds? { timeouts.maxEarlyClose }
 
-    package static func table(of interface: String) -> String { "gwnode-\(interface)" }
+    package static func tableName(for interface: String) -> String { "gwnode-\(interface)" }
 
     /// Sets the addresses whose packets are dropped unless the gate is open for them. Pass `keepingOthers` to add to
     /// the current set while any of its addresses may be assigned, because a packet can slip through while a set is
     /// replaced.
-    package mutating func guardAddresses(_ addresses: Set<IPAddress>, keepingOthers: Bool) throws(SystemError) {
-        guard addresses != virtual else { return }
+    package mutating func setGatedAddresses(_ addresses: Set<IPAddress>, keepingOthers: Bool) throws(SystemError) {
+        guard addresses != gated else { return }
         try table.commit("add addresses to the gate") { batch in
             if !keepingOthers {
                 batch.clear(.virtual4)
@@ -85,15 +85,15 @@ package struct KernelGate: ~Copyable {
             }
             for address in addresses { batch.add(address, to: .virtual(address)) }
         }
-        virtual = keepingOthers ? nil : addresses
+        gated = keepingOthers ? nil : addresses
     }
 
     /// Accepts packets for `addresses` until `end`, the expiry of a currently valid lease. Returns false if the kernel
     /// did not commit the change in time; the addresses then stay closed until the next call.
     package mutating func open(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         if try renew(addresses, until: end) { return true }
-        for attempt in 1...Self.attempts where Instant.now() < end {
-            guard try begin(addresses, until: end) else { continue }
+        for attempt in 1...Self.maxAttempts where Instant.now() < end {
+            guard try openWithPermit(addresses, until: end) else { continue }
             // Opening with a permit shortens the timeout by the permit's lifetime. On the first attempt, renew to
             // recover that time.
             if attempt > 1 { return true }
@@ -107,7 +107,7 @@ package struct KernelGate: ~Copyable {
     /// that packets might be accepted after `end`.
     private mutating func renew(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         let now = Instant.now()
-        guard addresses.allSatisfy({ alive[$0].map { $0 > now } ?? false }),
+        guard addresses.allSatisfy({ openUntil[$0].map { $0 > now } ?? false }),
             let timeout = timeouts.milliseconds(from: now + Self.tolerance, until: end)
         else { return false }
         do throws(SystemError) {
@@ -119,26 +119,26 @@ package struct KernelGate: ~Copyable {
             }
         } catch {
             guard error.code == ENOENT else { throw error }
-            for address in addresses { alive[address] = nil }
+            for address in addresses { openUntil[address] = nil }
             return false
         }
         let done = Instant.now()
-        for address in addresses { alive[address] = done + .milliseconds(timeout) }
+        for address in addresses { openUntil[address] = done + .milliseconds(timeout) }
         return done - now <= Self.tolerance
     }
 
     /// Opens the gate for addresses that are closed or may be open for too long. Returns false if the caller must
     /// retry.
-    private mutating func begin(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
+    private mutating func openWithPermit(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         let now = Instant.now()
-        guard timeouts.milliseconds(from: now + (timeouts.permit ?? Self.tolerance), until: end) != nil else {
+        guard timeouts.milliseconds(from: now + (timeouts.permitDuration ?? Self.tolerance), until: end) != nil else {
             return false
         }
         let permit = try addPermit()
         let latest = permit?.end ?? now + Self.tolerance
         guard let timeout = timeouts.milliseconds(from: latest, until: end) else { return false }
         // The sets are flushed below, so add the other open addresses again with their remaining time.
-        var open = alive.compactMapValues { timeouts.milliseconds(from: latest, until: min($0, end)) }
+        var open = openUntil.compactMapValues { timeouts.milliseconds(from: latest, until: min($0, end)) }
         for address in addresses { open[address] = timeout }
         do throws(SystemError) {
             try table.commit("open the gate") { batch in
@@ -155,18 +155,18 @@ package struct KernelGate: ~Copyable {
             return false
         }
         let done = Instant.now()
-        let carriedOut = permit == nil ? done : min(latest, done)
-        alive = open.mapValues { carriedOut + .milliseconds($0) }
+        let committedAt = permit == nil ? done : min(latest, done)
+        openUntil = open.mapValues { committedAt + .milliseconds($0) }
         return permit != nil || done <= latest
     }
 
     /// Adds a permit: a short-lived set element that matches no packet and serves as a deadline for the next
     /// transaction. Returns nil if the kernel tick is too coarse.
     private mutating func addPermit() throws(SystemError) -> (name: IPAddress, end: Instant)? {
-        guard let duration = timeouts.permit else { return nil }
-        permits = permits % 0xff_ffff + 1
+        guard let duration = timeouts.permitDuration else { return nil }
+        permitCounter = permitCounter % 0xff_ffff + 1
         // The permit is an address in 0.0.0.0/8 ("this network", RFC 1122), to which no packet is sent.
-        let name = IPAddress(v4: permits)
+        let name = IPAddress(v4: permitCounter)
         try table.commit("prepare to open the gate") {
             $0.add(name, to: .alive4, timeoutMilliseconds: duration.count / 1_000_000)
         }
@@ -174,18 +174,18 @@ package struct KernelGate: ~Copyable {
     }
 
     /// Drops SYNs to `addresses` for one second, replacing any earlier block.
-    package mutating func hold(_ addresses: Set<IPAddress>) throws(SystemError) {
+    package mutating func blockNewConnections(_ addresses: Set<IPAddress>) throws(SystemError) {
         try table.commit("block new connections") { batch in
             batch.clear(.held4)
             batch.clear(.held6)
             for address in addresses {
-                batch.add(address, to: .held(address), timeoutMilliseconds: Self.holdMilliseconds)
+                batch.add(address, to: .held(address), timeoutMilliseconds: Self.blockMilliseconds)
             }
         }
     }
 
     package mutating func close(_ address: IPAddress) throws(SystemError) {
-        guard alive.removeValue(forKey: address) != nil else { return }
+        guard openUntil.removeValue(forKey: address) != nil else { return }
         do throws(SystemError) {
             try table.commit("close the gate") { $0.delete(address, from: .alive(address)) }
         } catch {
@@ -195,7 +195,7 @@ package struct KernelGate: ~Copyable {
     }
 
     /// Removes `addresses` from the gate for good, because they are the machine's own.
-    package mutating func free(_ addresses: Set<IPAddress>) throws(SystemError) {
+    package mutating func ungate(_ addresses: Set<IPAddress>) throws(SystemError) {
         guard !addresses.isEmpty else { return }
         try table.commit("remove addresses from the gate") { batch in
             for address in addresses {

@@ -39,8 +39,8 @@ package struct NftablesBatch {
         /// The addresses whose outgoing RSTs are dropped, each until its element expires.
         case muted4, muted6
 
-        package static let ofGate: [AddressSet] = [.virtual4, .virtual6, .alive4, .alive6, .held4, .held6]
-        package static let ofMute: [AddressSet] = [.muted4, .muted6]
+        package static let gateSets: [AddressSet] = [.virtual4, .virtual6, .alive4, .alive6, .held4, .held6]
+        package static let resetFilterSets: [AddressSet] = [.muted4, .muted6]
 
         package static func virtual(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .virtual4 : .virtual6 }
         package static func alive(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .alive4 : .alive6 }
@@ -102,7 +102,7 @@ package struct NftablesBatch {
         append(NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL, [.string(NFTA_TABLE_NAME, table)])
     }
 
-    package mutating func keepTable() { append(NFT_MSG_NEWTABLE, NLM_F_CREATE, [.string(NFTA_TABLE_NAME, table)]) }
+    package mutating func ensureTable() { append(NFT_MSG_NEWTABLE, NLM_F_CREATE, [.string(NFTA_TABLE_NAME, table)]) }
 
     package mutating func deleteTable() { append(NFT_MSG_DELTABLE, 0, [.string(NFTA_TABLE_NAME, table)]) }
 
@@ -113,12 +113,12 @@ package struct NftablesBatch {
 
     package mutating func addOutputChain() { addChain(UInt32(NF_INET_LOCAL_OUT.rawValue), 0, []) }
 
-    private mutating func addChain(_ number: UInt32, _ flags: Int32, _ place: [NftablesAttribute]) {
+    private mutating func addChain(_ number: UInt32, _ flags: Int32, _ hookAttributes: [NftablesAttribute]) {
         let hook: [NftablesAttribute] =
             [
                 .number(NFTA_HOOK_HOOKNUM, number),
                 .number(NFTA_HOOK_PRIORITY, UInt32(bitPattern: Self.priority)),
-            ] + place
+            ] + hookAttributes
         append(
             NFT_MSG_NEWCHAIN, NLM_F_CREATE | flags,
             [
@@ -176,8 +176,8 @@ package struct NftablesBatch {
         let solicitation: [NftablesAttribute] = .payload(offset: 40, length: 1) + .compare([135])
         addRule(
             protocolNumber: UInt16(ETH_P_IPV6), with: icmpv6 + solicitation, field: (48, 16), .virtual6, .alive6)
-        addHoldRule(protocolNumber: UInt16(ETH_P_IP), transportAt: 9, field: ipv4Destination, .held4)
-        addHoldRule(protocolNumber: UInt16(ETH_P_IPV6), transportAt: 6, field: ipv6Destination, .held6)
+        addSYNDropRule(protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: ipv4Destination, .held4)
+        addSYNDropRule(protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: ipv6Destination, .held6)
     }
 
     private mutating func addRule(
@@ -185,34 +185,35 @@ package struct NftablesBatch {
         _ all: AddressSet, _ alive: AddressSet
     ) {
         let address: [NftablesAttribute] = .payload(offset: field.offset, length: field.length)
-        let isForeign: [NftablesAttribute] = .lookup(all.rawValue) + .lookup(alive.rawValue, inverted: true)
-        addRule(protocolNumber: protocolNumber, conditions + address + isForeign + .drop)
+        let isClosed: [NftablesAttribute] = .lookup(all.rawValue) + .lookup(alive.rawValue, inverted: true)
+        addRule(protocolNumber: protocolNumber, conditions + address + isClosed + .drop)
     }
 
-    private mutating func addHoldRule(
-        protocolNumber: UInt16, transportAt place: UInt32, field: (offset: UInt32, length: UInt32),
+    private mutating func addSYNDropRule(
+        protocolNumber: UInt16, protocolAt protocolOffset: UInt32, field: (offset: UInt32, length: UInt32),
         _ held: AddressSet
     ) {
         addSegmentRule(
-            protocolNumber: protocolNumber, transportAt: place, field: field, held, flags: 0x02, among: 0x12)
+            protocolNumber: protocolNumber, protocolAt: protocolOffset, field: field, held, flags: 0x02, among: 0x12)
     }
 
     /// Adds rules that drop outgoing RSTs whose source address is in a `muted` set.
-    package mutating func addMuteRules() {
+    package mutating func addResetDropRules() {
         let reset: UInt8 = 0x04
         addSegmentRule(
-            protocolNumber: UInt16(ETH_P_IP), transportAt: 9, field: (12, 4), .muted4, flags: reset, among: reset)
+            protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: (12, 4), .muted4, flags: reset, among: reset)
         addSegmentRule(
-            protocolNumber: UInt16(ETH_P_IPV6), transportAt: 6, field: (8, 16), .muted6, flags: reset, among: reset)
+            protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: (8, 16), .muted6, flags: reset, among: reset)
     }
 
     /// Adds a rule that drops TCP segments whose address at `field` is in the set and whose flags, after masking, equal
     /// `flags`.
     private mutating func addSegmentRule(
-        protocolNumber: UInt16, transportAt place: UInt32, field: (offset: UInt32, length: UInt32), _ set: AddressSet,
+        protocolNumber: UInt16, protocolAt protocolOffset: UInt32, field: (offset: UInt32, length: UInt32),
+        _ set: AddressSet,
         flags: UInt8, among mask: UInt8
     ) {
-        let tcp: [NftablesAttribute] = .payload(offset: place, length: 1) + .compare([UInt8(IPPROTO_TCP)])
+        let tcp: [NftablesAttribute] = .payload(offset: protocolOffset, length: 1) + .compare([UInt8(IPPROTO_TCP)])
         let address: [NftablesAttribute] = .payload(offset: field.offset, length: field.length) + .lookup(set.rawValue)
         let hasFlags: [NftablesAttribute] =
             .payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 13, length: 1) + .mask([mask]) + .compare([flags])

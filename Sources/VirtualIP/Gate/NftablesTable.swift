@@ -4,7 +4,7 @@ import Posix
 
 /// Commits transactions on one nf_tables table through a netfilter netlink socket.
 struct NftablesTable: ~Copyable {
-    private static let answerTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
+    private static let responseTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
 
     private let descriptor: FileDescriptor
     private let name: String
@@ -16,7 +16,7 @@ struct NftablesTable: ~Copyable {
         let raw = Glibc.socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
         guard raw >= 0 else { throw SystemError("open a netfilter socket") }
         descriptor = FileDescriptor(owning: raw)
-        var timeout = Self.answerTimeout
+        var timeout = Self.responseTimeout
         setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         self.name = name
         self.family = family
@@ -43,8 +43,8 @@ struct NftablesTable: ~Copyable {
 
     /// Waits for the kernel to acknowledge each message of a batch. An error for one message aborts the whole batch.
     private borrowing func expectAcknowledgements(_ operation: String, first: UInt32, count: Int) throws(SystemError) {
-        var left = count
-        while left > 0 {
+        var remaining = count
+        while remaining > 0 {
             for event in try receive(operation) {
                 guard case .acknowledgement(let sequence, let code) = event else { continue }
                 // An error for the batch as a whole carries the sequence number of NFNL_MSG_BATCH_BEGIN, so accept that
@@ -54,7 +54,7 @@ struct NftablesTable: ~Copyable {
                     drain()
                     throw SystemError(operation, code: code)
                 }
-                left -= 1
+                remaining -= 1
             }
         }
     }

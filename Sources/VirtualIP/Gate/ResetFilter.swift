@@ -17,30 +17,30 @@ package final class ResetFilter: Sendable {
     package init(interface: String) throws(SystemError) {
         var table = try NftablesTable("gwnode-rebuild-\(interface)", .inet)
         try table.commit("set up the TCP reset filter") { batch in
-            batch.keepTable()
+            batch.ensureTable()
             batch.addOutputChain()
-            for set in NftablesBatch.AddressSet.ofMute { batch.add(set) }
+            for set in NftablesBatch.AddressSet.resetFilterSets { batch.add(set) }
             batch.clearRules()
-            batch.addMuteRules()
+            batch.addResetDropRules()
         }
         socket = table.socket
         self.table = Mutex(table)
     }
 
     /// Drops RSTs from `addresses` until `timeout` elapses, replacing any earlier addresses.
-    package func begin(_ addresses: [IPAddress], for limit: Nanoseconds) throws(SystemError) {
+    package func enable(_ addresses: [IPAddress], for timeout: Nanoseconds) throws(SystemError) {
         try table.withLock { table throws(SystemError) in
             try table.commit("enable the TCP reset filter") { batch in
                 batch.clear(.muted4)
                 batch.clear(.muted6)
                 for address in addresses {
-                    batch.add(address, to: .muted(address), timeoutMilliseconds: limit.count / 1_000_000)
+                    batch.add(address, to: .muted(address), timeoutMilliseconds: timeout.count / 1_000_000)
                 }
             }
         }
     }
 
-    package func end() throws(SystemError) {
+    package func disable() throws(SystemError) {
         try table.withLock { table throws(SystemError) in
             try table.commit("disable the TCP reset filter") { batch in
                 batch.clear(.muted4)

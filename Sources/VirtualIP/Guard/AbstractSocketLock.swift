@@ -11,9 +11,9 @@ import Posix
 struct AbstractSocketLock: ~Copyable {
     /// The maximum number of pending connections from processes that query the owner. Further queries fail until
     /// `drainOwnerQueries` runs.
-    private static let questions: Int32 = 4096
+    private static let listenBacklog: Int32 = 4096
     /// How long a terminated process may take to release the lock.
-    static let patience = Nanoseconds.seconds(2)
+    static let defaultTimeout = Nanoseconds.seconds(2)
     private static let retryMilliseconds: ClosedRange<Int32> = 3...7
     /// Separates the lock's name from a random suffix. Interface names cannot contain this character.
     private static let separator = ":"
@@ -22,32 +22,32 @@ struct AbstractSocketLock: ~Copyable {
 
     /// Tries once to acquire the lock. Returns nil if a trusted process holds it, or if an untrusted one does and is
     /// not to be bypassed.
-    init?(_ name: String, passingOver strangers: Bool = false) {
-        var full = name
-        var taken = Self.socket(boundTo: full)
-        if taken == nil, strangers, Self.owner(of: name) == nil {
-            full = Self.variant(of: name)
-            taken = Self.socket(boundTo: full)
+    init?(_ name: String, bypassingUntrusted bypassesUntrusted: Bool = false) {
+        var fullName = name
+        var acquired = Self.socket(boundTo: fullName)
+        if acquired == nil, bypassesUntrusted, Self.owner(of: name) == nil {
+            fullName = Self.variant(of: name)
+            acquired = Self.socket(boundTo: fullName)
         }
-        guard let socket = taken.take(), listen(socket.raw, Self.questions) == 0 else { return nil }
+        guard let socket = acquired.take(), listen(socket.raw, Self.listenBacklog) == 0 else { return nil }
         // If two processes bind different variants of the name at the same time, at least one of them sees the other
         // here.
-        let others = Self.variants(of: name).filter { $0 != full }
+        let others = Self.variants(of: name).filter { $0 != fullName }
         if others.contains(where: { Self.owner(ofExactly: $0) != nil }) { return nil }
         descriptor = socket
     }
 
     /// Acquires the lock, waiting for an owner that is about to exit. Returns nil if a trusted process still holds it
     /// after `timeout`.
-    init?(_ name: String, patience: Nanoseconds) {
-        let deadline = Instant.now() + patience
+    init?(_ name: String, timeout: Nanoseconds) {
+        let deadline = Instant.now() + timeout
         while true {
-            let isLate = Instant.now() > deadline
-            if let taken = AbstractSocketLock(name, passingOver: isLate) {
-                self = taken
+            let hasTimedOut = Instant.now() > deadline
+            if let acquired = AbstractSocketLock(name, bypassingUntrusted: hasTimedOut) {
+                self = acquired
                 return
             }
-            if isLate { return nil }
+            if hasTimedOut { return nil }
             _ = poll(nil, 0, .random(in: Self.retryMilliseconds))
         }
     }
@@ -56,13 +56,13 @@ struct AbstractSocketLock: ~Copyable {
     /// see.
     init(adopting raw: Int32) {
         descriptor = FileDescriptor(owning: raw)
-        _ = listen(raw, Self.questions)
+        _ = listen(raw, Self.listenBacklog)
     }
 
     var raw: Int32 { descriptor.raw }
 
     /// Accepts and closes the connections of processes that queried the owner, which frees the listen backlog.
-    borrowing func dismissQuestions() {
+    borrowing func drainOwnerQueries() {
         while true {
             let raw = clinux_accept(descriptor.raw, nil, nil)
             if raw < 0 { return }
@@ -76,8 +76,8 @@ struct AbstractSocketLock: ~Copyable {
     }
 
     private static func owner(ofExactly name: String) -> LockOwner? {
-        guard let socket = socket(), AbstractUnixAddress(name).with({ connect(socket.raw, $0, $1) }) == 0,
-            let owner = LockOwner(ofPeer: socket.raw), owner.mayKeepAddresses
+        guard let socket = socket(), AbstractUnixAddress(name).withSockaddr({ connect(socket.raw, $0, $1) }) == 0,
+            let owner = LockOwner(ofPeer: socket.raw), owner.mayManageAddresses
         else { return nil }
         return owner
     }
@@ -93,14 +93,16 @@ struct AbstractSocketLock: ~Copyable {
         let prefix = Array("@\(name)\(separator)".utf8)
         return table.split(separator: UInt8(ascii: "\n")).compactMap { line in
             guard let path = line.split(separator: UInt8(ascii: " ")).last, path.starts(with: prefix),
-                path.count <= UnixSocket.longestPath
+                path.count <= UnixSocket.maxPathLength
             else { return nil }
             return String(decoding: path.dropFirst(), as: UTF8.self)
         }
     }
 
     private static func socket(boundTo name: String) -> FileDescriptor? {
-        guard let socket = socket(), AbstractUnixAddress(name).with({ bind(socket.raw, $0, $1) }) == 0 else { return nil }
+        guard let socket = socket(), AbstractUnixAddress(name).withSockaddr({ bind(socket.raw, $0, $1) }) == 0 else {
+            return nil
+        }
         return socket
     }
 

@@ -20,14 +20,14 @@ package struct AddressReleaseNotice: Equatable, Sendable {
     /// be any.
     package var connections: UInt32
     /// The boot ID of the borrower process, or 0 if the notice is not about borrowed addresses.
-    package var boot: UInt64
+    package var bootID: UInt64
 
-    package init(node: NodeID, term: Term, cause: Cause, connections: UInt32 = 0, boot: UInt64 = 0) {
+    package init(node: NodeID, term: Term, cause: Cause, connections: UInt32 = 0, bootID: UInt64 = 0) {
         self.node = node
         self.term = term
         self.cause = cause
         self.connections = connections
-        self.boot = boot
+        self.bootID = bootID
     }
 
     package static let byteCount = 1 + 8 + 8 + 1 + 4 + 8 + 8
@@ -40,7 +40,7 @@ package struct AddressReleaseNotice: Equatable, Sendable {
         writer.write(term.number)
         writer.write(cause.rawValue)
         writer.write(connections)
-        writer.write(boot)
+        writer.write(bootID)
         writer.write(SipHash.hash(writer.bytes, key: key))
         return writer.bytes
     }
@@ -55,7 +55,7 @@ package struct AddressReleaseNotice: Equatable, Sendable {
             guard let cause = Cause(rawValue: try reader.read()) else { return nil }
             self.cause = cause
             connections = try reader.read()
-            boot = try reader.read()
+            bootID = try reader.read()
             let signature = try reader.read(UInt64.self)
             try reader.finish()
             guard let key = key(node), SipHash.hash(Array(bytes.dropLast(8)), key: key) == signature else { return nil }
@@ -74,7 +74,7 @@ package struct ReleaseNoticeSchedule: Sendable {
     private var pending: Pending?
     /// The term in which this node holds addresses, or last held them without the gateway withdrawing the lease.
     private var term: Term?
-    private var isExpiryTold = false
+    private var isExpiryReported = false
 
     private struct Pending: Equatable, Sendable {
         var term: Term
@@ -88,20 +88,20 @@ package struct ReleaseNoticeSchedule: Sendable {
     package var nextDeadline: Instant { pending.map { $0.since + Self.offsets[$0.sent] } ?? .distantFuture }
 
     /// Updates the schedule after each turn of the guard. `lease` is the term of the last lease that the gateway sent.
-    package mutating func note(holds: Bool, lease: Term?, isGone: Bool, now: Instant) {
-        if holds, lease != term {
+    package mutating func update(holdsAddresses: Bool, lease: Term?, isGatewayGone: Bool, now: Instant) {
+        if holdsAddresses, lease != term {
             term = lease
-            isExpiryTold = false
+            isExpiryReported = false
         }
-        guard !holds, let term else { return }
-        if isGone {
+        guard !holdsAddresses, let term else { return }
+        if isGatewayGone {
             pending = Pending(term: term, cause: .processGone, since: now)
             self.term = nil
         } else if lease == nil {
             // The gateway is surrendering the lease and notifies the other nodes itself.
             self.term = nil
-        } else if !isExpiryTold {
-            isExpiryTold = true
+        } else if !isExpiryReported {
+            isExpiryReported = true
             pending = Pending(term: term, cause: .leaseExpired, since: now)
         }
     }

@@ -30,19 +30,19 @@ package final class GuardChannel: Sendable {
     package enum ReceiveResult {
         /// A datagram and the descriptors that were passed with it, which the receiver now owns.
         case datagram([UInt8], [Int32])
-        case nothing
-        case end
+        case wouldBlock
+        case closed
     }
 
     package func receive() -> ReceiveResult {
-        withUnsafeTemporaryAllocation(byteCount: GuardCommand.Limit.bytes, alignment: 8) { buffer in
+        withUnsafeTemporaryAllocation(byteCount: GuardCommand.Limit.maxBytes, alignment: 8) { buffer in
             var passed = [Int32](repeating: -1, count: Int(CLINUX_PASSED))
             var passedCount = 0
             let count = retryingOnInterrupt {
                 clinux_receive_passed(descriptor.raw, buffer.baseAddress!, buffer.count, &passed, &passedCount)
             }
             if count > 0 { return .datagram(Array(buffer[..<count]), Array(passed[..<passedCount])) }
-            return count < 0 && errno == EAGAIN ? .nothing : .end
+            return count < 0 && errno == EAGAIN ? .wouldBlock : .closed
         }
     }
 }

@@ -17,8 +17,8 @@ package struct GuardSnapshot: Equatable, Sendable, BinaryCodable {
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         sequence = try reader.read()
-        let report = try GuardReport(decoding: reader.readBytes("report", limit: GuardCommand.Limit.bytes))
-        guard case .state(let state) = report else { throw .invalid(what: "report", offset: reader.offset) }
+        let report = try GuardReport(decoding: reader.readBytes("report", limit: GuardCommand.Limit.maxBytes))
+        guard case .state(let state) = report else { throw .invalid(label: "report", offset: reader.offset) }
         self.state = state
         identity = try GuardIdentity(from: &reader)
     }
@@ -34,7 +34,7 @@ extension GuardIdentity: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             pid: try reader.read(),
-            version: try reader.readText("version of the guard", limit: GuardIdentity.versionBytes))
+            version: try reader.readString("version of the guard", limit: GuardIdentity.maxVersionBytes))
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -46,25 +46,25 @@ extension GuardIdentity: BinaryCodable {
 /// The snapshot and the descriptors with which the new process of an upgrade adopts the guard. The receiver owns the
 /// descriptors.
 package struct GuardHandoff: Sendable {
-    package var watch: GuardSnapshot
-    package var channel: Int32
-    package var process: Int32
-    package var claim: Int32
+    package var snapshot: GuardSnapshot
+    package var channelDescriptor: Int32
+    package var pidfd: Int32
+    package var lockDescriptor: Int32
 
     /// The descriptors in the order in which they are passed with SCM_RIGHTS.
-    package var descriptors: [Int32] { [channel, process, claim] }
+    package var descriptors: [Int32] { [channelDescriptor, pidfd, lockDescriptor] }
     package static let descriptorCount = 3
 
-    init(watch: GuardSnapshot, channel: Int32, process: Int32, claim: Int32) {
-        self.watch = watch
-        self.channel = channel
-        self.process = process
-        self.claim = claim
+    init(snapshot: GuardSnapshot, channelDescriptor: Int32, pidfd: Int32, lockDescriptor: Int32) {
+        self.snapshot = snapshot
+        self.channelDescriptor = channelDescriptor
+        self.pidfd = pidfd
+        self.lockDescriptor = lockDescriptor
     }
 
-    package init?(_ watch: GuardSnapshot, _ descriptors: ArraySlice<Int32>) {
+    package init?(_ snapshot: GuardSnapshot, _ descriptors: ArraySlice<Int32>) {
         guard descriptors.count == Self.descriptorCount else { return nil }
         let all = Array(descriptors)
-        self.init(watch: watch, channel: all[0], process: all[1], claim: all[2])
+        self.init(snapshot: snapshot, channelDescriptor: all[0], pidfd: all[1], lockDescriptor: all[2])
     }
 }

@@ -1,7 +1,7 @@
 /// The PID and program version of a guard process. The version may be older than the gateway's, because an upgrade does
 /// not restart the guard.
 package struct GuardIdentity: Codable, Equatable, Sendable {
-    package static let versionBytes = 64
+    package static let maxVersionBytes = 64
 
     package var pid: Int32
     package var version: String

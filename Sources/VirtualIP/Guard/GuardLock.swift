@@ -3,16 +3,16 @@ import Posix
 
 /// Ensures that only one guard manages an interface at a time, because two would undo each other's changes.
 package struct GuardLock: ~Copyable {
-    private let name: AbstractSocketLock
+    private let lock: AbstractSocketLock
 
     /// Acquires the lock, waiting for the guard of a gateway that has just exited. If that guard does not exit (for
     /// example, it is stopped) and `gateway` owns the interface, the guard serves no gateway and is killed.
     package init(
-        interface: String, gateway: pid_t, patience: Nanoseconds = AbstractSocketLock.patience
+        interface: String, gateway: pid_t, timeout: Nanoseconds = AbstractSocketLock.defaultTimeout
     ) throws(VirtualIPError) {
         let key = "gwnode-guard-\(interface)"
-        if let name = AbstractSocketLock(key, patience: patience) {
-            self.name = name
+        if let lock = AbstractSocketLock(key, timeout: timeout) {
+            self.lock = lock
             return
         }
         let owner = AbstractSocketLock.owner(of: key)
@@ -20,18 +20,18 @@ package struct GuardLock: ~Copyable {
             // The pidfd pins the process, so PID reuse cannot redirect the signal.
             let process = ProcessHandle(pid: owner.pid), owner.isGuard(of: interface),
             AbstractSocketLock.owner(of: key) == owner
-        else { throw Self.refusal(of: interface, owner) }
+        else { throw Self.conflictError(of: interface, owner) }
         Log.warning("guard: killing the previous guard, pid \(owner.pid), which lost its gateway but did not exit")
         process.signal(SIGKILL)
-        guard let name = AbstractSocketLock(key, patience: AbstractSocketLock.patience) else {
-            throw Self.refusal(of: interface, AbstractSocketLock.owner(of: key))
+        guard let lock = AbstractSocketLock(key, timeout: AbstractSocketLock.defaultTimeout) else {
+            throw Self.conflictError(of: interface, AbstractSocketLock.owner(of: key))
         }
-        self.name = name
+        self.lock = lock
     }
 
-    private static func refusal(of interface: String, _ owner: LockOwner?) -> VirtualIPError {
+    private static func conflictError(of interface: String, _ owner: LockOwner?) -> VirtualIPError {
         VirtualIPError(
             "another guard, process \(owner?.pid ?? 0), manages the virtual addresses on \(interface)",
-            cure: "stop its gateway first")
+            hint: "stop its gateway first")
     }
 }

@@ -14,51 +14,51 @@ package struct GuardCommand: Equatable, Sendable {
     package var isShuttingDown: Bool
     package var share: AddressShare
     /// The inbound traffic to block ahead of a planned move.
-    package var onHold: IngressBlock
-    package var heldBack: [IPAddress]
+    package var ingressBlock: IngressBlock
+    package var blockedAddresses: [IPAddress]
     /// The configured virtual addresses, or nil if they have not changed.
     package var addresses: [IPAddress]?
     /// The nodes to notify of a release, or nil if they have not changed.
-    package var witnesses: NoticePeers?
+    package var noticePeers: NoticePeers?
 
     package init(
         sequence: UInt64, lease: Lease?, share: AddressShare = .all, isShuttingDown: Bool,
-        onHold: IngressBlock = .nothing, heldBack: [IPAddress] = [],
-        addresses: [IPAddress]? = nil, witnesses: NoticePeers? = nil
+        ingressBlock: IngressBlock = .nothing, blockedAddresses: [IPAddress] = [],
+        addresses: [IPAddress]? = nil, noticePeers: NoticePeers? = nil
     ) {
         self.sequence = sequence
         self.lease = lease
         self.isShuttingDown = isShuttingDown
         self.share = share
-        self.onHold = onHold
-        self.heldBack = heldBack
+        self.ingressBlock = ingressBlock
+        self.blockedAddresses = blockedAddresses
         self.addresses = addresses
-        self.witnesses = witnesses
+        self.noticePeers = noticePeers
     }
 
     package enum Limit {
-        package static let witnesses = 64
-        package static let bytes = 4096
+        package static let maxPeers = 64
+        package static let maxBytes = 4096
     }
 
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(sequence)
         writer.write(UInt8(isShuttingDown ? 1 : 0))
-        writer.write(onHold.rawValue)
+        writer.write(ingressBlock.rawValue)
         writer.write(lease?.term.number ?? 0)
         writer.write(lease?.validUntil.nanoseconds ?? 0)
         writer.write(lease?.claimableFrom.nanoseconds ?? 0)
         writer.write(share)
-        writer.write(list: heldBack) { $0.write($1) }
+        writer.write(list: blockedAddresses) { $0.write($1) }
         writer.write(UInt8(addresses == nil ? 0 : 1))
         if let addresses { writer.write(list: addresses) { $0.write($1) } }
-        writer.write(UInt8(witnesses == nil ? 0 : 1))
-        if let witnesses {
-            writer.write(witnesses.node.number)
-            writer.write(witnesses.key.first)
-            writer.write(witnesses.key.second)
-            writer.write(list: witnesses.peers) { writer, peer in
+        writer.write(UInt8(noticePeers == nil ? 0 : 1))
+        if let noticePeers {
+            writer.write(noticePeers.node.number)
+            writer.write(noticePeers.key.first)
+            writer.write(noticePeers.key.second)
+            writer.write(list: noticePeers.peers) { writer, peer in
                 writer.write(peer.ip)
                 writer.write(peer.port)
             }
@@ -70,21 +70,22 @@ package struct GuardCommand: Equatable, Sendable {
         var reader = BinaryReader(bytes)
         sequence = try reader.read()
         isShuttingDown = try reader.read(UInt8.self) == 1
-        onHold = try reader.readHold()
+        ingressBlock = try reader.readIngressBlock()
         let lease = Lease(
             term: Term(try reader.read()), validUntil: Instant(nanoseconds: try reader.read()),
             claimableFrom: Instant(nanoseconds: try reader.read()))
         self.lease = lease.term == .zero ? nil : lease
         share = try reader.readShare()
-        heldBack = try reader.readAddresses("blocked addresses")
+        blockedAddresses = try reader.readAddresses("blocked addresses")
         if try reader.read(UInt8.self) == 1 { addresses = try reader.readAddresses("addresses") }
         if try reader.read(UInt8.self) == 1 {
             let node = NodeID(try reader.read())
             let key = NoticeSigningKey(first: try reader.read(), second: try reader.read())
-            let peers = try reader.readList("notice peers", limit: Limit.witnesses) { reader throws(BinaryDecodingError) in
+            let peers = try reader.readList("notice peers", limit: Limit.maxPeers) {
+                reader throws(BinaryDecodingError) in
                 SocketAddress(ip: try reader.readAddress(), port: try reader.read())
             }
-            witnesses = NoticePeers(node: node, key: key, peers: peers)
+            noticePeers = NoticePeers(node: node, key: key, peers: peers)
         }
         try reader.finish()
     }
@@ -107,12 +108,12 @@ package struct NoticePeers: Equatable, Sendable {
 /// A message from the guard to its gateway, sent at startup, after each command and whenever the guard's state changes.
 package enum GuardReport: Equatable, Sendable {
     /// The guard's first message, with its protocol version (see `GuardCommand.version`) and its program version.
-    case introduction(speaks: UInt8, version: String)
+    case handshake(protocolVersion: UInt8, version: String)
     case state(State)
     /// The guard cannot run on this machine and exits.
-    case refused(what: String, cure: String)
+    case refused(message: String, hint: String)
     /// The current address problems, sent whenever they change. Older gateways ignore this report.
-    case troubles([AddressProblem])
+    case problems([AddressProblem])
 
     package struct State: Equatable, Sendable {
         /// The sequence number of the last command that the guard executed.
@@ -121,36 +122,37 @@ package enum GuardReport: Equatable, Sendable {
         package var held: [IPAddress]
         /// The expiry of the latest lease that the guard has received.
         package var holdsUntil: Instant
-        package var stuck: [IPAddress]
-        package var onHold: IngressBlock
+        package var pendingRemoval: [IPAddress]
+        package var ingressBlock: IngressBlock
         /// The reason why the gateway should give up leadership, or nil if it should not.
         package var resignation: VirtualIPClaimState.Reason?
 
         package init(
-            sequence: UInt64, fence: AddressFence, held: [IPAddress], holdsUntil: Instant, stuck: [IPAddress] = [],
-            onHold: IngressBlock = .nothing, resignation: VirtualIPClaimState.Reason? = nil
+            sequence: UInt64, fence: AddressFence, held: [IPAddress], holdsUntil: Instant,
+            pendingRemoval: [IPAddress] = [],
+            ingressBlock: IngressBlock = .nothing, resignation: VirtualIPClaimState.Reason? = nil
         ) {
             self.sequence = sequence
             self.fence = fence
             self.held = held
             self.holdsUntil = holdsUntil
-            self.stuck = stuck
-            self.onHold = onHold
+            self.pendingRemoval = pendingRemoval
+            self.ingressBlock = ingressBlock
             self.resignation = resignation
         }
 
-        package var isClear: Bool { held.isEmpty && stuck.isEmpty }
+        package var isClear: Bool { held.isEmpty && pendingRemoval.isEmpty }
     }
 
-    private static let textLimit = 1000
+    private static let maxTextBytes = 1000
 
     /// Encodes the report. The format of the handshake must never change, so that every version can read it.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         switch self {
-        case .introduction(let speaks, let version):
+        case .handshake(let protocolVersion, let version):
             writer.write(UInt8(3))
-            writer.write(speaks)
+            writer.write(protocolVersion)
             writer.write(version)
         case .state(let state):
             writer.write(UInt8(1))
@@ -158,16 +160,16 @@ package enum GuardReport: Equatable, Sendable {
             writer.write(state.fence.rawValue)
             writer.write(list: state.held) { $0.write($1) }
             writer.write(state.holdsUntil.nanoseconds)
-            writer.write(list: state.stuck) { $0.write($1) }
-            writer.write(state.onHold.rawValue)
+            writer.write(list: state.pendingRemoval) { $0.write($1) }
+            writer.write(state.ingressBlock.rawValue)
             writer.write(state.resignation?.rawValue ?? 0)
-        case .refused(let what, let cure):
+        case .refused(let message, let hint):
             writer.write(UInt8(2))
-            writer.write(String(decoding: what.utf8.prefix(Self.textLimit), as: UTF8.self))
-            writer.write(String(decoding: cure.utf8.prefix(Self.textLimit), as: UTF8.self))
-        case .troubles(let troubles):
+            writer.write(String(decoding: message.utf8.prefix(Self.maxTextBytes), as: UTF8.self))
+            writer.write(String(decoding: hint.utf8.prefix(Self.maxTextBytes), as: UTF8.self))
+        case .problems(let problems):
             writer.write(UInt8(4))
-            writer.write(list: Array(troubles.prefix(AddressProblem.Limit.count)))
+            writer.write(list: Array(problems.prefix(AddressProblem.Limit.maxCount)))
         }
         return writer.bytes
     }
@@ -179,29 +181,31 @@ package enum GuardReport: Equatable, Sendable {
         case 1:
             let sequence = try reader.read(UInt64.self)
             guard let fence = AddressFence(rawValue: try reader.read()) else {
-                throw .invalid(what: "fence", offset: reader.offset)
+                throw .invalid(label: "fence", offset: reader.offset)
             }
             let held = try reader.readAddresses("held")
             let holdsUntil = Instant(nanoseconds: try reader.read())
-            let stuck = try reader.readAddresses("stuck")
-            let onHold = try reader.readHold()
+            let pendingRemoval = try reader.readAddresses("stuck")
+            let ingressBlock = try reader.readIngressBlock()
             let resignation = VirtualIPClaimState.Reason(rawValue: try reader.read())
             self = .state(
                 State(
-                    sequence: sequence, fence: fence, held: held, holdsUntil: holdsUntil, stuck: stuck,
-                    onHold: onHold, resignation: resignation))
+                    sequence: sequence, fence: fence, held: held, holdsUntil: holdsUntil,
+                    pendingRemoval: pendingRemoval,
+                    ingressBlock: ingressBlock, resignation: resignation))
         case 2:
             // Truncation can produce U+FFFD, which is up to three times as long as the bytes that it replaces.
-            let limit = Self.textLimit * 3
+            let limit = Self.maxTextBytes * 3
             self = .refused(
-                what: try reader.readText("message", limit: limit), cure: try reader.readText("hint", limit: limit))
+                message: try reader.readString("message", limit: limit),
+                hint: try reader.readString("hint", limit: limit))
         case 3:
-            self = .introduction(
-                speaks: try reader.read(),
-                version: try reader.readText("version", limit: GuardIdentity.versionBytes))
+            self = .handshake(
+                protocolVersion: try reader.read(),
+                version: try reader.readString("version", limit: GuardIdentity.maxVersionBytes))
         case 4:
-            self = .troubles(
-                try reader.readList(of: AddressProblem.self, "problems", limit: AddressProblem.Limit.count))
+            self = .problems(
+                try reader.readList(of: AddressProblem.self, "problems", limit: AddressProblem.Limit.maxCount))
         default:
             throw .unknownVersion(kind)
         }
@@ -213,13 +217,13 @@ extension BinaryWriter {
     fileprivate mutating func write(_ share: AddressShare) {
         switch share {
         case .all: write(UInt8(0))
-        case .own(let addresses):
+        case .leader(let addresses):
             write(UInt8(1))
             write(list: addresses) { $0.write($1) }
-        case .borrowed(let addresses, let boot):
+        case .borrowed(let addresses, let bootID):
             write(UInt8(2))
             write(list: addresses) { $0.write($1) }
-            write(boot)
+            write(bootID)
         }
     }
 
@@ -230,24 +234,26 @@ extension BinaryWriter {
 }
 
 extension BinaryReader {
-    fileprivate mutating func readHold() throws(BinaryDecodingError) -> IngressBlock {
-        guard let hold = IngressBlock(rawValue: try read()) else { throw .invalid(what: "ingress block", offset: offset - 1) }
-        return hold
+    fileprivate mutating func readIngressBlock() throws(BinaryDecodingError) -> IngressBlock {
+        guard let block = IngressBlock(rawValue: try read()) else {
+            throw .invalid(label: "ingress block", offset: offset - 1)
+        }
+        return block
     }
 
     fileprivate mutating func readShare() throws(BinaryDecodingError) -> AddressShare {
         switch try read(UInt8.self) {
         case 0: return .all
-        case 1: return .own(try readAddresses("leader addresses"))
-        case 2: return .borrowed(try readAddresses("borrowed addresses"), boot: try read())
-        default: throw .invalid(what: "share", offset: offset - 1)
+        case 1: return .leader(try readAddresses("leader addresses"))
+        case 2: return .borrowed(try readAddresses("borrowed addresses"), bootID: try read())
+        default: throw .invalid(label: "share", offset: offset - 1)
         }
     }
 
     /// Reads a list of addresses. The limit is twice the configured maximum, because old addresses may still be on the
     /// machine while new ones are configured.
-    mutating func readAddresses(_ what: String) throws(BinaryDecodingError) -> [IPAddress] {
-        try readList(what, limit: 2 * VirtualIPClaimState.addressLimit) {
+    mutating func readAddresses(_ field: String) throws(BinaryDecodingError) -> [IPAddress] {
+        try readList(field, limit: 2 * VirtualIPClaimState.maxAddresses) {
             reader throws(BinaryDecodingError) in try reader.readAddress()
         }
     }

@@ -8,7 +8,7 @@ import Raft
 package final class GuardNoticeListener: Sendable {
     package enum Event: Sendable {
         case notice(AddressReleaseNotice, from: ReplyAddress)
-        case orphanNote(OrphanMessage)
+        case orphanMessage(OrphanMessage)
     }
 
     /// The address of a remote guard, with the socket on which its datagram arrived and from which replies are sent.
@@ -37,7 +37,7 @@ package final class GuardNoticeListener: Sendable {
     /// The UDP socket, which is valid for the listener's lifetime. The new process of an upgrade can inherit a
     /// duplicate.
     package let descriptor: Int32
-    private let stopping: StopSignal
+    private let stopSignal: StopSignal
     private let thread: Thread
 
     private final class StopSignal: Sendable {
@@ -52,20 +52,21 @@ package final class GuardNoticeListener: Sendable {
     ///   - key: Returns the signing key of a node.
     ///   - deliver: Called on the listener's thread for each message with a valid signature.
     package init(
-        on address: SocketAddress, inheriting passed: Int32? = nil, key: @escaping @Sendable (NodeID) -> NoticeSigningKey?,
+        on address: SocketAddress, inheriting inherited: Int32? = nil,
+        key: @escaping @Sendable (NodeID) -> NoticeSigningKey?,
         deliver: @escaping @Sendable (Event) -> Void
     ) throws(SystemError) {
-        let bound = BoundSocket(try Self.socket(on: address, inheriting: passed))
+        let bound = BoundSocket(try Self.socket(on: address, inheriting: inherited))
         descriptor = bound.descriptor.raw
-        let stopping = try StopSignal()
-        self.stopping = stopping
+        let stopSignal = try StopSignal()
+        self.stopSignal = stopSignal
         thread = try Thread(name: "notices", stackBytes: 256 << 10) {
-            while Self.wait(bound.descriptor.raw, stopping.event.raw) {
+            while Self.wait(bound.descriptor.raw, stopSignal.event.raw) {
                 while let (bytes, sender) = DatagramReceiver.receive(bound.descriptor.raw) {
                     if let notice = AddressReleaseNotice(bytes, key: key) {
                         deliver(.notice(notice, from: ReplyAddress(bound, sender)))
-                    } else if let note = OrphanMessage(bytes, key: key) {
-                        deliver(.orphanNote(note))
+                    } else if let message = OrphanMessage(bytes, key: key) {
+                        deliver(.orphanMessage(message))
                     }
                 }
             }
@@ -73,9 +74,9 @@ package final class GuardNoticeListener: Sendable {
     }
 
     private static func socket(
-        on address: SocketAddress, inheriting passed: Int32?
+        on address: SocketAddress, inheriting inherited: Int32?
     ) throws(SystemError) -> FileDescriptor {
-        if let passed { return FileDescriptor(owning: passed) }
+        if let inherited { return FileDescriptor(owning: inherited) }
         let type = Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = Glibc.socket(address.family, type, 0)
         guard raw >= 0 else { throw SystemError("open a UDP socket") }
@@ -87,7 +88,7 @@ package final class GuardNoticeListener: Sendable {
     }
 
     package func stop() {
-        stopping.event.signal()
+        stopSignal.event.signal()
         thread.join()
     }
 

@@ -7,7 +7,7 @@ import Raft
 /// if the gateway dies, is paused or is overloaded. It reads and writes no files, and lives as long as its gateway.
 package enum GuardProcess {
     /// The first command-line argument of a guard process. The second is the interface.
-    package static let command = "guard"
+    package static let subcommand = "guard"
 
     private static let fifoPriority: Int32 = 20
     private static let nice: Int32 = -20
@@ -20,30 +20,30 @@ package enum GuardProcess {
         Log.inheritFormat()
         let channel = GuardChannel(owning: STDIN_FILENO)
         defer { Log.flush() }
-        _ = channel.send(GuardReport.introduction(speaks: GuardCommand.version, version: version).encoded())
+        _ = channel.send(GuardReport.handshake(protocolVersion: GuardCommand.version, version: version).encoded())
         do throws(VirtualIPError) {
             let lock = try GuardLock(interface: interface, gateway: clinux_peer_pid(STDIN_FILENO))
-            let orphans = try guardAddresses(of: interface, channel)
+            let orphans = try runSession(of: interface, channel)
             // Release the lock so that another guard can manage the interface while this one hands over the orphans.
             _ = consume lock
             orphans?.wait()
             return 0
         } catch {
-            _ = channel.send(GuardReport.refused(what: error.what, cure: error.cure).encoded())
+            _ = channel.send(GuardReport.refused(message: error.message, hint: error.hint).encoded())
             return 1
         }
     }
 
     /// Runs the guard session. Returns once the addresses are removed and this guard no longer touches the interface.
-    private static func guardAddresses(
+    private static func runSession(
         of interface: String, _ channel: GuardChannel
     ) throws(VirtualIPError) -> OrphanExporter? {
         // Raise the priority first, so that the session's threads inherit it.
-        takePriority()
+        raisePriority()
         return try GuardSession(interface: interface, channel).serve()
     }
 
-    private static func takePriority() {
+    private static func raisePriority() {
         let memory = mlockall(Int32(MCL_CURRENT) | Int32(MCL_FUTURE)) == 0 ? "locked" : "not locked"
         let scheduling =
             clinux_set_fifo(fifoPriority) == 0

@@ -16,31 +16,31 @@ enum GuardProcessHandle: Sendable {
     }
 
     /// A new pidfd for the guard process, which the caller must close, or nil if none can be opened.
-    var copiedDescriptor: Int32? {
+    var duplicatedPidfd: Int32? {
         let raw: Int32
         switch self {
         case .child(let process): raw = clinux_pidfd_open(process.pid)
-        case .adopted(let process): raw = FileDescriptor.copy(of: process.raw)
+        case .adopted(let process): raw = FileDescriptor.duplicate(of: process.raw)
         }
         return raw >= 0 ? raw : nil
     }
 
     /// Waits for the guard to exit and describes its exit status. A guard without a gateway has little left to do, so
     /// one that outlasts `timeout` is stopped or hung, and is killed.
-    func awaitEnd(_ limit: Nanoseconds) -> String {
-        let deadline = Instant.now() + limit
+    func waitForExit(_ timeout: Nanoseconds) -> String {
+        let deadline = Instant.now() + timeout
         switch self {
         case .child(let process):
             while Instant.now() < deadline {
-                if let end = process.poll() { return "\(end)" }
+                if let status = process.poll() { return "\(status)" }
                 _ = poll(nil, 0, 1)
             }
             process.signal(SIGKILL)
             return "\(process.wait())"
         case .adopted(let process):
-            if !process.hasEnded(by: deadline) {
+            if !process.waitForExit(until: deadline) {
                 process.signal(SIGKILL)
-                _ = process.hasEnded(by: .distantFuture)
+                _ = process.waitForExit(until: .distantFuture)
             }
             return "an unknown exit status"
         }

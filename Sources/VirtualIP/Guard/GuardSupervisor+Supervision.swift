@@ -9,27 +9,29 @@ extension GuardSupervisor {
     func supervise() {
         // Run at high priority, because a report that is read late looks like an unresponsive guard.
         ThreadPriority.raise()
-        var pause = Self.shortestPause
+        var delay = Self.minRestartDelay
         while true {
-            let began = Instant.now()
+            let startedAt = Instant.now()
             readReports()
-            if state.withLock({ $0.isLeft }) { return }
-            let end = clearUp()
-            guard let end else { return }
+            if state.withLock({ $0.isDetached }) { return }
+            let exitStatus = cleanUpAfterExit()
+            guard let exitStatus else { return }
             Log.error(
-                "vip: the guard process ended with \(end); this node holds no virtual address until it is restarted",
-                [.event("guard-lost"), .reason("\(end)")])
+                "vip: the guard process ended with \(exitStatus); this node holds no virtual address until it is restarted",
+                [.event("guard-lost"), .reason("\(exitStatus)")])
             onChange()
-            pause = Instant.now() - began > Self.longestPause ? Self.shortestPause : min(pause * 2, Self.longestPause)
-            while !tryStart(after: pause) { pause = min(pause * 2, Self.longestPause) }
+            delay =
+                Instant.now() - startedAt > Self.maxRestartDelay
+                ? Self.minRestartDelay : min(delay * 2, Self.maxRestartDelay)
+            while !tryStart(after: delay) { delay = min(delay * 2, Self.maxRestartDelay) }
             onChange()
         }
     }
 
     /// Waits for `delay` and starts a guard. Returns true if one is running or no longer needed, and false if the start
     /// failed.
-    private func tryStart(after pause: Nanoseconds) -> Bool {
-        _ = poll(nil, 0, Int32(pause.milliseconds))
+    private func tryStart(after delay: Nanoseconds) -> Bool {
+        _ = poll(nil, 0, Int32(delay.milliseconds))
         if state.withLock({ $0.isStopping }) { return true }
         do throws(VirtualIPError) {
             try start()
@@ -43,34 +45,37 @@ extension GuardSupervisor {
 
     /// Processes the guard's reports until the guard exits or is handed to a new process.
     private func readReports() {
-        let (channel, claim) = state.withLock { ($0.channel, $0.claim) }
-        guard let channel, let claim else { return }
-        while let report = Self.next(channel.raw, until: .distantFuture, orWhen: isPassing.raw, for: claim) {
-            if case .troubles(let troubles) = report {
-                note(troubles)
+        let (channel, interfaceLock) = state.withLock { ($0.channel, $0.interfaceLock) }
+        guard let channel, let interfaceLock else { return }
+        while let report = Self.nextReport(
+            channel.raw, until: .distantFuture, orWhen: handoffEvent.raw, for: interfaceLock)
+        {
+            if case .problems(let problems) = report {
+                updateProblems(problems)
                 onChange()
             }
             guard case .state(let new) = report else { continue }
-            let isNews = state.withLock { state in
+            let hasChanged = state.withLock { state in
                 let before = state.view.state
                 state.view.state = new
                 state.view.resignation = new.resignation ?? state.view.resignation
-                if new.sequence == state.view.sequence { state.view.unconfirmedSince = nil }
-                return new.resignation != nil || before?.held != new.held || before?.stuck != new.stuck
-                    || before?.onHold != new.onHold
+                if new.sequence == state.view.lastSequence { state.view.unconfirmedSince = nil }
+                return new.resignation != nil || before?.held != new.held
+                    || before?.pendingRemoval != new.pendingRemoval
+                    || before?.ingressBlock != new.ingressBlock
                     || (new.isClear && state.lease == nil) || before?.fence != new.fence
             }
-            if isNews { onChange() }
+            if hasChanged { onChange() }
         }
     }
 
     /// Removes the addresses that an exited guard left behind. Returns the guard's exit status, or nil if it was asked
     /// to stop.
-    private func clearUp() -> String? {
-        custody?.end()
-        let end = state.withLock { $0.process }.map { $0.awaitEnd(Self.endLimit) }
+    private func cleanUpAfterExit() -> String? {
+        descriptorStore?.disconnect()
+        let exitStatus = state.withLock { $0.process }.map { $0.waitForExit(Self.exitTimeout) }
         let addresses = state.withLock { state in
-            if let term = state.lease?.term { state.view.lostThrough = max(state.view.lostThrough, term) }
+            if let term = state.lease?.term { state.view.lastLostTerm = max(state.view.lastLostTerm, term) }
             state.channel = nil
             state.process = nil
             state.lease = nil
@@ -80,11 +85,11 @@ extension GuardSupervisor {
             state.view.isCleared = false
             return state.addresses ?? []
         }
-        note([])
+        updateProblems([])
         let isCleared = remove(addresses)
         return state.withLock { state in
             state.view.isCleared = isCleared
-            return state.isStopping ? nil : end
+            return state.isStopping ? nil : exitStatus
         }
     }
 
@@ -102,16 +107,16 @@ extension GuardSupervisor {
 
     /// Returns the guard's next report, or nil if the guard exits, the deadline passes or `event` is signalled. While
     /// it waits, it drains owner queries on the interface lock.
-    static func next(
-        _ raw: Int32, until deadline: Instant, orWhen event: Int32 = -1, for claim: InterfaceLock? = nil
+    static func nextReport(
+        _ raw: Int32, until deadline: Instant, orWhen event: Int32 = -1, for interfaceLock: InterfaceLock? = nil
     ) -> GuardReport? {
-        var buffer = [UInt8](repeating: 0, count: GuardCommand.Limit.bytes)
+        var buffer = [UInt8](repeating: 0, count: GuardCommand.Limit.maxBytes)
         while true {
-            var waiting = [raw, event, claim?.raw ?? -1].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            let left = deadline == .distantFuture ? -1 : Int32((deadline - Instant.now()).milliseconds.rounded(.up))
-            let ready = retryingOnInterrupt { poll(&waiting, nfds_t(waiting.count), left) }
-            guard ready > 0, waiting[1].revents == 0 else { return nil }
-            if waiting[2].revents != 0 { claim?.dismissQuestions() }
+            var polls = [raw, event, interfaceLock?.raw ?? -1].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            let timeout = deadline == .distantFuture ? -1 : Int32((deadline - Instant.now()).milliseconds.rounded(.up))
+            let ready = retryingOnInterrupt { poll(&polls, nfds_t(polls.count), timeout) }
+            guard ready > 0, polls[1].revents == 0 else { return nil }
+            if polls[2].revents != 0 { interfaceLock?.drainOwnerQueries() }
             let count = retryingOnInterrupt { recv(raw, &buffer, buffer.count, Int32(MSG_DONTWAIT)) }
             if count < 0 && errno == EAGAIN { continue }
             guard count > 0 else { return nil }

@@ -5,32 +5,33 @@ import Posix
 /// close each other's gates. The gateway holds the lock, not its guard: it is passed on in an upgrade and released when
 /// the gateway exits. So a guard on an unlocked interface has no gateway.
 package final class InterfaceLock: Sendable {
-    private let name: AbstractSocketLock
+    private let lock: AbstractSocketLock
 
     /// Acquires the lock, waiting up to `timeout` for a gateway that has just exited.
-    package init(of interface: String, patience: Nanoseconds = AbstractSocketLock.patience) throws(VirtualIPError) {
-        guard let name = AbstractSocketLock(Self.name(of: interface), patience: patience) else {
-            throw Self.refusal(of: interface)
+    package init(of interface: String, timeout: Nanoseconds = AbstractSocketLock.defaultTimeout) throws(VirtualIPError)
+    {
+        guard let lock = AbstractSocketLock(Self.lockName(for: interface), timeout: timeout) else {
+            throw Self.conflictError(of: interface)
         }
-        self.name = name
+        self.lock = lock
     }
 
-    package init(adopting raw: Int32) { name = AbstractSocketLock(adopting: raw) }
+    package init(adopting raw: Int32) { lock = AbstractSocketLock(adopting: raw) }
 
     /// The lock's listening socket, which is readable while owner queries are waiting to be drained.
-    var raw: Int32 { name.raw }
+    var raw: Int32 { lock.raw }
 
     /// Closes the connections of processes that queried the lock's owner. Call it periodically, or the listen backlog
     /// fills up.
-    func dismissQuestions() { name.dismissQuestions() }
+    func drainOwnerQueries() { lock.drainOwnerQueries() }
 
     /// Returns the PID of the gateway that holds the lock, 0 if that gateway is in another container, or nil if there
     /// is none.
     package static func owner(of interface: String) -> pid_t? {
-        AbstractSocketLock.owner(of: name(of: interface))?.pid
+        AbstractSocketLock.owner(of: lockName(for: interface))?.pid
     }
 
-    private static func refusal(of interface: String) -> VirtualIPError {
+    private static func conflictError(of interface: String) -> VirtualIPError {
         let owner =
             switch owner(of: interface) {
             case nil: "another gateway"
@@ -39,10 +40,10 @@ package final class InterfaceLock: Sendable {
             }
         return VirtualIPError(
             "\(owner), already manages the virtual addresses on \(interface)",
-            cure:
+            hint:
                 "run only one gateway per interface: stop one of them, or set virtualAddress.interface to "
                 + "another interface")
     }
 
-    private static func name(of interface: String) -> String { "gwnode-gateway-\(interface)" }
+    private static func lockName(for interface: String) -> String { "gwnode-gateway-\(interface)" }
 }

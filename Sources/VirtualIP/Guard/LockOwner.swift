@@ -7,41 +7,44 @@ import Posix
 package struct LockOwner: Equatable {
     /// The owner's PID, or 0 if the owner is in another PID namespace.
     let pid: pid_t
-    private let user: uid_t
+    private let uid: uid_t
 
     /// Reads the credentials of a Unix socket's peer. Returns nil if the kernel does not provide them.
     init?(ofPeer socket: Int32) {
         pid = clinux_peer_pid(socket)
-        user = clinux_peer_uid(socket)
+        uid = clinux_peer_uid(socket)
         if pid < 0 { return nil }
     }
 
     /// Whether the process may change addresses in this network namespace: it runs as root, runs as this user, or has
     /// CAP_NET_ADMIN.
-    var mayKeepAddresses: Bool {
-        if user == 0 || user == geteuid() { return true }
-        guard pid > 0, let status = Self.read(pid, "status") else { return false }
+    var mayManageAddresses: Bool {
+        if uid == 0 || uid == geteuid() { return true }
+        guard pid > 0, let status = Self.readProcFile(pid, "status") else { return false }
         // A process in its own user namespace has all capabilities there, but none in this one.
-        guard let users = Self.read(pid, "uid_map"), users == Self.read(getpid(), "uid_map") else { return false }
-        return Self.mayAdministerNetworks(status: status)
+        guard let uidMap = Self.readProcFile(pid, "uid_map"), uidMap == Self.readProcFile(getpid(), "uid_map") else {
+            return false
+        }
+        return Self.hasNetAdminCapability(status: status)
     }
 
     /// Returns whether the contents of /proc/PID/status list CAP_NET_ADMIN as an effective capability.
-    package static func mayAdministerNetworks(status: String) -> Bool {
+    package static func hasNetAdminCapability(status: String) -> Bool {
         let line = status.split(separator: "\n").first { $0.hasPrefix("CapEff:") }
-        guard let rights = line?.split(whereSeparator: \.isWhitespace).last.flatMap({ UInt64($0, radix: 16) }) else {
+        guard let capabilities = line?.split(whereSeparator: \.isWhitespace).last.flatMap({ UInt64($0, radix: 16) })
+        else {
             return false
         }
-        let networkAdministration: UInt64 = 1 << 12
-        return rights & networkAdministration != 0
+        let capNetAdmin: UInt64 = 1 << 12
+        return capabilities & capNetAdmin != 0
     }
 
     /// Returns whether the process's command line shows that it was started as the guard of `interface`.
     func isGuard(of interface: String) -> Bool {
-        Self.read(pid, "cmdline")?.hasSuffix("\0\(GuardProcess.command)\0\(interface)\0") == true
+        Self.readProcFile(pid, "cmdline")?.hasSuffix("\0\(GuardProcess.subcommand)\0\(interface)\0") == true
     }
 
-    private static func read(_ pid: pid_t, _ file: String) -> String? {
+    private static func readProcFile(_ pid: pid_t, _ file: String) -> String? {
         guard let bytes = try? readFile("/proc/\(pid)/\(file)", limit: 1 << 20) else { return nil }
         return String(decoding: bytes, as: UTF8.self)
     }

@@ -3,8 +3,8 @@ package enum SipHash {
     package static func hash(_ message: [UInt8], key: NoticeSigningKey) -> UInt64 {
         var state = State(key)
         let words = message.count / 8
-        for word in 0..<words { state.take(littleEndian(message[(word * 8)..<(word * 8 + 8)])) }
-        state.take(littleEndian(message[(words * 8)...]) | UInt64(truncatingIfNeeded: message.count) << 56)
+        for word in 0..<words { state.compress(littleEndian(message[(word * 8)..<(word * 8 + 8)])) }
+        state.compress(littleEndian(message[(words * 8)...]) | UInt64(truncatingIfNeeded: message.count) << 56)
         return state.finish()
     }
 
@@ -22,7 +22,7 @@ package enum SipHash {
             v3 = key.second ^ 0x7465_6462_7974_6573
         }
 
-        mutating func take(_ word: UInt64) {
+        mutating func compress(_ word: UInt64) {
             v3 ^= word
             round()
             round()

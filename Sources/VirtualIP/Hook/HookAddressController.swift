@@ -12,44 +12,44 @@ package final class HookAddressController: AddressController {
     private let hook: AddressHookSettings
     private let runner: HookRunner
     private var claim = VirtualIPClaimState()
-    private var wanted: [IPAddress] = []
-    private var sequences: [IPAddress: HookStateMachine] = [:]
-    private var isLeft = false
+    private var configured: [IPAddress] = []
+    private var machines: [IPAddress: HookStateMachine] = [:]
+    private var isDetached = false
     /// The reason for each address that this node should hold but does not.
     private var refusals: [IPAddress: AddressProblem] = [:]
-    private var toldTroubles: [AddressProblem] = []
-    private let noteTroubles: ([AddressProblem]) -> Void
+    private var reportedProblems: [AddressProblem] = []
+    private let onProblemsChanged: ([AddressProblem]) -> Void
 
     /// Creates the controller. `onChange` is called on another thread when a turn is due. `onProblemsChanged` is called
     /// during the turn in which the address problems change.
     package init(
         _ hook: AddressHookSettings, cluster: String, node: NodeID, name: String,
-        onChange: @escaping @Sendable () -> Void, noteTroubles: @escaping ([AddressProblem]) -> Void = { _ in }
+        onChange: @escaping @Sendable () -> Void, onProblemsChanged: @escaping ([AddressProblem]) -> Void = { _ in }
     ) throws(VirtualIPError) {
         guard access(hook.command, X_OK) == 0 else {
             throw VirtualIPError(
                 "cannot run \(hook.command): \(SystemError.message(for: errno))",
-                cure: "set virtualAddress.command to a program that this user can run")
+                hint: "set virtualAddress.command to a program that this user can run")
         }
         self.hook = hook
-        self.noteTroubles = noteTroubles
+        self.onProblemsChanged = onProblemsChanged
         do throws(SystemError) {
             runner = try HookRunner(
                 command: hook.command,
                 environment: [
                     "GWNODE_CLUSTER=\(cluster)", "GWNODE_NODE_ID=\(node.number)", "GWNODE_NODE_NAME=\(name)",
-                ], onEnd: onChange)
-        } catch { throw VirtualIPError("\(error)", cure: error.cure) }
+                ], onCompletion: onChange)
+        } catch { throw VirtualIPError("\(error)", hint: error.hint) }
     }
 
     /// Releases all held addresses and waits for the commands, for at most twice the hook timeout.
     deinit {
         defer { runner.stop() }
-        if isLeft { return }
+        if isDetached { return }
         let deadline = Instant.now() + hook.limits.timeout * 2
-        for address in sequences.keys { sequences[address]?.want(nil) }
+        for address in machines.keys { machines[address]?.setWantedTerm(nil) }
         while !isClear, Instant.now() < deadline {
-            for end in runner.takeEnds() { _ = take(end, at: .now()) }
+            for completion in runner.takeCompletions() { _ = handleCompletion(completion, at: .now()) }
             advance(at: .now())
             _ = poll(nil, 0, 5)
         }
@@ -57,73 +57,76 @@ package final class HookAddressController: AddressController {
 
     /// Leaves the addresses in place. The new process claims them again, which has no effect on addresses that are
     /// already here.
-    package func leaveToNewProcess() { isLeft = true }
+    package func detachForUpgrade() { isDetached = true }
 
-    package var held: [IPAddress] { wanted.filter { sequences[$0]?.isHeld == true } }
+    package var held: [IPAddress] { configured.filter { machines[$0]?.isHeld == true } }
     package var fence: AddressFence { .lease }
-    package var canHold: Bool { true }
-    package var isClear: Bool { sequences.values.allSatisfy(\.isClear) }
-    package var occupied: Set<IPAddress> { Set(sequences.filter { !$0.value.isClear }.keys) }
-    package var refused: Set<IPAddress> { toldTroubles.refused }
-    package var onHold: IngressBlock { .nothing }
+    package var canHoldAddresses: Bool { true }
+    package var isClear: Bool { machines.values.allSatisfy(\.isClear) }
+    package var occupied: Set<IPAddress> { Set(machines.filter { !$0.value.isClear }.keys) }
+    package var refused: Set<IPAddress> { reportedProblems.refused }
+    package var ingressBlock: IngressBlock { .nothing }
 
     /// Does nothing, because a hook command cannot block traffic.
-    package func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>) {}
+    package func blockIngress(_ block: IngressBlock, for addresses: Set<IPAddress>) {}
 
     package func configure(addresses: [IPAddress], ports: [UInt16]) {
-        wanted = addresses
-        for address in addresses where sequences[address] == nil {
-            sequences[address] = HookStateMachine(address, hook.limits)
+        configured = addresses
+        for address in addresses where machines[address] == nil {
+            machines[address] = HookStateMachine(address, hook.limits)
         }
     }
 
     package func turn(now: Instant, lease: Lease?, share: AddressShare, isShuttingDown: Bool) -> AddressTurnResult {
         let before = held
-        let failures = runner.takeEnds().compactMap { end in take(end, at: now).map { (end.call.address, $0) } }
+        let failures = runner.takeCompletions().compactMap { end in
+            handleCompletion(end, at: now).map { (end.call.address, $0) }
+        }
         var usable = lease
-        if let end = lease?.validUntil { usable?.validUntil = end - fence.allowance }
+        if let end = lease?.validUntil { usable?.validUntil = end - fence.safetyMargin }
         let conditions = VirtualIPClaimState.Conditions(
-            now: now, lease: usable, wanted: share.wanted(of: wanted), tenure: share.tenure,
+            now: now, lease: usable, wanted: share.wanted(of: configured), tenure: share.tenure,
             isShuttingDown: isShuttingDown)
-        var resignation = carryOut(claim.turn(conditions), conditions)
+        var resignation = execute(claim.turn(conditions), conditions)
         for (address, failure) in failures where claim.held.contains(address) {
             let reason: VirtualIPClaimState.Reason =
                 switch failure {
                 case .claimFailed: .claimFailed
-                case .notHere: .addressTakenAway
+                case .notPresent: .removedExternally
                 }
             refusals[address] = AddressProblem(
-                address, failure == .claimFailed ? .refused : .takenAway, "\(hook.command): \(reason)")
-            resignation = carryOut(claim.refuse(address, because: reason, conditions), conditions) ?? resignation
+                address, failure == .claimFailed ? .refused : .removedExternally, "\(hook.command): \(reason)")
+            resignation = execute(claim.refuse(address, because: reason, conditions), conditions) ?? resignation
         }
-        refusals = refusals.filter { lease != nil && wanted.contains($0.key) && sequences[$0.key]?.isHeld != true }
-        let troubles = wanted.compactMap { refusals[$0] }
-        if troubles != toldTroubles {
-            toldTroubles = troubles
-            noteTroubles(troubles)
+        refusals = refusals.filter { lease != nil && configured.contains($0.key) && machines[$0.key]?.isHeld != true }
+        let problems = configured.compactMap { refusals[$0] }
+        if problems != reportedProblems {
+            reportedProblems = problems
+            onProblemsChanged(problems)
         }
         advance(at: now)
-        sequences = sequences.filter { wanted.contains($0.key) || !$0.value.isClear }
-        let deadline = sequences.values.map(\.nextDeadline).min() ?? .distantFuture
+        machines = machines.filter { configured.contains($0.key) || !$0.value.isClear }
+        let deadline = machines.values.map(\.nextDeadline).min() ?? .distantFuture
         return AddressTurnResult(
-            nextDeadline: min(claim.nextDeadline, deadline), resignation: resignation, hasChanged: held != before)
+            nextDeadline: min(claim.nextDeadline, deadline), resignation: resignation,
+            didHeldAddressesChange: held != before)
     }
 
-    private func take(_ end: HookRunner.Completion, at now: Instant) -> HookStateMachine.Failure? {
-        let failure = sequences[end.call.address]?.ended(end.outcome, at: now)
-        let text = "vip: `\(end.call)` ended after \(end.duration): \(end.outcome)"
-        switch end.outcome {
+    private func handleCompletion(_ completion: HookRunner.Completion, at now: Instant) -> HookStateMachine.Failure? {
+        let failure = machines[completion.call.address]?.handleExit(completion.outcome, at: now)
+        let text = "vip: `\(completion.call)` ended after \(completion.duration): \(completion.outcome)"
+        switch completion.outcome {
         case .exited(status: 0):
-            end.call.verb == .status ? Log.debug(text) : Log.info(text)
+            completion.call.verb == .status ? Log.debug(text) : Log.info(text)
         case .exited, .killed, .notStarted:
-            Log.warning(end.lastLine.isEmpty ? text : "\(text): \(end.lastLine)")
+            Log.warning(completion.lastOutputLine.isEmpty ? text : "\(text): \(completion.lastOutputLine)")
         }
         return failure
     }
 
     private func advance(at now: Instant) {
-        for address in Array(sequences.keys) {
-            while let action = sequences[address]?.next(at: now) {
+        for address in Array(machines.keys) {
+            while let action = machines[address]?.nextAction(at: now) {
                 switch action {
                 case .run(let call): runner.start(call)
                 case .kill: runner.kill(address)
@@ -132,16 +135,16 @@ package final class HookAddressController: AddressController {
         }
     }
 
-    private func carryOut(
+    private func execute(
         _ actions: [VirtualIPClaimState.Action], _ conditions: VirtualIPClaimState.Conditions
     ) -> VirtualIPClaimState.Reason? {
         var resignation: VirtualIPClaimState.Reason?
         for action in actions {
             switch action {
-            case .claim(let address): sequences[address]?.want(conditions.lease?.term)
+            case .claim(let address): machines[address]?.setWantedTerm(conditions.lease?.term)
             case .announce: break
             case .release(let address, let reason):
-                sequences[address]?.want(nil)
+                machines[address]?.setWantedTerm(nil)
                 Log.info(
                     "vip: releasing \(address), \(reason)",
                     [.event("address-release-begun"), .address("\(address)"), .reason("\(reason)")])

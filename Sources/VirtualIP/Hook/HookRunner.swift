@@ -9,7 +9,7 @@ final class HookRunner: Sendable {
     struct Completion: Sendable {
         var call: HookCall
         var outcome: HookOutcome
-        var lastLine: String
+        var lastOutputLine: String
         var duration: Nanoseconds
     }
 
@@ -24,12 +24,12 @@ final class HookRunner: Sendable {
         let captured: CapturedProcess
         let startedAt = Instant.now()
         /// The process's pidfd, which becomes readable when the process exits.
-        let end: FileDescriptor
+        let pidfd: FileDescriptor
 
-        init(_ call: HookCall, _ captured: CapturedProcess, end: consuming FileDescriptor) {
+        init(_ call: HookCall, _ captured: CapturedProcess, pidfd: consuming FileDescriptor) {
             self.call = call
             self.captured = captured
-            self.end = end
+            self.pidfd = pidfd
         }
 
         var process: ChildProcess { captured.process }
@@ -37,73 +37,73 @@ final class HookRunner: Sendable {
 
     private enum Limit {
         /// How much of the end of a command's output is retained. Earlier output is read and discarded.
-        static let outputBytes = 4096
-        static let lineBytes = 256
-        static let orders = 1024
+        static let maxOutputBytes = 4096
+        static let maxLineBytes = 256
+        static let maxRequests = 1024
     }
 
     private let command: String
     private let environment: [String]
-    private let onEnd: @Sendable () -> Void
-    private let orders: Mailbox<Request>
-    private let ends = Mutex<[Completion]>([])
+    private let onCompletion: @Sendable () -> Void
+    private let requests: Mailbox<Request>
+    private let completions = Mutex<[Completion]>([])
     private let thread = Mutex<Posix.Thread?>(nil)
 
     /// Starts the runner's thread, on which `onCompletion` is called whenever `takeCompletions` has a new result.
-    init(command: String, environment: [String], onEnd: @escaping @Sendable () -> Void) throws(SystemError) {
+    init(command: String, environment: [String], onCompletion: @escaping @Sendable () -> Void) throws(SystemError) {
         self.command = command
         self.environment = environment
-        self.onEnd = onEnd
-        orders = try Mailbox(capacity: Limit.orders)
+        self.onCompletion = onCompletion
+        requests = try Mailbox(capacity: Limit.maxRequests)
         let started = try Posix.Thread(name: "hooks", stackBytes: 256 << 10) { [self] in serve() }
         thread.withLock { $0 = started }
     }
 
-    func start(_ call: HookCall) { order(.start(call)) }
+    func start(_ call: HookCall) { post(.start(call)) }
 
-    func kill(_ address: IPAddress) { order(.kill(address)) }
+    func kill(_ address: IPAddress) { post(.kill(address)) }
 
-    func takeEnds() -> [Completion] {
-        ends.withLock { ends in
-            defer { ends = [] }
-            return ends
+    func takeCompletions() -> [Completion] {
+        completions.withLock { completions in
+            defer { completions = [] }
+            return completions
         }
     }
 
     /// Kills all running hook calls and joins the thread.
     func stop() {
-        order(.stop)
+        post(.stop)
         thread.withLock { $0.take() }?.join()
     }
 
     /// Queues a request for the runner's thread. The mailbox cannot overflow, because each address has at most one call
     /// and one kill pending.
-    private func order(_ order: Request) {
-        let isTaken = orders.post(order)
-        precondition(isTaken, "calls of hooks are bounded by the number of addresses")
+    private func post(_ request: Request) {
+        let isQueued = requests.post(request)
+        precondition(isQueued, "calls of hooks are bounded by the number of addresses")
     }
 
     private func serve() {
         var runs: [RunningHook] = []
         var isStopping = false
         while !isStopping || !runs.isEmpty {
-            var polls = [pollfd(fd: orders.descriptor, events: Int16(POLLIN), revents: 0)]
+            var polls = [pollfd(fd: requests.descriptor, events: Int16(POLLIN), revents: 0)]
             for run in runs {
-                polls.append(pollfd(fd: run.end.raw, events: Int16(POLLIN), revents: 0))
+                polls.append(pollfd(fd: run.pidfd.raw, events: Int16(POLLIN), revents: 0))
                 polls.append(pollfd(fd: run.captured.descriptor, events: Int16(POLLIN), revents: 0))
             }
             _ = retryingOnInterrupt { poll(&polls, nfds_t(polls.count), -1) }
             for (index, run) in runs.enumerated() where polls[2 + 2 * index].revents != 0 {
                 run.captured.read()
             }
-            var isOver: Set<ObjectIdentifier> = []
+            var finished: Set<ObjectIdentifier> = []
             for (index, run) in runs.enumerated() where polls[1 + 2 * index].revents != 0 {
                 finish(run)
-                isOver.insert(ObjectIdentifier(run))
+                finished.insert(ObjectIdentifier(run))
             }
-            runs.removeAll { isOver.contains(ObjectIdentifier($0)) }
-            for order in orders.drain() {
-                switch order {
+            runs.removeAll { finished.contains(ObjectIdentifier($0)) }
+            for request in requests.drain() {
+                switch request {
                 case .start(let call): if let run = launch(call) { runs.append(run) }
                 case .kill(let address):
                     for run in runs where run.call.address == address { run.process.signalGroup(SIGKILL) }
@@ -118,17 +118,17 @@ final class HookRunner: Sendable {
     private func launch(_ call: HookCall) -> RunningHook? {
         do throws(SystemError) {
             let captured = try CapturedProcess(
-                command, call.arguments, environment: environment, keeping: Limit.outputBytes)
-            let end = clinux_pidfd_open(captured.process.pid)
-            guard end >= 0 else {
+                command, call.arguments, environment: environment, keeping: Limit.maxOutputBytes)
+            let pidfd = clinux_pidfd_open(captured.process.pid)
+            guard pidfd >= 0 else {
                 let error = SystemError("pidfd_open")
                 captured.process.signalGroup(SIGKILL)
                 _ = captured.process.wait()
                 throw error
             }
-            return RunningHook(call, captured, end: FileDescriptor(owning: end))
+            return RunningHook(call, captured, pidfd: FileDescriptor(owning: pidfd))
         } catch {
-            note(Completion(call: call, outcome: .notStarted, lastLine: "\(error)", duration: .zero))
+            complete(Completion(call: call, outcome: .notStarted, lastOutputLine: "\(error)", duration: .zero))
             return nil
         }
     }
@@ -141,17 +141,19 @@ final class HookRunner: Sendable {
         let outcome: HookOutcome =
             switch run.process.wait() {
             case .exited(let status): .exited(status: status)
-            case .killed, .unseen: .killed
+            case .killed, .unknown: .killed
             }
         let line =
-            run.captured.output.split(separator: UInt8(ascii: "\n")).last.map { Array($0.suffix(Limit.lineBytes)) }
+            run.captured.output.split(separator: UInt8(ascii: "\n")).last.map { Array($0.suffix(Limit.maxLineBytes)) }
             ?? []
-        let shown = String(decoding: line.map { 0x20...0x7e ~= $0 ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
-        note(Completion(call: run.call, outcome: outcome, lastLine: shown, duration: Instant.now() - run.startedAt))
+        let printable = String(decoding: line.map { 0x20...0x7e ~= $0 ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
+        complete(
+            Completion(
+                call: run.call, outcome: outcome, lastOutputLine: printable, duration: Instant.now() - run.startedAt))
     }
 
-    private func note(_ end: Completion) {
-        ends.withLock { $0.append(end) }
-        onEnd()
+    private func complete(_ completion: Completion) {
+        completions.withLock { $0.append(completion) }
+        onCompletion()
     }
 }

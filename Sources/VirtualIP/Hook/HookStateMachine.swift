@@ -54,7 +54,7 @@ package struct HookStateMachine: Equatable, Sendable {
         package var timeout: Nanoseconds
         /// The delay between the end of one `status` call and the start of the next.
         package var statusInterval: Nanoseconds
-        package var releaseRetry = Nanoseconds.seconds(1)
+        package var releaseRetryInterval = Nanoseconds.seconds(1)
 
         package init(timeout: Nanoseconds, statusInterval: Nanoseconds) {
             self.timeout = timeout
@@ -70,12 +70,12 @@ package struct HookStateMachine: Equatable, Sendable {
 
     package enum Failure: Equatable, Sendable {
         case claimFailed
-        case notHere
+        case notPresent
     }
 
     private enum Presence: Equatable, Sendable {
-        case away
-        case here(Term)
+        case absent
+        case present(Term)
         /// A hook call in this epoch may have assigned the address to this node.
         case unknown(Term)
     }
@@ -90,9 +90,9 @@ package struct HookStateMachine: Equatable, Sendable {
     private let limits: Limits
     /// Whether the address is on this node. It starts as unknown, because an earlier process may have left the address
     /// behind.
-    private var place = Presence.unknown(.zero)
+    private var presence = Presence.unknown(.zero)
     private var run: RunningCall?
-    private var wanted: Term?
+    private var wantedTerm: Term?
     /// The earliest time for the next `status` or `release` call.
     private var notBefore = Instant.zero
 
@@ -102,61 +102,61 @@ package struct HookStateMachine: Equatable, Sendable {
     }
 
     /// Whether the claim succeeded in the wanted term and no `status` call has contradicted it since.
-    package var isHeld: Bool { wanted.map { place == .here($0) } ?? false }
+    package var isHeld: Bool { wantedTerm.map { presence == .present($0) } ?? false }
 
     /// Whether the address is known to be released and no hook call is running.
-    package var isClear: Bool { place == .away && run == nil }
+    package var isClear: Bool { presence == .absent && run == nil }
 
     /// Sets the term in which this node should hold the address, or nil if it should not hold it.
-    package mutating func want(_ term: Term?) {
-        guard term != wanted else { return }
-        wanted = term
+    package mutating func setWantedTerm(_ term: Term?) {
+        guard term != wantedTerm else { return }
+        wantedTerm = term
         notBefore = .zero
     }
 
     /// Returns the next action, which the caller must execute immediately. Call this repeatedly until it returns nil.
-    package mutating func next(at now: Instant) -> Action? {
+    package mutating func nextAction(at now: Instant) -> Action? {
         if let run {
-            let isUnwanted = run.call.verb != .release && run.call.epoch != wanted
+            let isUnwanted = run.call.verb != .release && run.call.epoch != wantedTerm
             guard !run.isKilled, isUnwanted || now >= run.deadline else { return nil }
             self.run?.isKilled = true
             return .kill
         }
-        switch place {
-        case .away:
-            guard let wanted else { return nil }
-            place = .unknown(wanted)
-            return start(.claim, wanted, now)
-        case .here(let epoch) where epoch == wanted:
+        switch presence {
+        case .absent:
+            guard let wantedTerm else { return nil }
+            presence = .unknown(wantedTerm)
+            return start(.claim, wantedTerm, now)
+        case .present(let epoch) where epoch == wantedTerm:
             return now >= notBefore ? start(.status, epoch, now) : nil
-        case .here(let epoch), .unknown(let epoch):
+        case .present(let epoch), .unknown(let epoch):
             return now >= notBefore ? start(.release, epoch, now) : nil
         }
     }
 
     /// Records that the running call and all its processes have exited. Returns a failure if the wanted address cannot
     /// be held.
-    package mutating func ended(_ outcome: HookOutcome, at now: Instant) -> Failure? {
+    package mutating func handleExit(_ outcome: HookOutcome, at now: Instant) -> Failure? {
         guard let call = run?.call else { return nil }
         run = nil
-        let isWanted = call.epoch == wanted
+        let isWanted = call.epoch == wantedTerm
         switch (call.verb, outcome) {
         case (.claim, .exited(status: 0)):
-            if isWanted { place = .here(call.epoch) }
+            if isWanted { presence = .present(call.epoch) }
             return nil
         case (.claim, _):
             return isWanted ? .claimFailed : nil
         case (.status, .exited(status: 1)):
-            place = .unknown(call.epoch)
-            return isWanted ? .notHere : nil
+            presence = .unknown(call.epoch)
+            return isWanted ? .notPresent : nil
         case (.status, _):
             if isWanted { notBefore = now + limits.statusInterval }
             return nil
         case (.release, .exited(status: 0)):
-            place = .away
+            presence = .absent
             return nil
         case (.release, _):
-            notBefore = now + limits.releaseRetry
+            notBefore = now + limits.releaseRetryInterval
             return nil
         }
     }
@@ -164,7 +164,7 @@ package struct HookStateMachine: Equatable, Sendable {
     /// The time at which `nextAction` must be called again if nothing else happens.
     package var nextDeadline: Instant {
         if let run { return run.isKilled ? .distantFuture : run.deadline }
-        return place == .away ? .distantFuture : notBefore
+        return presence == .absent ? .distantFuture : notBefore
     }
 
     private mutating func start(_ verb: HookCall.Verb, _ epoch: Term, _ now: Instant) -> Action {

@@ -10,28 +10,28 @@ final class ConnectionImporter: Sendable {
         case withdrawn(move: UInt64, by: NodeID)
         case serve([IPAddress], ports: [UInt16])
         case orphaned(AddressReleaseNotice, NoticeSigningKey, GuardNoticeListener.ReplyAddress)
-        case orphanNote(OrphanMessage)
+        case orphanMessage(OrphanMessage)
         case stop
     }
 
     private static let mailboxCapacity = 4096
     /// The number of a killed node's connections that are restored at a time, so that the first need not wait for the
     /// last.
-    private static let pieceCount = 256
+    private static let restoreBatchSize = 256
 
     private let interface: String
     private let host: any MigrationHost
-    private let tally: MigrationStats
+    private let stats: MigrationStats
     private let rebuilder: ConnectionRebuilder?
     private let mailbox: Mailbox<Message>
     private let thread = Mutex<Posix.Thread?>(nil)
 
     init(
-        on interface: String, _ host: any MigrationHost, tally: MigrationStats, rebuilder: ConnectionRebuilder?
+        on interface: String, _ host: any MigrationHost, stats: MigrationStats, rebuilder: ConnectionRebuilder?
     ) throws(SystemError) {
         self.interface = interface
         self.host = host
-        self.tally = tally
+        self.stats = stats
         self.rebuilder = rebuilder
         mailbox = try Mailbox(capacity: Self.mailboxCapacity)
         let started = try Posix.Thread(name: "importer", stackBytes: 256 << 10) { [self] in run() }
@@ -47,53 +47,54 @@ final class ConnectionImporter: Sendable {
         mailbox.post(.orphaned(notice, key, sender))
     }
 
-    func received(_ note: OrphanMessage) { mailbox.post(.orphanNote(note)) }
+    func received(_ message: OrphanMessage) { mailbox.post(.orphanMessage(message)) }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) { mailbox.post(.serve(addresses, ports: ports)) }
 
     func stop() {
-        mailbox.insist(on: .stop)
+        mailbox.post(blocking: .stop)
         thread.withLock { $0.take() }?.join()
     }
 
     private func run() {
-        var arriving = ImportedConnections()
+        var imports = ImportedConnections()
         var orphans = OrphanImporter(on: interface)
         var (addresses, ports): ([IPAddress], [UInt16]) = ([], [])
         func isServed(_ image: TCPConnectionImage) -> Bool {
             addresses.contains(image.local.ip) && ports.contains(image.local.port)
         }
         while true {
-            mailbox.wait(until: arriving.isEmpty && orphans.isEmpty ? .distantFuture : .now() + .milliseconds(1))
+            mailbox.wait(until: imports.isEmpty && orphans.isEmpty ? .distantFuture : .now() + .milliseconds(1))
             for message in mailbox.drain() {
                 switch message {
                 case .serve(let newAddresses, let newPorts): (addresses, ports) = (newAddresses, newPorts)
                 case .offer(let offer, let node):
-                    let given = Set(offer.addresses)
-                    guard isNext(after: node, for: given) else {
-                        arriving.drop(offer.move, by: node)
+                    let offeredAddresses = Set(offer.addresses)
+                    guard acceptsOffer(from: node, for: offeredAddresses) else {
+                        imports.drop(offer.move, by: node)
                         continue
                     }
-                    arriving.add(offer.images.filter(isServed), to: given, of: offer.move, by: node, at: .now())
-                    if offer.isLast { answer(node, offer.move, arriving.count(of: offer.move, by: node)) }
-                case .withdrawn(let move, let node): arriving.drop(move, by: node)
+                    imports.add(
+                        offer.images.filter(isServed), to: offeredAddresses, of: offer.move, by: node, at: .now())
+                    if offer.isLast { acknowledgeOffer(node, offer.move, imports.count(of: offer.move, by: node)) }
+                case .withdrawn(let move, let node): imports.drop(move, by: node)
                 case .orphaned(let notice, let key, let sender):
                     orphans.add(notice, key: key, from: sender, at: .now())
-                case .orphanNote(let note): orphans.take(note, at: .now())
+                case .orphanMessage(let orphanMessage): orphans.handle(orphanMessage, at: .now())
                 case .stop: return
                 }
             }
-            takeOver(&arriving)
+            takeOver(&imports)
             orphans.turn(host.view, at: .now()) { arrival in
                 switch arrival {
                 case .list(let list):
-                    tally.lost(list.ended.count)
+                    stats.addLost(list.ended.count)
                     let flows = takeOver(list.images.filter(isServed))
-                    rebuilder?.imported(flows, ended: list.endings(goingOn: flows))
-                case .connections(let left):
-                    goOn(with: left.connections)
-                    rebuilder?.imported(Set(left.connections.lazy.map(\.flow)), ended: left.ended)
-                case .nothing: rebuilder?.imported([], ended: [])
+                    rebuilder?.imported(flows, ended: list.flowsToReset(resumed: flows))
+                case .connections(let recovered):
+                    resume(with: recovered.connections)
+                    rebuilder?.imported(Set(recovered.connections.lazy.map(\.flow)), ended: recovered.ended)
+                case .unavailable: rebuilder?.imported([], ended: [])
                 }
             }
         }
@@ -104,10 +105,10 @@ final class ConnectionImporter: Sendable {
     /// - Returns: The flows that were restored.
     private func takeOver(_ images: [TCPConnectionImage]) -> Set<ConnectionRecord.Flow> {
         var flows: Set<ConnectionRecord.Flow> = []
-        for piece in images.pieces(of: Self.pieceCount) {
-            let sockets = TCPRepairSocket.restored(piece)
-            tally.lost(piece.count - sockets.count)
-            goOn(with: sockets)
+        for batch in images.chunks(of: Self.restoreBatchSize) {
+            let sockets = TCPRepairSocket.restored(batch)
+            stats.addLost(batch.count - sockets.count)
+            resume(with: sockets)
             flows.formUnion(sockets.map(\.image.flow))
         }
         if !images.isEmpty { Log.info("vip: took over \(flows.count) open connections of a killed node") }
@@ -115,26 +116,26 @@ final class ConnectionImporter: Sendable {
     }
 
     /// Returns whether `node` is entitled to hand over `addresses` and this node does not hold any of them yet.
-    private func isNext(after node: NodeID, for addresses: Set<IPAddress>) -> Bool {
+    private func acceptsOffer(from node: NodeID, for addresses: Set<IPAddress>) -> Bool {
         guard let view = host.view else { return false }
         return addresses.isDisjoint(with: view.heldAddresses)
-            && view.loans.pass(addresses, from: node, to: view.raft)
+            && view.loans.permitsHandover(addresses, from: node, to: view.raft)
     }
 
-    private func answer(_ node: NodeID, _ move: UInt64, _ count: Int) {
-        host.send(.taken(move: move, count: count), to: [node])
+    private func acknowledgeOffer(_ node: NodeID, _ move: UInt64, _ count: Int) {
+        host.send(.acknowledgement(move: move, count: count), to: [node])
     }
 
     /// Resumes the imported connections whose addresses have arrived, and drops those that have expired.
-    private func takeOver(_ arriving: inout ImportedConnections) {
-        let arrived = arriving.take(to: Set(host.view?.heldAddresses ?? []))
-        if !arrived.isEmpty, case let count = goOn(with: arrived), count > 0 {
+    private func takeOver(_ imports: inout ImportedConnections) {
+        let arrived = imports.takeSockets(for: Set(host.view?.heldAddresses ?? []))
+        if !arrived.isEmpty, case let count = resume(with: arrived), count > 0 {
             Log.info("vip: took over \(count) open client connections")
         }
-        drop(arriving.expire(at: .now(), isElsewhere))
+        drop(imports.expire(at: .now(), isHeldElsewhere))
     }
 
-    private func isElsewhere(_ address: IPAddress, but offering: NodeID, since: Instant) -> Bool {
+    private func isHeldElsewhere(_ address: IPAddress, except offering: NodeID, since: Instant) -> Bool {
         host.view?.reports.contains { node, report in
             node != offering && report.at >= since && report.heldAddresses.contains(address)
         } ?? false
@@ -142,29 +143,29 @@ final class ConnectionImporter: Sendable {
 
     /// Drops connections whose addresses never arrived, and broadcasts them. The actual holder may not know them all,
     /// and must reset their clients.
-    private func drop(_ late: [ConnectionRecord.Flow]) {
-        if late.isEmpty { return }
-        Log.warning("vip: dropped \(late.count) open connections that arrived without their virtual addresses")
-        tally.lost(late.count)
-        for records in ConnectionRecordBatch.notes(of: late) {
-            host.send(.abandoned(records.encoded()), to: host.view?.connected ?? [])
+    private func drop(_ expired: [ConnectionRecord.Flow]) {
+        if expired.isEmpty { return }
+        Log.warning("vip: dropped \(expired.count) open connections that arrived without their virtual addresses")
+        stats.addLost(expired.count)
+        for records in ConnectionRecordBatch.batches(of: expired) {
+            host.send(.abandoned(records.encoded()), to: host.view?.connectedPeers ?? [])
         }
     }
 
     /// Resumes the connections that this node's killed gateway process left behind.
-    private func goOn(with connections: [MigratedConnection]) {
-        host.takeIn(connections)
-        tally.movedHere(connections.count)
+    private func resume(with connections: [MigratedConnection]) {
+        host.adopt(connections)
+        stats.addMovedHere(connections.count)
         Log.info("vip: recovered \(connections.count) open connections of the killed gateway process")
     }
 
     /// Takes the sockets out of TCP_REPAIR mode and passes them to the workers. Returns how many were resumed.
     @discardableResult
-    private func goOn(with sockets: [TCPRepairSocket]) -> Int {
+    private func resume(with sockets: [TCPRepairSocket]) -> Int {
         let connections = sockets.compactMap { try? MigratedConnection(resuming: $0) }
-        host.takeIn(connections)
-        tally.movedHere(connections.count)
-        tally.lost(sockets.count - connections.count)
+        host.adopt(connections)
+        stats.addMovedHere(connections.count)
+        stats.addLost(sockets.count - connections.count)
         return connections.count
     }
 }

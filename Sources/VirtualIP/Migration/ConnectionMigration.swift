@@ -15,14 +15,14 @@ package final class ConnectionMigration: Sendable {
     ///   - interface: The interface that carries the virtual addresses.
     ///   - sharing: Nil if connections should not survive a machine failure.
     package init(
-        on interface: String, _ host: any MigrationHost, sharing: ConnectionRecordPublisher?, mute: ResetFilter?,
+        on interface: String, _ host: any MigrationHost, sharing: ConnectionRecordPublisher?, resetFilter: ResetFilter?,
         moves: MigrationStats, rebuilds: RebuildStats
     ) throws(SystemError) {
         recovery = try sharing.map { sharing throws(SystemError) in
-            ConnectionRecovery(host, sharing, try ConnectionRebuilder(host, mute: mute, tally: rebuilds))
+            ConnectionRecovery(host, sharing, try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds))
         }
-        exporter = ConnectionExporter(host, tally: moves, rebuilder: recovery?.rebuilder)
-        importer = try ConnectionImporter(on: interface, host, tally: moves, rebuilder: recovery?.rebuilder)
+        exporter = ConnectionExporter(host, stats: moves, rebuilder: recovery?.rebuilder)
+        importer = try ConnectionImporter(on: interface, host, stats: moves, rebuilder: recovery?.rebuilder)
     }
 
     package func stop() {
@@ -37,12 +37,13 @@ package final class ConnectionMigration: Sendable {
     /// Updates connection sharing and rebuilding. Call it at the end of each consensus turn.
     package func turn(_ turn: HostTurnContext, held: [IPAddress]) { recovery?.turn(turn, held: held) }
 
-    package func received(_ note: MigrationMessage, from node: NodeID) {
-        switch note {
+    package func received(_ message: MigrationMessage, from node: NodeID) {
+        switch message {
         case .offer(let offer):
             importer.offered(offer, by: node)
             recovery?.rebuilder.moved(offer, by: node)
-        case .taken(let move, let count): exporter.answered(move: move, by: node, taken: count)
+        case .acknowledgement(let move, let count):
+            exporter.handleAcknowledgement(move: move, by: node, restoredCount: count)
         case .withdrawn(let move): importer.withdrawn(move: move, by: node)
         case .shared(let records): recovery?.rebuilder.shared(records, by: node)
         case .abandoned(let records): recovery?.rebuilder.abandoned(records, by: node)
@@ -52,10 +53,12 @@ package final class ConnectionMigration: Sendable {
     // MARK: Called on the notice listener's thread
 
     /// Handles a notice that the gateway that held the addresses was killed and that its guard has the connections.
-    package func orphaned(_ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress) {
+    package func orphaned(
+        _ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress
+    ) {
         recovery?.rebuilder.orphaned(by: notice.node)
         importer.orphaned(notice, key: key, by: sender)
     }
 
-    package func received(_ note: OrphanMessage) { importer.received(note) }
+    package func received(_ message: OrphanMessage) { importer.received(message) }
 }

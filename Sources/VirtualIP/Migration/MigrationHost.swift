@@ -6,10 +6,10 @@ package protocol MigrationHost: Sendable {
     /// The current view of the cluster, or nil before the first consensus turn.
     var view: MigrationView? { get }
 
-    func send(_ note: MigrationMessage, to nodes: [NodeID])
+    func send(_ message: MigrationMessage, to nodes: [NodeID])
 
     /// Hands the connections to the workers, which continue to serve them.
-    func takeIn(_ connections: [MigratedConnection])
+    func adopt(_ connections: [MigratedConnection])
 
     /// Makes the workers drop their connections to `addresses` without sending a FIN or RST.
     func abandon(_ addresses: Set<IPAddress>)
@@ -21,17 +21,18 @@ package struct MigrationView: Sendable {
 
     var raft: RaftCoreStatus
     var loans: AddressLoanTable
-    var connected: [NodeID]
+    var connectedPeers: [NodeID]
     var heldAddresses: [IPAddress]
     /// The held addresses that each other node last reported, with the time of the report.
     var reports: [NodeID: Report]
 
     package init(
-        raft: RaftCoreStatus, loans: AddressLoanTable, connected: [NodeID], heldAddresses: [IPAddress], reports: [NodeID: Report]
+        raft: RaftCoreStatus, loans: AddressLoanTable, connectedPeers: [NodeID], heldAddresses: [IPAddress],
+        reports: [NodeID: Report]
     ) {
         self.raft = raft
         self.loans = loans
-        self.connected = connected
+        self.connectedPeers = connectedPeers
         self.heldAddresses = heldAddresses
         self.reports = reports
     }

@@ -26,17 +26,17 @@ package struct MovedConnectionCounts: Codable, Hashable, Sendable {
 package final class MigrationStats: Sendable {
     private let away = Atomic<UInt64>(0)
     private let here = Atomic<UInt64>(0)
-    private let ended = Atomic<UInt64>(0)
+    private let lost = Atomic<UInt64>(0)
 
     package init() {}
 
-    package func movedAway(_ count: Int) { away.add(UInt64(count), ordering: .relaxed) }
-    package func movedHere(_ count: Int) { here.add(UInt64(count), ordering: .relaxed) }
-    package func lost(_ count: Int) { ended.add(UInt64(count), ordering: .relaxed) }
+    package func addMovedAway(_ count: Int) { away.add(UInt64(count), ordering: .relaxed) }
+    package func addMovedHere(_ count: Int) { here.add(UInt64(count), ordering: .relaxed) }
+    package func addLost(_ count: Int) { lost.add(UInt64(count), ordering: .relaxed) }
 
     package func add(to moved: inout MovedConnectionCounts) {
         moved.away += away.load(ordering: .relaxed)
         moved.here += here.load(ordering: .relaxed)
-        moved.lost += ended.load(ordering: .relaxed)
+        moved.lost += lost.load(ordering: .relaxed)
     }
 }

@@ -9,7 +9,7 @@ extension TCPConnectionImage: BinaryCodable {
         writer.write(options)
         writer.write(windows.sendWL1)
         writer.write(windows.send)
-        writer.write(windows.largest)
+        writer.write(windows.maxWindow)
         writer.write(windows.receive)
         writer.write(windows.receiveUpdatedAt)
         writer.write(sendSequence)
@@ -22,20 +22,20 @@ extension TCPConnectionImage: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let (local, peer): (SocketAddress, SocketAddress) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
-            throw .invalid(what: "pair of addresses", offset: reader.offset)
+            throw .invalid(label: "pair of addresses", offset: reader.offset)
         }
         let options = try reader.read(Options.self)
         let windows = Windows(
-            sendWL1: try reader.read(), send: try reader.read(), largest: try reader.read(),
+            sendWL1: try reader.read(), send: try reader.read(), maxWindow: try reader.read(),
             receive: try reader.read(), receiveUpdatedAt: try reader.read())
         let (sendSequence, receiveSequence) = (try reader.read(UInt32.self), try reader.read(UInt32.self))
         let unsentCount = Int(try reader.read(UInt32.self))
-        let unacknowledged = try reader.readBytes("unacknowledged bytes", limit: Self.queueLimit)
-        guard unsentCount <= unacknowledged.count else { throw .invalid(what: "unsent count", offset: reader.offset) }
+        let unacknowledged = try reader.readBytes("unacknowledged bytes", limit: Self.maxQueueBytes)
+        guard unsentCount <= unacknowledged.count else { throw .invalid(label: "unsent count", offset: reader.offset) }
         self.init(
             local: local, peer: peer, options: options, windows: windows, sendSequence: sendSequence,
             unacknowledged: unacknowledged, unsentCount: unsentCount, receiveSequence: receiveSequence,
-            unread: try reader.readBytes("unread bytes", limit: Self.queueLimit))
+            unread: try reader.readBytes("unread bytes", limit: Self.maxQueueBytes))
     }
 }
 
@@ -62,7 +62,7 @@ extension TCPConnectionImage.Options: BinaryCodable {
         let segment = try reader.read(UInt32.self)
         let scales = TCPConnectionImage.WindowScales(sending: try reader.read(), receiving: try reader.read())
         guard scales.sending <= 14, scales.receiving <= 14 else {
-            throw .invalid(what: "window scale", offset: reader.offset)
+            throw .invalid(label: "window scale", offset: reader.offset)
         }
         let timestamp = try reader.read(UInt32.self)
         self.init(

@@ -7,60 +7,60 @@ import Posix
 package struct AddressConflictDetector: Sendable {
     package typealias MACAddress = [UInt8]
 
-    package static let firstPause = Nanoseconds.milliseconds(200)
+    package static let initialDelay = Nanoseconds.milliseconds(200)
     /// The delay between a first reply and the probe that confirms the conflict.
-    package static let doubtPause = Nanoseconds.milliseconds(500)
-    package static let longPause = Nanoseconds.seconds(10)
+    package static let confirmationDelay = Nanoseconds.milliseconds(500)
+    package static let probeInterval = Nanoseconds.seconds(10)
     /// A conflict is cleared after this many consecutive probes without a reply.
-    private static let silences = 3
+    private static let maxUnansweredProbes = 3
 
     private struct ProbeState: Equatable, Sendable {
-        var nextQuestion: Instant
+        var nextProbeAt: Instant
         var unanswered = 0
         var suspect: MACAddress?
         var suspectedAt = Instant.zero
-        var isCertain = false
+        var isConfirmed = false
     }
 
-    private var watches: [IPAddress: ProbeState] = [:]
+    private var states: [IPAddress: ProbeState] = [:]
 
     package init() {}
 
-    package mutating func hold(_ addresses: Set<IPAddress>, at now: Instant) {
-        watches = watches.filter { addresses.contains($0.key) }
-        for address in addresses where watches[address] == nil {
-            watches[address] = ProbeState(nextQuestion: now + Self.firstPause)
+    package mutating func setHeld(_ addresses: Set<IPAddress>, at now: Instant) {
+        states = states.filter { addresses.contains($0.key) }
+        for address in addresses where states[address] == nil {
+            states[address] = ProbeState(nextProbeAt: now + Self.initialDelay)
         }
     }
 
-    package var nextDeadline: Instant { watches.values.map(\.nextQuestion).min() ?? .distantFuture }
+    package var nextDeadline: Instant { states.values.map(\.nextProbeAt).min() ?? .distantFuture }
 
     /// Returns the addresses to probe now, and schedules their next probes.
-    package mutating func questions(at now: Instant) -> [IPAddress] {
-        let due = watches.filter { now >= $0.value.nextQuestion }.keys
-        for address in due { Self.ask(&watches[address]!, at: now) }
+    package mutating func dueProbes(at now: Instant) -> [IPAddress] {
+        let due = states.filter { now >= $0.value.nextProbeAt }.keys
+        for address in due { Self.recordProbe(&states[address]!, at: now) }
         return due.sorted { ($0.high, $0.low) < ($1.high, $1.low) }
     }
 
-    private static func ask(_ watch: inout ProbeState, at now: Instant) {
-        watch.unanswered += 1
-        if watch.unanswered > silences { (watch.suspect, watch.isCertain) = (nil, false) }
-        watch.nextQuestion = now + (watch.suspect == nil || watch.isCertain ? longPause : doubtPause)
+    private static func recordProbe(_ state: inout ProbeState, at now: Instant) {
+        state.unanswered += 1
+        if state.unanswered > maxUnansweredProbes { (state.suspect, state.isConfirmed) = (nil, false) }
+        state.nextProbeAt = now + (state.suspect == nil || state.isConfirmed ? probeInterval : confirmationDelay)
     }
 
     /// Records that the machine with the MAC address `mac` claims to have `address`.
-    package mutating func heard(_ address: IPAddress, from hardware: MACAddress, at now: Instant) {
-        guard var watch = watches[address] else { return }
-        watch.unanswered = 0
-        if watch.suspect != hardware {
-            (watch.suspect, watch.suspectedAt, watch.isCertain) = (hardware, now, false)
-            watch.nextQuestion = min(watch.nextQuestion, now + Self.doubtPause)
-        } else if now - watch.suspectedAt >= Self.doubtPause {
-            watch.isCertain = true
+    package mutating func handleReply(_ address: IPAddress, from mac: MACAddress, at now: Instant) {
+        guard var state = states[address] else { return }
+        state.unanswered = 0
+        if state.suspect != mac {
+            (state.suspect, state.suspectedAt, state.isConfirmed) = (mac, now, false)
+            state.nextProbeAt = min(state.nextProbeAt, now + Self.confirmationDelay)
+        } else if now - state.suspectedAt >= Self.confirmationDelay {
+            state.isConfirmed = true
         }
-        watches[address] = watch
+        states[address] = state
     }
 
     /// The MAC address of the other machine for each address with a confirmed conflict.
-    package var found: [IPAddress: MACAddress] { watches.compactMapValues { $0.isCertain ? $0.suspect : nil } }
+    package var conflicts: [IPAddress: MACAddress] { states.compactMapValues { $0.isConfirmed ? $0.suspect : nil } }
 }

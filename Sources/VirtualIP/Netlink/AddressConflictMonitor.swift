@@ -7,38 +7,38 @@ import Synchronization
 /// from a dedicated thread.
 package final class AddressConflictMonitor: Sendable {
     private struct State {
-        var holders = AddressConflictDetector()
+        var detector = AddressConflictDetector()
         var isStopping = false
     }
 
-    private let link: PacketSocket
+    private let packetSocket: PacketSocket
     /// The raw socket that receives neighbour advertisements, or nil if the kernel has no IPv6.
-    private let advertisements: Int32?
+    private let icmpv6Socket: Int32?
     private let state = Mutex(State())
     private let wake: WakeEvent
     private let onChange: @Sendable () -> Void
 
     /// Starts the monitor, which needs CAP_NET_RAW. `onChange` is called on its thread when `conflicts` changes.
     package init(interface: UInt32, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
-        link = try PacketSocket(interface: interface)
-        advertisements = Self.advertisements(on: interface)?.take()
+        packetSocket = try PacketSocket(interface: interface)
+        icmpv6Socket = Self.openICMPv6Socket(on: interface)?.take()
         wake = try WakeEvent()
         self.onChange = onChange
-        try link.hear(ETH_P_ARP)
+        try packetSocket.startCapture(ETH_P_ARP)
         try Thread(name: "neighbours", stackBytes: 256 << 10) { [self] in run() }.detach()
     }
 
     deinit {
-        if let advertisements { close(advertisements) }
+        if let icmpv6Socket { close(icmpv6Socket) }
     }
 
-    package func hold(_ addresses: Set<IPAddress>) {
-        state.withLock { $0.holders.hold(addresses, at: .now()) }
+    package func setHeld(_ addresses: Set<IPAddress>) {
+        state.withLock { $0.detector.setHeld(addresses, at: .now()) }
         wake.signal()
     }
 
     /// The MAC address of the other machine for each address with a confirmed conflict.
-    package var found: [IPAddress: AddressConflictDetector.MACAddress] { state.withLock { $0.holders.found } }
+    package var conflicts: [IPAddress: AddressConflictDetector.MACAddress] { state.withLock { $0.detector.conflicts } }
 
     /// Tells the thread to exit, without waiting for it.
     package func stop() {
@@ -49,46 +49,46 @@ package final class AddressConflictMonitor: Sendable {
     private func run() {
         var buffer = [UInt8](repeating: 0, count: 2048)
         while true {
-            let (isStopping, deadline) = state.withLock { ($0.isStopping, $0.holders.nextDeadline) }
+            let (isStopping, deadline) = state.withLock { ($0.isStopping, $0.detector.nextDeadline) }
             if isStopping { return }
-            let left = deadline == .distantFuture ? -1 : Int32((deadline - .now()).milliseconds.rounded(.up))
-            var waiting = [link.raw, advertisements ?? -1, wake.raw].map {
+            let timeout = deadline == .distantFuture ? -1 : Int32((deadline - .now()).milliseconds.rounded(.up))
+            var polls = [packetSocket.raw, icmpv6Socket ?? -1, wake.raw].map {
                 pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
             }
-            _ = poll(&waiting, nfds_t(waiting.count), left)
+            _ = poll(&polls, nfds_t(polls.count), timeout)
             wake.clear()
-            let before = found
-            while let (bytes, _, sender) = link.receive(into: &buffer) {
-                if let address = NeighbourPacket.arpSender(bytes) { note(address, sender) }
+            let before = conflicts
+            while let (bytes, _, sender) = packetSocket.receive(into: &buffer) {
+                if let address = NeighbourPacket.arpSender(bytes) { handleReply(address, sender) }
             }
-            while let (address, sender) = nextAdvertisement(&buffer) { note(address, sender) }
-            for address in state.withLock({ $0.holders.questions(at: .now()) }) { ask(for: address) }
-            if found != before { onChange() }
+            while let (address, sender) = nextAdvertisement(&buffer) { handleReply(address, sender) }
+            for address in state.withLock({ $0.detector.dueProbes(at: .now()) }) { sendProbe(for: address) }
+            if conflicts != before { onChange() }
         }
     }
 
-    private func note(_ address: IPAddress, _ sender: AddressConflictDetector.MACAddress) {
+    private func handleReply(_ address: IPAddress, _ sender: AddressConflictDetector.MACAddress) {
         // A machine with two interfaces on the same link answers its own probes, which is not a conflict.
-        guard !Self.isOfThisMachine(sender) else { return }
-        state.withLock { $0.holders.heard(address, from: sender, at: .now()) }
+        guard !Self.isLocalMAC(sender) else { return }
+        state.withLock { $0.detector.handleReply(address, from: sender, at: .now()) }
     }
 
     /// Sends a probe for `address`. Errors are ignored, because the probe is repeated later.
-    private func ask(for address: IPAddress) {
-        let hardware = link.hardware
-        guard !hardware.isEmpty else { return }
+    private func sendProbe(for address: IPAddress) {
+        let mac = packetSocket.macAddress
+        guard !mac.isEmpty else { return }
         if address.isIPv4 {
-            let probe = NeighbourPacket.arpProbe(address, hardware: hardware)
-            try? link.send("a probe", probe, ETH_P_ARP, to: NeighbourPacket.broadcast)
+            let probe = NeighbourPacket.arpProbe(address, mac: mac)
+            try? packetSocket.send("a probe", probe, ETH_P_ARP, to: NeighbourPacket.broadcastMAC)
         } else {
             let probe = NeighbourPacket.neighbourProbe(address)
-            try? link.send("a probe", probe, ETH_P_IPV6, to: NeighbourPacket.solicitedNodeHardware(address))
+            try? packetSocket.send("a probe", probe, ETH_P_IPV6, to: NeighbourPacket.solicitedNodeMAC(address))
         }
     }
 
     /// Opens a raw ICMPv6 socket that receives only neighbour advertisements. A packet socket would also receive all
     /// client traffic.
-    private static func advertisements(on interface: UInt32) -> FileDescriptor? {
+    private static func openICMPv6Socket(on interface: UInt32) -> FileDescriptor? {
         let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(AF_INET6, type, Int32(IPPROTO_ICMPV6))
         guard raw >= 0 else { return nil }
@@ -105,7 +105,7 @@ package final class AddressConflictMonitor: Sendable {
     }
 
     private func nextAdvertisement(_ buffer: inout [UInt8]) -> (IPAddress, AddressConflictDetector.MACAddress)? {
-        guard let raw = advertisements else { return nil }
+        guard let raw = icmpv6Socket else { return nil }
         while true {
             let count = retryingOnInterrupt { recv(raw, &buffer, buffer.count, 0) }
             if count < 0 { return nil }
@@ -113,7 +113,7 @@ package final class AddressConflictMonitor: Sendable {
         }
     }
 
-    private static func isOfThisMachine(_ hardware: AddressConflictDetector.MACAddress) -> Bool {
+    private static func isLocalMAC(_ mac: AddressConflictDetector.MACAddress) -> Bool {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&first) == 0 else { return false }
         defer { freeifaddrs(first) }
@@ -121,8 +121,8 @@ package final class AddressConflictMonitor: Sendable {
         while let entry = next?.pointee {
             next = entry.ifa_next
             guard let address = entry.ifa_addr, Int32(address.pointee.sa_family) == AF_PACKET else { continue }
-            let own = UnsafeRawPointer(address).loadUnaligned(as: sockaddr_ll.self)
-            if PacketSocket.hardware(of: own) == hardware { return true }
+            let linkAddress = UnsafeRawPointer(address).loadUnaligned(as: sockaddr_ll.self)
+            if PacketSocket.macAddress(of: linkAddress) == mac { return true }
         }
         return false
     }

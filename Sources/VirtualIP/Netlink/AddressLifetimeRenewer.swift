@@ -18,31 +18,31 @@ final class AddressLifetimeRenewer: Sendable {
     private let interface: UInt32
     private let state: Mutex<State>
     private let lost = Mutex<Set<IPAddress>>([])
-    private let due: WakeEvent
+    private let renewalDue: WakeEvent
     private let isStopping = Atomic(false)
     private let thread = Mutex<Thread?>(nil)
 
     init(interface: UInt32, _ netlink: consuming NetlinkSocket) throws(SystemError) {
         self.interface = interface
         state = Mutex(State(netlink: netlink))
-        due = try WakeEvent()
+        renewalDue = try WakeEvent()
         let started = try Thread(name: "lifetimes", stackBytes: 256 << 10) { [self] in renewWhenDue() }
         thread.withLock { $0 = started }
     }
 
     func stop() {
-        tellToEnd()
+        requestStop()
         thread.withLock { $0.take() }?.join()
     }
 
-    func endSoon() {
-        tellToEnd()
+    func stopWithoutWaiting() {
+        requestStop()
         thread.withLock { $0.take() }?.detach()
     }
 
-    private func tellToEnd() {
+    private func requestStop() {
         isStopping.store(true, ordering: .releasing)
-        due.signal()
+        renewalDue.signal()
     }
 
     func add(_ address: IPAddress) throws(SystemError) {
@@ -62,7 +62,7 @@ final class AddressLifetimeRenewer: Sendable {
     }
 
     /// Asks the thread to renew all addresses, without blocking.
-    func renew() { due.signal() }
+    func renew() { renewalDue.signal() }
 
     /// Returns the addresses whose renewal has failed since the last call.
     func takeLost() -> Set<IPAddress> {
@@ -74,10 +74,10 @@ final class AddressLifetimeRenewer: Sendable {
 
     private func renewWhenDue() {
         while true {
-            var waiting = pollfd(fd: due.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&waiting, 1, -1)
+            var pollEntry = pollfd(fd: renewalDue.raw, events: Int16(POLLIN), revents: 0)
+            _ = poll(&pollEntry, 1, -1)
             if isStopping.load(ordering: .acquiring) { return }
-            due.clear()
+            renewalDue.clear()
             for address in state.withLock({ $0.held }) { renew(address) }
         }
     }

@@ -16,28 +16,28 @@ package struct InterfaceAddress: Equatable, Sendable {
     }
 
     /// Whether the prefix length is /32 or /128, as it is for virtual addresses.
-    private var isSingle: Bool { prefixLength == (address.isIPv4 ? 32 : 128) }
+    private var hasFullPrefix: Bool { prefixLength == (address.isIPv4 ? 32 : 128) }
 
     /// Whether a gwnode guard added the address, judging by its full-length prefix and short lifetime.
-    var isHeld: Bool {
-        isSingle && secondsLeft.map { $0 <= AddressLifetimeRenewer.lifetimeSeconds } ?? false
+    var isVirtual: Bool {
+        hasFullPrefix && secondsLeft.map { $0 <= AddressLifetimeRenewer.lifetimeSeconds } ?? false
     }
 
     private var isLinkLocal: Bool { !address.isIPv4 && address.high >> 54 == 0xfe80 >> 6 }
 
     /// Returns whether the address is the machine's own. Some clouds assign a permanent /32 or /128, which is then the
     /// only address of its family on the interface. Next to other addresses, it is a leftover of some virtual IP tool.
-    fileprivate func isOwn(among all: some Sequence<InterfaceAddress>) -> Bool {
-        if isHeld { return false }
-        if !isSingle || secondsLeft != nil { return true }
+    fileprivate func isHostAddress(among all: some Sequence<InterfaceAddress>) -> Bool {
+        if isVirtual { return false }
+        if !hasFullPrefix || secondsLeft != nil { return true }
         return !all.contains { other in
             other.interface == interface && other.address.isIPv4 == address.isIPv4 && other.address != address
-                && !other.isHeld && !other.isLinkLocal
+                && !other.isVirtual && !other.isLinkLocal
         }
     }
 }
 
 extension Sequence<InterfaceAddress> {
     /// The machine's own addresses, as opposed to virtual ones.
-    package var machineOwn: Set<IPAddress> { Set(lazy.filter { $0.isOwn(among: self) }.map(\.address)) }
+    package var hostAddresses: Set<IPAddress> { Set(lazy.filter { $0.isHostAddress(among: self) }.map(\.address)) }
 }

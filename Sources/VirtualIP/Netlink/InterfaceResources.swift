@@ -6,45 +6,45 @@ final class InterfaceResources {
     let interface: UInt32
     let monitor: LinkMonitor
     let addresses: AddressLifetimeRenewer
-    let announcements: AddressAnnouncer
+    let announcer: AddressAnnouncer
     let relay: PacketRelay
-    let neighbours: AddressConflictMonitor
+    let conflictMonitor: AddressConflictMonitor
 
     /// Opens the sockets and starts the threads. `onChange` is called on those threads.
     init(
         _ interface: UInt32, name: String, _ netlink: consuming NetlinkSocket, onChange: @escaping @Sendable () -> Void
     ) throws(SystemError) {
         self.interface = interface
-        announcements = try AddressAnnouncer(interface: interface)
+        announcer = try AddressAnnouncer(interface: interface)
         let monitor = try LinkMonitor(interface: interface, name: name, onChange: onChange)
         let relay: PacketRelay
-        let neighbours: AddressConflictMonitor
+        let conflictMonitor: AddressConflictMonitor
         do throws(SystemError) { relay = try PacketRelay(interface: interface) } catch {
             monitor.stop()
             throw error
         }
         do throws(SystemError) {
-            neighbours = try AddressConflictMonitor(interface: interface, onChange: onChange)
+            conflictMonitor = try AddressConflictMonitor(interface: interface, onChange: onChange)
         } catch {
             monitor.stop()
-            relay.endSoon()
+            relay.stopWithoutWaiting()
             throw error
         }
         do throws(SystemError) { addresses = try AddressLifetimeRenewer(interface: interface, netlink) } catch {
             monitor.stop()
-            relay.endSoon()
-            neighbours.stop()
+            relay.stopWithoutWaiting()
+            conflictMonitor.stop()
             throw error
         }
         self.monitor = monitor
         self.relay = relay
-        self.neighbours = neighbours
+        self.conflictMonitor = conflictMonitor
     }
 
     /// Stops all threads, and waits for those that monitor the link and renew addresses.
     func stop() {
         monitor.stop()
-        neighbours.stop()
+        conflictMonitor.stop()
         relay.stop()
         addresses.stop()
     }
@@ -52,8 +52,8 @@ final class InterfaceResources {
     /// Stops all threads without waiting for pending address changes. Use this when the interface has been deleted.
     func abandon() {
         monitor.stop()
-        neighbours.stop()
-        relay.endSoon()
-        addresses.endSoon()
+        conflictMonitor.stop()
+        relay.stopWithoutWaiting()
+        addresses.stopWithoutWaiting()
     }
 }

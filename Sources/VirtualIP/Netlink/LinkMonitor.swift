@@ -16,7 +16,7 @@ package final class LinkMonitor: Sendable {
         let replacement = Atomic<UInt32>(0)
         let hasCarrier: Atomic<Bool>
         let removals = Atomic<UInt64>(0)
-        let arrivals = Atomic<UInt64>(0)
+        let additions = Atomic<UInt64>(0)
         let stop: WakeEvent
         let onChange: @Sendable () -> Void
 
@@ -30,38 +30,38 @@ package final class LinkMonitor: Sendable {
             stop = try WakeEvent()
         }
 
-        func note(_ event: NetlinkEvent) {
+        func handle(_ event: NetlinkEvent) {
             switch event {
             case .link(interface, let isUp):
                 if hasCarrier.exchange(isUp, ordering: .acquiringAndReleasing) != isUp { onChange() }
             case .addressRemoved(_, interface):
                 removals.add(1, ordering: .acquiringAndReleasing)
                 onChange()
-            case .link: lookForReplacement()
+            case .link: checkForReplacement()
             case .address(let address):
-                if address.isHeld { return }
-                arrivals.add(1, ordering: .acquiringAndReleasing)
+                if address.isVirtual { return }
+                additions.add(1, ordering: .acquiringAndReleasing)
                 onChange()
-            case .addressRemoved, .acknowledgement, .endOfList, .other: break
+            case .addressRemoved, .acknowledgement, .dumpDone, .other: break
             }
         }
 
         /// Checks whether the name now refers to another index. Only the name counts, because unrelated links come and
         /// go on container hosts.
-        func lookForReplacement() {
+        func checkForReplacement() {
             let index = if_nametoindex(name)
             guard index != 0, index != interface else { return }
             if replacement.exchange(index, ordering: .acquiringAndReleasing) != index { onChange() }
         }
 
         /// Handles a netlink receive buffer overrun. Events were lost, so anything may have changed.
-        func noteOverrun() {
+        func handleOverrun() {
             if var socket = try? NetlinkSocket(), let isUp = try? socket.isUp(interface: interface) {
-                note(.link(interface: interface, isUp: isUp))
+                handle(.link(interface: interface, isUp: isUp))
             }
-            lookForReplacement()
+            checkForReplacement()
             removals.add(1, ordering: .acquiringAndReleasing)
-            arrivals.add(1, ordering: .acquiringAndReleasing)
+            additions.add(1, ordering: .acquiringAndReleasing)
             onChange()
         }
     }
@@ -75,7 +75,7 @@ package final class LinkMonitor: Sendable {
             interface, name: name, hasCarrier: query.isUp(interface: interface), onChange: onChange)
         self.shared = shared
         // The interface may have been recreated before the socket subscribed to link events.
-        shared.lookForReplacement()
+        shared.checkForReplacement()
         thread = try Thread(name: "link", stackBytes: 256 << 10) { Self.watch(NetlinkSocket(owning: socket), shared) }
     }
 
@@ -91,7 +91,7 @@ package final class LinkMonitor: Sendable {
     package var removals: UInt64 { shared.removals.load(ordering: .acquiring) }
 
     /// Counts the addresses added to any interface, except for virtual addresses that a node holds.
-    package var arrivals: UInt64 { shared.arrivals.load(ordering: .acquiring) }
+    package var additions: UInt64 { shared.additions.load(ordering: .acquiring) }
 
     package func stop() {
         shared.stop.signal()
@@ -108,9 +108,9 @@ package final class LinkMonitor: Sendable {
             if polls[1].revents != 0 { return }
             guard polls[0].revents != 0 else { continue }
             do throws(SystemError) {
-                for event in try socket.receive("watch the interface") { shared.note(event) }
+                for event in try socket.receive("watch the interface") { shared.handle(event) }
             } catch {
-                if error.code == ENOBUFS { shared.noteOverrun() }
+                if error.code == ENOBUFS { shared.handleOverrun() }
             }
         }
     }

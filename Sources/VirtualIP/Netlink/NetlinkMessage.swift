@@ -24,14 +24,14 @@ package enum NetlinkRequest {
 
     /// Encodes a request for all addresses of the machine. The kernel responds with RTM_NEWADDR messages and
     /// NLMSG_DONE.
-    package static func listAddresses(sequence: UInt32) -> [UInt8] {
+    package static func dumpAddresses(sequence: UInt32) -> [UInt8] {
         var message = NetlinkMessageBuilder(type: Int32(RTM_GETADDR), flags: NLM_F_REQUEST | NLM_F_DUMP, sequence)
         message.append(ifaddrmsg())
         return message.finished()
     }
 
     /// Encodes RTM_GETLINK for one interface. The kernel responds with RTM_NEWLINK.
-    package static func link(interface: UInt32, sequence: UInt32) -> [UInt8] {
+    package static func getLink(interface: UInt32, sequence: UInt32) -> [UInt8] {
         var message = NetlinkMessageBuilder(type: Int32(RTM_GETLINK), flags: NLM_F_REQUEST, sequence)
         var body = ifinfomsg()
         body.ifi_index = Int32(interface)
@@ -57,7 +57,7 @@ package enum NetlinkRequest {
 package enum NetlinkEvent: Equatable, Sendable {
     /// The result of a request. `code` is 0 on success, otherwise an errno.
     case acknowledgement(sequence: UInt32, code: Int32)
-    case endOfList(sequence: UInt32)
+    case dumpDone(sequence: UInt32)
     case address(InterfaceAddress)
     case addressRemoved(IPAddress, interface: UInt32)
     case link(interface: UInt32, isUp: Bool)
@@ -66,13 +66,13 @@ package enum NetlinkEvent: Equatable, Sendable {
     /// Parses all messages in one datagram, and stops at the first one whose length is invalid.
     package static func parse(_ bytes: UnsafeRawBufferPointer) -> [NetlinkEvent] {
         var events: [NetlinkEvent] = []
-        var rest = bytes[...]
-        while let header = rest.read(nlmsghdr.self), let length = Int(exactly: header.nlmsg_len),
-            length >= MemoryLayout<nlmsghdr>.size, length <= rest.count
+        var remaining = bytes[...]
+        while let header = remaining.read(nlmsghdr.self), let length = Int(exactly: header.nlmsg_len),
+            length >= MemoryLayout<nlmsghdr>.size, length <= remaining.count
         {
-            let body = rest.prefix(length).dropFirst(MemoryLayout<nlmsghdr>.size)
+            let body = remaining.prefix(length).dropFirst(MemoryLayout<nlmsghdr>.size)
             events.append(parse(header, body))
-            rest = rest.dropFirst(netlinkAligned(length))
+            remaining = remaining.dropFirst(netlinkAligned(length))
         }
         return events
     }
@@ -83,7 +83,7 @@ package enum NetlinkEvent: Equatable, Sendable {
             guard let code = body.read(Int32.self), code <= 0, code > Int32.min else { return .other }
             return .acknowledgement(sequence: header.nlmsg_seq, code: -code)
         case NLMSG_DONE:
-            return .endOfList(sequence: header.nlmsg_seq)
+            return .dumpDone(sequence: header.nlmsg_seq)
         case Int32(RTM_NEWADDR):
             return parseAddress(body).map { .address($0) } ?? .other
         case Int32(RTM_DELADDR):
@@ -107,17 +107,17 @@ package enum NetlinkEvent: Equatable, Sendable {
         guard let message = body.read(ifaddrmsg.self) else { return nil }
         var found: IPAddress?
         var secondsLeft: UInt32?
-        var rest = body.dropFirst(MemoryLayout<ifaddrmsg>.size)
-        while let attribute = rest.read(rtattr.self), Int(attribute.rta_len) >= MemoryLayout<rtattr>.size,
-            Int(attribute.rta_len) <= rest.count
+        var remaining = body.dropFirst(MemoryLayout<ifaddrmsg>.size)
+        while let attribute = remaining.read(rtattr.self), Int(attribute.rta_len) >= MemoryLayout<rtattr>.size,
+            Int(attribute.rta_len) <= remaining.count
         {
-            let value = rest.prefix(Int(attribute.rta_len)).dropFirst(MemoryLayout<rtattr>.size)
+            let value = remaining.prefix(Int(attribute.rta_len)).dropFirst(MemoryLayout<rtattr>.size)
             if attribute.rta_type == IFA_LOCAL || (attribute.rta_type == IFA_ADDRESS && found == nil) {
                 found = IPAddress(networkBytes: value) ?? found
             } else if attribute.rta_type == IFA_CACHEINFO, let lifetimes = value.read(ifa_cacheinfo.self) {
                 secondsLeft = lifetimes.ifa_valid == .max ? nil : lifetimes.ifa_valid
             }
-            rest = rest.dropFirst(netlinkAligned(Int(attribute.rta_len)))
+            remaining = remaining.dropFirst(netlinkAligned(Int(attribute.rta_len)))
         }
         return found.map {
             InterfaceAddress(

@@ -15,7 +15,7 @@ package struct NetlinkSocket: ~Copyable {
 
     /// The kernel responds to an rtnetlink request before `send` returns, so this timeout expires only if the response
     /// was lost.
-    private static let answerTimeout = timeval(tv_sec: 0, tv_usec: 20_000)
+    private static let responseTimeout = timeval(tv_sec: 0, tv_usec: 20_000)
     private static let receiveBufferBytes = 32 << 10
 
     private let descriptor: FileDescriptor
@@ -67,15 +67,15 @@ package struct NetlinkSocket: ~Copyable {
     }
 
     package mutating func addresses() throws(SystemError) -> [InterfaceAddress] {
-        try send(NetlinkRequest.listAddresses(sequence: nextSequence()), "list addresses")
+        try send(NetlinkRequest.dumpAddresses(sequence: nextSequence()), "list addresses")
         var found: [InterfaceAddress] = []
         while true {
             for event in try receive("list addresses") {
                 switch event {
                 case .address(let address): found.append(address)
-                case .endOfList(sequence): return found
+                case .dumpDone(sequence): return found
                 case .acknowledgement(sequence, let code): throw SystemError("list addresses", code: code)
-                case .acknowledgement, .endOfList, .addressRemoved, .link, .other: break
+                case .acknowledgement, .dumpDone, .addressRemoved, .link, .other: break
                 }
             }
         }
@@ -83,13 +83,13 @@ package struct NetlinkSocket: ~Copyable {
 
     /// Returns whether the interface is up and has a carrier.
     package mutating func isUp(interface: UInt32) throws(SystemError) -> Bool {
-        try send(NetlinkRequest.link(interface: interface, sequence: nextSequence()), "query the interface")
+        try send(NetlinkRequest.getLink(interface: interface, sequence: nextSequence()), "query the interface")
         while true {
             for event in try receive("query the interface") {
                 switch event {
                 case .link(interface, let isUp): return isUp
                 case .acknowledgement(sequence, let code): throw SystemError("query the interface", code: code)
-                case .acknowledgement, .endOfList, .address, .addressRemoved, .link, .other: break
+                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .other: break
                 }
             }
         }
@@ -125,7 +125,7 @@ package struct NetlinkSocket: ~Copyable {
     }
 
     private borrowing func send(_ message: [UInt8], _ operation: String) throws(SystemError) {
-        var timeout = Self.answerTimeout
+        var timeout = Self.responseTimeout
         setsockopt(descriptor.raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         let sent = message.withUnsafeBytes { bytes in
             retryingOnInterrupt { Glibc.send(descriptor.raw, bytes.baseAddress!, bytes.count, 0) }

@@ -5,7 +5,7 @@ import Posix
 /// A non-blocking AF_PACKET socket on one interface, which sends and receives packets without their link-layer header
 /// (packet(7)).
 struct PacketSocket: ~Copyable, Sendable {
-    private static let hardwareBytes = 8
+    private static let maxAddressBytes = 8
 
     private let descriptor: FileDescriptor
     private let interface: UInt32
@@ -25,18 +25,18 @@ struct PacketSocket: ~Copyable, Sendable {
 
     /// The interface's current MAC address, which bonds and bridges can change. Empty on a link that is not Ethernet
     /// and so has no neighbours.
-    var hardware: [UInt8] {
-        var own = sockaddr_ll()
+    var macAddress: [UInt8] {
+        var local = sockaddr_ll()
         var length = socklen_t(MemoryLayout<sockaddr_ll>.size)
-        let result = withUnsafeMutablePointer(to: &own) {
+        let result = withUnsafeMutablePointer(to: &local) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(raw, $0, &length) }
         }
-        let isEthernet = result == 0 && Int32(own.sll_hatype) == ARPHRD_ETHER && own.sll_halen == 6
-        return isEthernet ? Self.hardware(of: own) : []
+        let isEthernet = result == 0 && Int32(local.sll_hatype) == ARPHRD_ETHER && local.sll_halen == 6
+        return isEthernet ? Self.macAddress(of: local) : []
     }
 
     /// Starts receiving packets with the EtherType `protocolNumber`. Passing 0 stops the capture.
-    borrowing func hear(_ protocolNumber: Int32) throws(SystemError) {
+    borrowing func startCapture(_ protocolNumber: Int32) throws(SystemError) {
         try Self.bind(raw, Self.address(on: interface, protocolNumber: protocolNumber, []))
     }
 
@@ -47,7 +47,7 @@ struct PacketSocket: ~Copyable, Sendable {
 
     /// Sends a packet to the MAC address `destination`. `packetName` is used only in the error message.
     borrowing func send(
-        _ what: String, _ packet: [UInt8], _ protocolNumber: Int32, to destination: [UInt8]
+        _ packetName: String, _ packet: [UInt8], _ protocolNumber: Int32, to destination: [UInt8]
     ) throws(SystemError) {
         var address = Self.address(on: interface, protocolNumber: protocolNumber, destination)
         let sent = withUnsafePointer(to: &address) { pointer in
@@ -57,7 +57,7 @@ struct PacketSocket: ~Copyable, Sendable {
                 }
             }
         }
-        guard sent == packet.count else { throw SystemError("send", what) }
+        guard sent == packet.count else { throw SystemError("send", packetName) }
     }
 
     /// Returns the next packet with its EtherType and sender, or nil if none is pending. The bytes are empty if the
@@ -74,7 +74,7 @@ struct PacketSocket: ~Copyable, Sendable {
         }
         guard count >= 0 else { return nil }
         let bytes = count <= buffer.count ? Array(buffer[..<count]) : []
-        return (bytes, Int32(UInt16(bigEndian: address.sll_protocol)), Self.hardware(of: address))
+        return (bytes, Int32(UInt16(bigEndian: address.sll_protocol)), Self.macAddress(of: address))
     }
 
     private static func bind(_ raw: Int32, _ address: sockaddr_ll) throws(SystemError) {
@@ -95,11 +95,11 @@ struct PacketSocket: ~Copyable, Sendable {
         address.sll_protocol = UInt16(protocolNumber).bigEndian
         address.sll_ifindex = Int32(interface)
         address.sll_halen = UInt8(destination.count)
-        withUnsafeMutableBytes(of: &address.sll_addr) { $0.copyBytes(from: destination.prefix(hardwareBytes)) }
+        withUnsafeMutableBytes(of: &address.sll_addr) { $0.copyBytes(from: destination.prefix(maxAddressBytes)) }
         return address
     }
 
-    static func hardware(of address: sockaddr_ll) -> [UInt8] {
-        withUnsafeBytes(of: address.sll_addr) { Array($0.prefix(min(Int(address.sll_halen), hardwareBytes))) }
+    static func macAddress(of address: sockaddr_ll) -> [UInt8] {
+        withUnsafeBytes(of: address.sll_addr) { Array($0.prefix(min(Int(address.sll_halen), maxAddressBytes))) }
     }
 }

@@ -17,9 +17,9 @@ package struct AddressDeparture: Equatable, Sendable {
 /// thread performs it and reports when the clients have been evacuated.
 package final class AddressDepartureCoordinator: Sendable {
     private struct State {
-        var wanted = AddressDeparture()
-        var isBegun = false
-        var deserted: Set<IPAddress> = []
+        var requested = AddressDeparture()
+        var isInProgress = false
+        var evacuated: Set<IPAddress> = []
         /// The evacuated addresses that have stayed on this machine without interruption since their evacuation.
         var remaining: Set<IPAddress> = []
     }
@@ -29,44 +29,45 @@ package final class AddressDepartureCoordinator: Sendable {
     package init() {}
 
     /// The addresses whose clients have been migrated, or were told to reconnect and had time to do so.
-    package var deserted: Set<IPAddress> { state.withLock { $0.deserted } }
+    package var evacuated: Set<IPAddress> { state.withLock { $0.evacuated } }
 
     /// Whether every evacuated address has left this machine at some point, even if it has since come back.
     package var haveLeft: Bool { state.withLock { $0.remaining.isEmpty } }
 
     /// Updates the requested move. Call it on every turn, so that even a brief absence of an address is noticed.
     /// Returns true if the mover has a move to start.
-    package func want(_ departure: AddressDeparture, held: [IPAddress]) -> Bool {
+    package func request(_ departure: AddressDeparture, held: [IPAddress]) -> Bool {
         state.withLock { state in
-            state.wanted = departure
+            state.requested = departure
             state.remaining.formIntersection(held)
-            return !departure.addresses.isEmpty && !state.isBegun
+            return !departure.addresses.isEmpty && !state.isInProgress
         }
     }
 
     /// Starts the requested move. Returns nil if none is requested or one is already in progress.
-    package func begin() -> AddressDeparture? {
+    package func start() -> AddressDeparture? {
         state.withLock { state in
-            guard !state.wanted.addresses.isEmpty, !state.isBegun else { return nil }
-            state.isBegun = true
-            return state.wanted
+            guard !state.requested.addresses.isEmpty, !state.isInProgress else { return nil }
+            state.isInProgress = true
+            return state.requested
         }
     }
 
-    package func isWanted(_ departure: AddressDeparture) -> Bool {
+    package func isStillRequested(_ departure: AddressDeparture) -> Bool {
         state.withLock { state in
-            state.wanted.nextHolder == departure.nextHolder && departure.addresses.isSubset(of: state.wanted.addresses)
+            state.requested.nextHolder == departure.nextHolder
+                && departure.addresses.isSubset(of: state.requested.addresses)
         }
     }
 
-    package func note(deserted addresses: Set<IPAddress>) {
-        state.withLock { ($0.deserted, $0.remaining) = (addresses, addresses) }
+    package func record(evacuated addresses: Set<IPAddress>) {
+        state.withLock { ($0.evacuated, $0.remaining) = (addresses, addresses) }
     }
 
-    package func end() {
+    package func finish() {
         state.withLock { state in
-            state.isBegun = false
-            (state.deserted, state.remaining) = ([], [])
+            state.isInProgress = false
+            (state.evacuated, state.remaining) = ([], [])
         }
     }
 }

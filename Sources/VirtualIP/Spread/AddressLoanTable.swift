@@ -24,7 +24,7 @@ package struct AddressLoan: Equatable, Sendable {
 /// The state into which an `AddressLoanChange` puts a virtual address.
 package enum DesiredLoanState: Equatable, Sendable {
     /// The address is not lent, so the leader holds it. This is the initial state.
-    case own
+    case withLeader
     case lent(NodeID)
     case recalled(NodeID)
     /// Keeps the loan and allows long grants for it.
@@ -56,25 +56,25 @@ package struct AddressLoanChange: Equatable, Sendable {
 package struct AddressLoanTable: Equatable, Sendable {
     package private(set) var all: [IPAddress: AddressLoan]
     /// The number of changes applied so far, from which loan numbers are taken.
-    package private(set) var changes: UInt64
+    package private(set) var changeCount: UInt64
 
-    package init(_ all: [IPAddress: AddressLoan] = [:], changes: UInt64 = 0) {
+    package init(_ all: [IPAddress: AddressLoan] = [:], changeCount: UInt64 = 0) {
         self.all = all
-        self.changes = changes
+        self.changeCount = changeCount
     }
 
     /// Applies the change, or returns false if another change came first. The caller must have checked that the change
     /// was appended in its own term.
     package mutating func apply(_ change: AddressLoanChange) -> Bool {
-        let former = change.from
-        guard all[change.address] == former else { return false }
-        changes += 1
+        let previous = change.from
+        guard all[change.address] == previous else { return false }
+        changeCount += 1
         switch change.to {
-        case .own: all[change.address] = nil
-        case .lent(let node): all[change.address] = AddressLoan(node, number: changes)
+        case .withLeader: all[change.address] = nil
+        case .lent(let node): all[change.address] = AddressLoan(node, number: changeCount)
         case .recalled(let node):
             all[change.address] = AddressLoan(
-                node, isRecalled: true, isLong: former?.isLong ?? false, number: changes)
+                node, isRecalled: true, isLong: previous?.isLong ?? false, number: changeCount)
         case .long: setLong(true, change.address)
         case .short: setLong(false, change.address)
         }
@@ -83,12 +83,12 @@ package struct AddressLoanTable: Equatable, Sendable {
 
     private mutating func setLong(_ isLong: Bool, _ address: IPAddress) {
         all[address]?.isLong = isLong
-        all[address]?.number = changes
+        all[address]?.number = changeCount
     }
 
     /// Returns whether `node` may hand `addresses` to the node with the status `raft`. Either `node` is the leader,
     /// which transfers leadership or lends the addresses, or it is their borrower and returns them to the leader.
-    package func pass(_ addresses: Set<IPAddress>, from node: NodeID, to raft: RaftCoreStatus) -> Bool {
+    package func permitsHandover(_ addresses: Set<IPAddress>, from node: NodeID, to raft: RaftCoreStatus) -> Bool {
         if raft.leader == node { return raft.id != node }
         return raft.role == .leader && addresses.allSatisfy { all[$0]?.node == node }
     }

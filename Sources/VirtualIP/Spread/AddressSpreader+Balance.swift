@@ -6,15 +6,15 @@ extension AddressSpreader {
     /// Moves one address at a time from the node with the most to the node with the fewest, while the cluster is
     /// stable. It is not stable right after a borrower lost an address, because the leader is still rebuilding those
     /// connections.
-    func balance(_ conditions: Conditions, _ lead: inout LeaderState, _ turn: inout Decision) {
-        noteWellBeing(conditions, &lead)
-        if let leaving = lead.leaving {
-            if !carryOn(leaving, conditions, &lead, &turn) { lead.leaving = nil }
+    func balance(_ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision) {
+        updatePeerHealth(conditions, &leaderState)
+        if let move = leaderState.pendingMove {
+            if !continueMove(move, conditions, &leaderState, &turn) { leaderState.pendingMove = nil }
             return
         }
-        let isCalm =
-            lead.ended.isEmpty && !conditions.pauses
-            && lead.lostAt.map { conditions.now >= $0 + calm } ?? true
+        let isStable =
+            leaderState.ended.isEmpty && !conditions.isUpgrading
+            && leaderState.lostAt.map { conditions.now >= $0 + stablePeriod } ?? true
             && conditions.loans.allSatisfy { address, loan in
                 !loan.isRecalled && !loan.isLong
                     && (loan.node == conditions.raft.id || conditions.raft.isGranted(address))
@@ -23,66 +23,72 @@ extension AddressSpreader {
             !loan.isRecalled && loan.node != conditions.raft.id
                 && (!conditions.isSpread || conditions.barred.contains(loan.node))
         }
-        for (address, loan) in unwanted { recall(address, loan, conditions, &lead, &turn) }
-        guard conditions.isSpread, unwanted.isEmpty, isCalm, conditions.isAble else { return }
-        let own = conditions.addresses.filter {
+        for (address, loan) in unwanted { recall(address, loan, conditions, &leaderState, &turn) }
+        guard conditions.isSpread, unwanted.isEmpty, isStable, conditions.canHold else { return }
+        let leaderAddresses = conditions.addresses.filter {
             (conditions.loans[$0]?.node ?? conditions.raft.id) == conditions.raft.id
         }
         var counts: [NodeID: Int] = [:]
         for loan in conditions.loans.values where loan.node != conditions.raft.id { counts[loan.node, default: 0] += 1 }
-        let ready = lead.wellSince.filter { conditions.now >= $0.value + self.calm(for: $0.key, lead) }.keys
-        let least = ready.min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
-        let fewest = min(least.map { counts[$0] ?? 0 } ?? own.count, own.count)
-        if let least, let address = own.last, own.count >= (counts[least] ?? 0) + 2 {
-            lead.leaving = PendingMove(address: address, to: least)
-            (turn.departing, turn.nextHolder) = ([address], least)
-        } else if let most = counts.max(by: { ($0.value, $0.key) < ($1.value, $1.key) }), most.value >= fewest + 2,
-            let (address, loan) = conditions.sortedLoans.last(where: { $0.loan.node == most.key })
+        let ready = leaderState.healthySince.filter {
+            conditions.now >= $0.value + self.requiredStablePeriod(for: $0.key, leaderState)
+        }.keys
+        let leastLoaded = ready.min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
+        let fewest = min(leastLoaded.map { counts[$0] ?? 0 } ?? leaderAddresses.count, leaderAddresses.count)
+        if let leastLoaded, let address = leaderAddresses.last, leaderAddresses.count >= (counts[leastLoaded] ?? 0) + 2
         {
-            recall(address, loan, conditions, &lead, &turn)
+            leaderState.pendingMove = PendingMove(address: address, to: leastLoaded)
+            (turn.departing, turn.nextHolder) = ([address], leastLoaded)
+        } else if let mostLoaded = counts.max(by: { ($0.value, $0.key) < ($1.value, $1.key) }),
+            mostLoaded.value >= fewest + 2,
+            let (address, loan) = conditions.sortedLoans.last(where: { $0.loan.node == mostLoaded.key })
+        {
+            recall(address, loan, conditions, &leaderState, &turn)
         }
     }
 
     /// Advances the move of one of the leader's addresses to a borrower, starting with the evacuation of its clients.
     /// Returns false once the move is complete or cancelled.
-    private func carryOn(
-        _ leaving: PendingMove, _ conditions: Conditions, _ lead: inout LeaderState, _ turn: inout Decision
+    private func continueMove(
+        _ move: PendingMove, _ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision
     ) -> Bool {
-        let loan = conditions.loans[leaving.address]
+        let loan = conditions.loans[move.address]
         guard loan?.node ?? conditions.raft.id == conditions.raft.id, conditions.isSpread,
-            conditions.addresses.contains(leaving.address), lead.wellSince[leaving.to] != nil, !conditions.pauses
+            conditions.addresses.contains(move.address), leaderState.healthySince[move.to] != nil,
+            !conditions.isUpgrading
         else { return false }
-        (turn.departing, turn.nextHolder) = ([leaving.address], leaving.to)
-        if conditions.deserted.contains(leaving.address) {
-            propose(leaving.address, from: loan, to: .lent(leaving.to), conditions, &lead, &turn)
+        (turn.departing, turn.nextHolder) = ([move.address], move.to)
+        if conditions.evacuated.contains(move.address) {
+            propose(move.address, from: loan, to: .lent(move.to), conditions, &leaderState, &turn)
         }
         return true
     }
 
     private func recall(
-        _ address: IPAddress, _ loan: AddressLoan, _ conditions: Conditions, _ lead: inout LeaderState, _ turn: inout Decision
+        _ address: IPAddress, _ loan: AddressLoan, _ conditions: Conditions, _ leaderState: inout LeaderState,
+        _ turn: inout Decision
     ) {
-        propose(address, from: loan, to: .recalled(loan.node), conditions, &lead, &turn)
+        propose(address, from: loan, to: .recalled(loan.node), conditions, &leaderState, &turn)
     }
 
-    private func noteWellBeing(_ conditions: Conditions, _ lead: inout LeaderState) {
+    private func updatePeerHealth(_ conditions: Conditions, _ leaderState: inout LeaderState) {
         for peer in conditions.raft.peers {
-            let isWell =
-                peer.isWilling && !peer.pauses && conditions.raft.membership.contains(peer.id)
+            let isHealthy =
+                peer.acceptsLoans && !peer.wantsLongGrant && conditions.raft.membership.contains(peer.id)
                 && !conditions.drained.contains(peer.id) && !conditions.barred.contains(peer.id)
-                && conditions.now < peer.lastContact + Self.silence
-            if !isWell {
-                lead.wellSince[peer.id] = nil
-            } else if lead.wellSince[peer.id] == nil {
-                lead.wellSince[peer.id] = conditions.now
+                && conditions.now < peer.lastContact + Self.contactTimeout
+            if !isHealthy {
+                leaderState.healthySince[peer.id] = nil
+            } else if leaderState.healthySince[peer.id] == nil {
+                leaderState.healthySince[peer.id] = conditions.now
             }
         }
         let known = Set(conditions.raft.peers.map(\.id))
-        lead.wellSince = lead.wellSince.filter { known.contains($0.key) }
+        leaderState.healthySince = leaderState.healthySince.filter { known.contains($0.key) }
     }
 
-    func calm(for node: NodeID, _ lead: LeaderState) -> Nanoseconds {
-        let losses = max(lead.losses[node] ?? 0, 1)
-        return calm * min(1 << min(losses - 1, 8), Self.longestCalm)
+    func requiredStablePeriod(for node: NodeID, _ leaderState: LeaderState) -> Nanoseconds {
+        let losses = max(leaderState.losses[node] ?? 0, 1)
+        return stablePeriod * min(1 << min(losses - 1, 8), Self.maxBackoffFactor)
     }
 }

@@ -16,17 +16,18 @@ extension AddressSpreader {
         /// The virtual addresses that may still be assigned on this machine.
         package var occupied: Set<IPAddress>
         /// The addresses whose clients have been evacuated, as `Decision.departing` requested.
-        package var deserted: Set<IPAddress>
+        package var evacuated: Set<IPAddress>
         /// The addresses that this machine failed to claim.
         package var refused: Set<IPAddress>
-        package var isAble: Bool
+        package var canHold: Bool
         /// Whether an upgrade is about to replace this process.
-        package var pauses: Bool
+        package var isUpgrading: Bool
 
         package init(
             now: Instant, raft: RaftCoreStatus, addresses: [IPAddress], isSpread: Bool, loans: [IPAddress: AddressLoan],
             drained: Set<NodeID> = [], barred: Set<NodeID> = [], occupied: Set<IPAddress>,
-            deserted: Set<IPAddress> = [], refused: Set<IPAddress> = [], isAble: Bool = true, pauses: Bool = false
+            evacuated: Set<IPAddress> = [], refused: Set<IPAddress> = [], canHold: Bool = true,
+            isUpgrading: Bool = false
         ) {
             self.now = now
             self.raft = raft
@@ -36,10 +37,10 @@ extension AddressSpreader {
             self.drained = drained
             self.barred = barred
             self.occupied = occupied
-            self.deserted = deserted
+            self.evacuated = evacuated
             self.refused = refused
-            self.isAble = isAble
-            self.pauses = pauses
+            self.canHold = canHold
+            self.isUpgrading = isUpgrading
         }
     }
 
@@ -48,9 +49,9 @@ extension AddressSpreader {
         package var lease: Lease?
         package var share = AddressShare.all
         package var lent: [NodeID: [LendableResource]] = [:]
-        package var long: Set<NodeID> = []
+        package var longGrantees: Set<NodeID> = []
         /// The request that this node sends to the leader as a borrower, or nil if it takes no part in lending.
-        package var wish: BorrowerRequest?
+        package var request: BorrowerRequest?
         /// The loan changes to propose. A change that is not applied is returned again later.
         package var changes: [AddressLoanChange] = []
         /// The addresses that are about to leave this node. Their clients must be migrated or told to reconnect.

@@ -8,8 +8,8 @@ package struct AdminClientIdentity: Sendable {
     let cluster: String
 
     package init(_ files: NodeCertificateFiles, allowsPipes: Bool) throws(TLSError) {
-        let own = try PEMFile.certificates(files.certificate, allowsPipes: allowsPipes)[0]
-        guard let member = own.uris.compactMap(ClusterIdentity.init).first else {
+        let leaf = try PEMFile.certificates(files.certificate, allowsPipes: allowsPipes)[0]
+        guard let member = leaf.uris.compactMap(ClusterIdentity.init).first else {
             throw TLSError(
                 "\(files.certificate): not a certificate of a gwnode cluster; create one with `gwnode certificates issue`"
             )

@@ -26,7 +26,9 @@ package struct AdminClientOptions: Equatable, Sendable {
     }
 
     /// The admin API endpoints of the demo and of the shipped three-node configuration.
-    package static let standard = (UInt16(8091)...8093).map { AdminAddress.tcp(HostPort(host: "127.0.0.1", port: $0)) }
+    package static let defaultAddresses = (UInt16(8091)...8093).map {
+        AdminAddress.tcp(HostPort(host: "127.0.0.1", port: $0))
+    }
 
     /// Parses a comma-separated list of `HOST:PORT` or `unix:PATH` endpoints. `source` names the option or environment
     /// variable in error messages.
@@ -66,10 +68,10 @@ package struct AdminClientOptions: Equatable, Sendable {
     /// Creates an admin API client with the endpoints to try, in order, and the credentials to present. The node file's
     /// token is used unless the user names another. With `singleNode`, exactly one endpoint must be selected, so that
     /// no other node can respond.
-    package func client(
-        _ environment: Environment, ofOneNode: Bool = false
+    package func makeClient(
+        _ environment: Environment, singleNode: Bool = false
     ) throws(CommandError) -> ClusterClient {
-        var addresses = addresses ?? Self.standard
+        var addresses = addresses ?? Self.defaultAddresses
         var tokenPath = tokenPath ?? environment.tokenPath
         var certificate = certificate
         let isTokenFromUser = tokenPath != nil
@@ -77,7 +79,7 @@ package struct AdminClientOptions: Equatable, Sendable {
             let bytes = try FileIO.readConfiguration(configPath, as: .node)
             do throws(ConfigurationProblems) {
                 let node = try NodeConfiguration.read(bytes, file: configPath)
-                addresses = ofOneNode ? [node.admin] : Self.addresses(of: node)
+                addresses = singleNode ? [node.admin] : Self.addresses(of: node)
                 tokenPath = tokenPath ?? node.adminToken
                 if node.adminTLS { certificate = certificate ?? node.certificate }
             } catch {
@@ -88,7 +90,7 @@ package struct AdminClientOptions: Equatable, Sendable {
                 throw CommandError(.usage, error.description)
             }
         }
-        if ofOneNode && addresses.count != 1 {
+        if singleNode && addresses.count != 1 {
             throw CommandError(.usage, "this command needs one node; select it with --config FILE or --admin ADDRESS")
         }
         return ClusterClient(

@@ -38,18 +38,18 @@ package struct AdminClientRequest: Sendable {
     /// The timeout for status requests. It is short so that the client moves on to the next node if one hangs.
     static let statusTimeout = Nanoseconds.seconds(2)
     /// The client's timeout for writes. The node stops waiting for the commit before this timeout expires.
-    private static let agreementTimeout = Nanoseconds.seconds(40)
+    private static let writeTimeout = Nanoseconds.seconds(40)
 
     static func put(_ target: String, _ body: [UInt8], ifMatch: String? = nil) -> AdminClientRequest {
-        AdminClientRequest(method: .put, target: target, body: body, ifMatch: ifMatch, timeout: agreementTimeout)
+        AdminClientRequest(method: .put, target: target, body: body, ifMatch: ifMatch, timeout: writeTimeout)
     }
 
     static func post(_ target: String, _ body: [UInt8], ifMatch: String? = nil) -> AdminClientRequest {
-        AdminClientRequest(method: .post, target: target, body: body, ifMatch: ifMatch, timeout: agreementTimeout)
+        AdminClientRequest(method: .post, target: target, body: body, ifMatch: ifMatch, timeout: writeTimeout)
     }
 
     static func delete(_ target: String) -> AdminClientRequest {
-        AdminClientRequest(method: .delete, target: target, timeout: agreementTimeout)
+        AdminClientRequest(method: .delete, target: target, timeout: writeTimeout)
     }
 }
 
@@ -57,11 +57,11 @@ extension AdminClientRequest {
     /// Returns the request in HTTP/1.1 wire format.
     ///
     /// - Parameter host: The value of the Host header, which the node must recognize as one of its own names.
-    func message(to host: String) -> [UInt8] {
+    func serialized(for host: String) -> [UInt8] {
         var fields: [HTTPClientRequest.Field] = []
         if let token { fields.append(("Authorization", "Bearer \(token.text)")) }
         if let ifMatch { fields.append(("If-Match", ifMatch)) }
         if let ifNoneMatch { fields.append(("If-None-Match", ifNoneMatch)) }
-        return HTTPClientRequest.message(method, target, host: host, fields: fields, body: body)
+        return HTTPClientRequest.serialized(method, target, host: host, fields: fields, body: body)
     }
 }

@@ -20,11 +20,11 @@ package enum AdminExchangeError: Error, Equatable, Sendable {
     /// The request was never sent, so it is safe to retry on another node.
     case notSent(String)
     /// The request was sent but no valid response arrived. The node may have executed the request.
-    case noAnswer(String)
+    case noResponse(String)
 
     package var reason: String {
         switch self {
-        case .notSent(let reason), .noAnswer(let reason): reason
+        case .notSent(let reason), .noResponse(let reason): reason
         }
     }
 }
@@ -32,26 +32,27 @@ package enum AdminExchangeError: Error, Equatable, Sendable {
 /// Performs one admin API request on a new connection, with a deadline and a limit on the response size.
 package enum AdminExchange {
     private static let connectTimeout = Nanoseconds.seconds(1)
-    private static let answerLimit = SnapshotArchive.byteLimit
+    private static let maxResponseBytes = SnapshotArchive.maxFileBytes
 
     package static func run(
-        _ call: AdminClientRequest, at endpoint: AdminAddress, as identity: AdminClientIdentity? = nil
+        _ request: AdminClientRequest, at endpoint: AdminAddress, as identity: AdminClientIdentity? = nil
     ) throws(AdminExchangeError) -> AdminClientResponse {
-        let place = try ResolvedEndpoint(endpoint)
+        let resolved = try ResolvedEndpoint(endpoint)
         let connection: HTTPClientConnection
-        do throws(HTTPClientError) { connection = try connect(to: place, for: call, as: identity) } catch {
+        do throws(HTTPClientError) { connection = try connect(to: resolved, for: request, as: identity) } catch {
             throw .notSent(reason(error))
         }
         do throws(HTTPClientError) {
-            try connection.send(call.message(to: place.host))
-            let answer = try connection.receiveAnswer(to: call.method, bodyLimit: answerLimit)
-            guard answer["Content-Length"] != nil else { throw .tooLong(limit: answerLimit) }
-            return AdminClientResponse(status: UInt16(answer.status), entityTag: answer["ETag"], body: answer.body)
+            try connection.send(request.serialized(for: resolved.host))
+            let response = try connection.receiveResponse(to: request.method, bodyLimit: maxResponseBytes)
+            guard response["Content-Length"] != nil else { throw .responseTooLarge(limit: maxResponseBytes) }
+            return AdminClientResponse(
+                status: UInt16(response.status), entityTag: response["ETag"], body: response.body)
         } catch {
             // In TLS 1.3, a server rejects a client certificate only after the client has finished its handshake (RFC
             // 8446, section 4.4.2). The node has not read the request in that case.
-            if case .notSecured = error, !connection.hasReceived { throw .notSent(reason(error)) }
-            throw .noAnswer(reason(error))
+            if case .tlsFailed = error, !connection.hasReceived { throw .notSent(reason(error)) }
+            throw .noResponse(reason(error))
         }
     }
 
@@ -79,32 +80,34 @@ package enum AdminExchange {
     }
 
     private static func connect(
-        to place: ResolvedEndpoint, for call: AdminClientRequest, as identity: AdminClientIdentity?
+        to resolved: ResolvedEndpoint, for request: AdminClientRequest, as identity: AdminClientIdentity?
     ) throws(HTTPClientError) -> HTTPClientConnection {
         let now = Instant.now()
-        let deadline = now + call.timeout
-        switch place {
+        let deadline = now + request.timeout
+        switch resolved {
         case .tcp(let address):
             let connection = try HTTPClientConnection(
                 HTTPClientSocket(to: address), until: min(deadline, now + connectTimeout), deadline: deadline,
-                limit: call.timeout)
-            if let identity { try secure(connection, identity) }
+                timeout: request.timeout)
+            if let identity { try startTLS(connection, identity) }
             return connection
         case .unix(let path):
             return try HTTPClientConnection(
-                HTTPClientSocket(toUnix: path), until: deadline, deadline: deadline, limit: call.timeout)
+                HTTPClientSocket(toUnix: path), until: deadline, deadline: deadline, timeout: request.timeout)
         }
     }
 
     /// Performs the TLS handshake and verifies that the server's certificate belongs to a node of the same cluster.
-    private static func secure(
+    private static func startTLS(
         _ connection: HTTPClientConnection, _ identity: AdminClientIdentity
     ) throws(HTTPClientError) {
         let session: BufferedTLSConnection
-        do throws(TLSError) { session = try BufferedTLSConnection(identity.context, .client) } catch { throw .unusable(error) }
-        try connection.secure(session)
+        do throws(TLSError) { session = try BufferedTLSConnection(identity.context, .client) } catch {
+            throw .tlsSetupFailed(error)
+        }
+        try connection.startTLS(session)
         guard case .node = session.peer(in: identity.cluster) else {
-            throw .notSecured(.certificate("it does not belong to a node of cluster '\(identity.cluster)'"))
+            throw .tlsFailed(.certificate("it does not belong to a node of cluster '\(identity.cluster)'"))
         }
     }
 
@@ -112,12 +115,12 @@ package enum AdminExchange {
     private static func reason(_ failure: HTTPClientError) -> String {
         switch failure {
         case .unknownHost(_, let reason): reason
-        case .unreachable(_, let code), .lost(let code): SystemError.message(for: code)
+        case .unreachable(_, let code), .connectionLost(let code): SystemError.message(for: code)
         case .timedOut: "response timed out"
-        case .noHTTP(let fault): "not a gwnode admin API: \(fault.reason)"
-        case .notSecured(.selfSigned): "its certificate is self-signed"
-        case .tooLong: "not a gwnode admin API: invalid response length"
-        case .unusable, .system, .notSecured, .closedEarly: "\(failure)"
+        case .invalidResponse(let parseError): "not a gwnode admin API: \(parseError.reason)"
+        case .tlsFailed(.selfSigned): "its certificate is self-signed"
+        case .responseTooLarge: "not a gwnode admin API: invalid response length"
+        case .tlsSetupFailed, .system, .tlsFailed, .closedEarly: "\(failure)"
         }
     }
 }

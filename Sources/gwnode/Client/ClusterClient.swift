@@ -9,14 +9,15 @@ package struct ClusterClient: Sendable {
 
     /// Creates a client. If `identity` is set, TCP endpoints are contacted over TLS.
     package init(addresses: [AdminAddress], token: AdminToken? = nil, identity: AdminClientIdentity? = nil) {
-        self.init(addresses: addresses, token: token) { call, place throws(AdminExchangeError) in
-            try AdminExchange.run(call, at: place, as: identity)
+        self.init(addresses: addresses, token: token) { request, endpoint throws(AdminExchangeError) in
+            try AdminExchange.run(request, at: endpoint, as: identity)
         }
     }
 
     package init(
         addresses: [AdminAddress], token: AdminToken? = nil,
-        exchange: @escaping @Sendable (AdminClientRequest, AdminAddress) throws(AdminExchangeError) -> AdminClientResponse
+        exchange:
+            @escaping @Sendable (AdminClientRequest, AdminAddress) throws(AdminExchangeError) -> AdminClientResponse
     ) {
         self.addresses = addresses
         self.token = token
@@ -24,8 +25,8 @@ package struct ClusterClient: Sendable {
     }
 
     /// Returns a copy of this client that contacts only `endpoint`.
-    func asking(_ place: AdminAddress) -> ClusterClient {
-        ClusterClient(addresses: [place], token: token, exchange: exchange)
+    func targeting(_ endpoint: AdminAddress) -> ClusterClient {
+        ClusterClient(addresses: [endpoint], token: token, exchange: exchange)
     }
 
     /// Returns the status from the first node that has a quorum, or else from the first node that responds.
@@ -36,8 +37,9 @@ package struct ClusterClient: Sendable {
         var failures: [String] = []
         for address in addresses {
             do throws(AdminExchangeError) {
-                let call = AdminClientRequest.get("/v1/status", [], consistency, timeout: AdminClientRequest.statusTimeout)
-                let document = try decode(StatusDocument.self, send(call, to: address))
+                let request = AdminClientRequest.get(
+                    "/v1/status", [], consistency, timeout: AdminClientRequest.statusTimeout)
+                let document = try decode(StatusDocument.self, send(request, to: address))
                 if document.quorum { return document }
                 withoutQuorum = withoutQuorum ?? document
             } catch {
@@ -50,68 +52,75 @@ package struct ClusterClient: Sendable {
 
     /// Returns a copy of this client without the nodes that predate feature levels, because those nodes silently ignore
     /// unknown parameters.
-    package func askingNewNodes(for what: String) throws(CommandError) -> ClusterClient {
-        var old: [String] = []
-        let new = addresses.filter { address in
-            guard let status = try? asking(address).status(.stale) else { return true }
-            if status.featureLevel == nil { old.append("\(address)") }
+    package func excludingOldNodes(for feature: String) throws(CommandError) -> ClusterClient {
+        var oldNodes: [String] = []
+        let newNodes = addresses.filter { address in
+            guard let status = try? targeting(address).status(.stale) else { return true }
+            if status.featureLevel == nil { oldNodes.append("\(address)") }
             return status.featureLevel != nil
         }
-        guard !new.isEmpty else {
+        guard !newNodes.isEmpty else {
             throw CommandError(
                 .failure,
-                "\(old.joined(separator: ", ")): this node runs an older version of gwnode, which has no \(what); upgrade it first"
+                "\(oldNodes.joined(separator: ", ")): this node runs an older version of gwnode, which has no \(feature); upgrade it first"
             )
         }
-        return ClusterClient(addresses: new, token: token, exchange: exchange)
+        return ClusterClient(addresses: newNodes, token: token, exchange: exchange)
     }
 
     /// Tries the nodes in order until one executes `request`. A request that may already have been executed is retried
     /// only if it is a GET.
-    package func ask(_ call: AdminClientRequest) throws(CommandError) -> AdminClientResponse {
+    package func send(_ request: AdminClientRequest) throws(CommandError) -> AdminClientResponse {
         var failures: [String] = []
-        var refusal: CommandError?
+        var unavailableError: CommandError?
         for address in addresses {
-            switch attempt(call, at: address) {
-            case .success(let answer) where (200...202).contains(answer.status): return answer
-            case .success(let answer) where answer.status == 503: refusal = Self.failure(answer, from: address)
-            case .success(let answer): throw Self.failure(answer, from: address)
-            case .failure(.noAnswer(let reason)) where call.method != .get:
+            switch attempt(request, at: address) {
+            case .success(let response) where (200...202).contains(response.status): return response
+            case .success(let response) where response.status == 503:
+                unavailableError = Self.failure(response, from: address)
+            case .success(let response): throw Self.failure(response, from: address)
+            case .failure(.noResponse(let reason)) where request.method != .get:
                 throw CommandError(
                     .unreachable,
                     "\(address): \(reason); the command may or may not have taken effect, see `gwnode status`")
             case .failure(let error): failures.append("\(address): \(error.reason)")
             }
         }
-        throw refusal ?? Self.unreachable(failures)
+        throw unavailableError ?? Self.unreachable(failures)
     }
 
     /// Sends `request` to the first available node and decodes the JSON response body as `type`.
-    package func ask<Document: Decodable>(
-        for type: Document.Type, _ call: AdminClientRequest
+    package func send<Document: Decodable>(
+        expecting type: Document.Type, _ request: AdminClientRequest
     ) throws(CommandError) -> Document {
-        let answer = try ask(call)
-        guard let document = try? JSONDecoder().decode(type, from: Data(answer.body)) else {
+        let response = try send(request)
+        guard let document = try? JSONDecoder().decode(type, from: Data(response.body)) else {
             throw CommandError(.failure, "cannot read the node's response; does it run another version of gwnode?")
         }
         return document
     }
 
-    private func attempt(_ call: AdminClientRequest, at address: AdminAddress) -> Result<AdminClientResponse, AdminExchangeError> {
-        do throws(AdminExchangeError) { return .success(try send(call, to: address)) } catch { return .failure(error) }
+    private func attempt(_ request: AdminClientRequest, at address: AdminAddress) -> Result<
+        AdminClientResponse, AdminExchangeError
+    > {
+        do throws(AdminExchangeError) { return .success(try send(request, to: address)) } catch {
+            return .failure(error)
+        }
     }
 
-    private func send(_ call: AdminClientRequest, to address: AdminAddress) throws(AdminExchangeError) -> AdminClientResponse {
-        var call = call
-        call.token = token
-        return try exchange(call, address)
+    private func send(_ request: AdminClientRequest, to address: AdminAddress) throws(AdminExchangeError)
+        -> AdminClientResponse
+    {
+        var request = request
+        request.token = token
+        return try exchange(request, address)
     }
 
     private func decode<Document: Decodable>(
-        _ type: Document.Type, _ answer: AdminClientResponse
+        _ type: Document.Type, _ response: AdminClientResponse
     ) throws(AdminExchangeError) -> Document {
-        guard answer.status == 200, let document = try? JSONDecoder().decode(type, from: Data(answer.body)) else {
-            throw .noAnswer("not a gwnode admin API (HTTP status \(answer.status))")
+        guard response.status == 200, let document = try? JSONDecoder().decode(type, from: Data(response.body)) else {
+            throw .noResponse("not a gwnode admin API (HTTP status \(response.status))")
         }
         return document
     }
@@ -124,12 +133,12 @@ package struct ClusterClient: Sendable {
 
     /// Converts an error response into a command error. Validation problems are passed on without a prefix, because
     /// scripts parse them.
-    private static func failure(_ answer: AdminClientResponse, from address: AdminAddress) -> CommandError {
-        let code: ExitCode = answer.status == 503 || answer.status == 504 ? .noQuorum : .failure
-        guard let problem = try? JSONDecoder().decode(ProblemDetails.self, from: Data(answer.body)) else {
-            return CommandError(code, "\(address) responded with HTTP status \(answer.status) and no reason")
+    private static func failure(_ response: AdminClientResponse, from address: AdminAddress) -> CommandError {
+        let code: ExitCode = response.status == 503 || response.status == 504 ? .noQuorum : .failure
+        guard let problem = try? JSONDecoder().decode(ProblemDetails.self, from: Data(response.body)) else {
+            return CommandError(code, "\(address) responded with HTTP status \(response.status) and no reason")
         }
-        let mark = problem.retryable == true ? " (try again)" : ""
-        return CommandError(code, lines: problem.problems ?? ["\(address): \(problem.line)\(mark)"])
+        let retryHint = problem.retryable == true ? " (try again)" : ""
+        return CommandError(code, lines: problem.problems ?? ["\(address): \(problem.line)\(retryHint)"])
     }
 }

@@ -29,7 +29,7 @@ package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {
     init(of bytes: [UInt8]) { self = Self.kinds(of: bytes).contains(.node) ? .node : .gateway }
 
     /// Returns an error message if the file is clearly of the other kind, and nil otherwise.
-    func objection(to bytes: [UInt8], at path: String) -> String? {
+    func mismatch(in bytes: [UInt8], at path: String) -> String? {
         let kinds = Self.kinds(of: bytes)
         if kinds.isEmpty || kinds.contains(self) { return nil }
         switch self {

@@ -21,7 +21,7 @@ package enum FileIO {
     ) throws(CommandError) -> [UInt8] {
         let bytes = try read(path, limit: JSON5Parser.Limit.bytes, allowsPipes: allowsPipes)
         do throws(ConfigurationProblems) {
-            return try EnvironmentExpander.resolve(bytes, file: name(of: path), variable: environment)
+            return try EnvironmentExpander.resolve(bytes, file: displayName(of: path), lookup: environment)
         } catch {
             throw CommandError(.failure, lines: error.problems.map(\.description))
         }
@@ -32,7 +32,7 @@ package enum FileIO {
         _ path: String, as kind: ConfigurationFileKind
     ) throws(CommandError) -> [UInt8] {
         let bytes = try readConfiguration(path)
-        if let objection = kind.objection(to: bytes, at: name(of: path)) { throw CommandError(.failure, objection) }
+        if let mismatch = kind.mismatch(in: bytes, at: displayName(of: path)) { throw CommandError(.failure, mismatch) }
         return bytes
     }
 
@@ -40,12 +40,12 @@ package enum FileIO {
         let source = path == standardStream ? "/dev/stdin" : path
         do throws(SystemError) { return try readFile(source, limit: limit, allowsPipes: allowsPipes) } catch {
             let reason = SystemError.message(for: error.code)
-            throw CommandError(.failure, "cannot read \(name(of: path)): \(reason); \(error.cure)")
+            throw CommandError(.failure, "cannot read \(displayName(of: path)): \(reason); \(error.hint)")
         }
     }
 
     /// Returns the name to use for `path` in messages.
-    static func name(of path: String) -> String { path == standardStream ? "standard input" : path }
+    static func displayName(of path: String) -> String { path == standardStream ? "standard input" : path }
 
     /// Writes `bytes` to `path`. A regular file is replaced atomically, following symbolic links. Pipes and devices are
     /// written to directly.
@@ -56,7 +56,7 @@ package enum FileIO {
             guard !isStandardOutput(path) else { return try write(bytes, into: STDOUT_FILENO, path) }
             var status = stat()
             guard stat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG else {
-                return try replaceFile(try target(of: path), with: bytes, mode: mode)
+                return try replaceFile(try resolveSymlinks(in: path), with: bytes, mode: mode)
             }
             let raw = retryingOnInterrupt { open(path, O_WRONLY | O_NOCTTY | O_CLOEXEC) }
             guard raw >= 0 else { throw SystemError("open", path) }
@@ -64,7 +64,7 @@ package enum FileIO {
             try write(bytes, into: file.raw, path)
         } catch {
             let reason = SystemError.message(for: error.code)
-            throw CommandError(.failure, "cannot write \(path): \(reason); \(error.cure)")
+            throw CommandError(.failure, "cannot write \(path): \(reason); \(error.hint)")
         }
     }
 
@@ -72,33 +72,34 @@ package enum FileIO {
     /// has opened for redirection must not be replaced.
     static func isStandardOutput(_ path: String) -> Bool {
         if path == standardStream { return true }
-        var (named, own) = (stat(), stat())
-        return stat(path, &named) == 0 && fstat(STDOUT_FILENO, &own) == 0 && named.st_dev == own.st_dev
-            && named.st_ino == own.st_ino
+        var (named, standardOutput) = (stat(), stat())
+        return stat(path, &named) == 0 && fstat(STDOUT_FILENO, &standardOutput) == 0
+            && named.st_dev == standardOutput.st_dev
+            && named.st_ino == standardOutput.st_ino
     }
 
     /// Follows symbolic links and returns the final target, which need not exist yet.
-    private static func target(of path: String) throws(SystemError) -> String {
+    private static func resolveSymlinks(in path: String) throws(SystemError) -> String {
         var path = path
         for _ in 0..<40 {
             var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
             let count = readlink(path, &buffer, buffer.count)
             guard count >= 0 else { return path }
             let next = String(decoding: buffer[..<count], as: UTF8.self)
-            let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
-            path = next.hasPrefix("/") ? next : folder + next
+            let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+            path = next.hasPrefix("/") ? next : directory + next
         }
         throw SystemError("follow", path, code: ELOOP)
     }
 
     private static func write(_ bytes: [UInt8], into descriptor: Int32, _ path: String) throws(SystemError) {
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { buffer in
+        var remaining = bytes[...]
+        while !remaining.isEmpty {
+            let count = remaining.withUnsafeBytes { buffer in
                 retryingOnInterrupt { Glibc.write(descriptor, buffer.baseAddress!, buffer.count) }
             }
             guard count > 0 else { throw SystemError("write", path) }
-            rest = rest.dropFirst(count)
+            remaining = remaining.dropFirst(count)
         }
     }
 }

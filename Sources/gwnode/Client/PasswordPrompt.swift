@@ -2,21 +2,21 @@ import Glibc
 
 /// Reads a password from the terminal without echo, or from standard input if that is not a terminal.
 enum PasswordPrompt {
-    static func read(_ question: String) throws(CommandError) -> String {
+    static func read(_ prompt: String) throws(CommandError) -> String {
         guard isatty(STDIN_FILENO) == 1 else {
             guard let line = readLine(), !line.isEmpty else {
                 throw CommandError(.failure, "standard input is empty; pipe the password in, or use a terminal")
             }
             return line
         }
-        let secret = ask(question)
-        guard ask("Repeat the password: ") == secret else {
+        let secret = readWithoutEcho(prompt)
+        guard readWithoutEcho("Repeat the password: ") == secret else {
             throw CommandError(.failure, "the passwords do not match; nothing was changed")
         }
         return secret
     }
 
-    private static func ask(_ question: String) -> String {
+    private static func readWithoutEcho(_ prompt: String) -> String {
         var settings = termios()
         tcgetattr(STDIN_FILENO, &settings)
         var hidden = settings
@@ -24,9 +24,9 @@ enum PasswordPrompt {
         tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden)
         defer {
             tcsetattr(STDIN_FILENO, TCSAFLUSH, &settings)
-            Terminal.ask("\n")
+            Terminal.writePrompt("\n")
         }
-        Terminal.ask(question)
+        Terminal.writePrompt(prompt)
         return readLine() ?? ""
     }
 }

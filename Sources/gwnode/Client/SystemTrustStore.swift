@@ -3,17 +3,17 @@ import Glibc
 /// Points OpenSSL at the system's CA certificates. OpenSSL's default path is fixed at build time, and the release
 /// archive ships Debian's build, so other distributions need an explicit path.
 enum SystemTrustStore {
-    private static let debianFolder = "/usr/lib/ssl"
+    private static let debianDirectory = "/usr/lib/ssl"
     /// The locations of the CA bundle on Red Hat, SUSE and Alpine systems.
-    private static let files = [
+    private static let bundlePaths = [
         "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/certs/ca-certificates.crt",
     ]
 
     /// Sets SSL_CERT_FILE unless the operator has chosen a trust store. Must be called before any other thread starts,
     /// because it changes the environment.
-    static func find() {
-        guard access(debianFolder, F_OK) != 0, getenv("SSL_CERT_DIR") == nil,
-            let file = files.first(where: { access($0, R_OK) == 0 })
+    static func configure() {
+        guard access(debianDirectory, F_OK) != 0, getenv("SSL_CERT_DIR") == nil,
+            let file = bundlePaths.first(where: { access($0, R_OK) == 0 })
         else { return }
         setenv("SSL_CERT_FILE", file, 0)
     }

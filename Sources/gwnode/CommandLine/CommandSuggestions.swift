@@ -2,7 +2,7 @@
 enum CommandSuggestions {
     /// Returns a hint for a command known from other tools, or nil if the caller should fall back to a spelling
     /// suggestion.
-    static func answer(to command: String) -> String? {
+    static func hint(for command: String) -> String? {
         switch command {
         case "reload":
             "use `gwnode config apply FILE` for a gateway file or `gwnode upgrade` for a node file; certificates reload "
@@ -27,7 +27,9 @@ enum CommandSuggestions {
 
     /// Translates `--json`, `-o` and `--output` to `--format`. Returns nil for other options, and if the command has no
     /// `--format`.
-    static func option(_ name: String, _ value: String?, for syntax: CommandSyntax) -> (name: String, value: String?)? {
+    static func resolveAlias(_ name: String, _ value: String?, for syntax: CommandSyntax) -> (
+        name: String, value: String?
+    )? {
         guard syntax.options.contains(where: { $0.name == "--format" }) else { return nil }
         switch name {
         case "--json" where value == nil: return ("--format", "json")

@@ -11,7 +11,7 @@ extension CommandName {
             .value("--raft", "HOST:PORT", "Address at which the other nodes reach the new node."),
             .value("--admin", "HOST:PORT", "Address of its admin API, or unix:PATH for a socket on its machine."),
             .flag("--learner", "Add a learner: it serves clients but never votes."),
-            .value("--ask", "ADDRESS[,...]", askSummary),
+            .value("--ask", "ADDRESS[,...]", endpointsSummary),
             .value("--config", "FILE", "Contact the peers listed in this node file."), tokenOption,
         ],
         summary: "Adds a node to the running cluster.",

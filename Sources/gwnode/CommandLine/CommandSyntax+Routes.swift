@@ -7,8 +7,8 @@ extension CommandName {
     static let explainSyntax = CommandSyntax(
         operands: "[METHOD] URL", operandCount: 1...2,
         options: accessOptions + [
-            OptionSyntax(name: "-H", value: "LINE", summary: "Add a request header. Repeatable.", repeats: true),
-            .value("--client", "IP", "The client's address. Default: \(RequestToExplain.standardClient)."),
+            OptionSyntax(name: "-H", value: "LINE", summary: "Add a request header. Repeatable.", isRepeatable: true),
+            .value("--client", "IP", "The client's address. Default: \(RequestToExplain.defaultClient)."),
             formatOption,
             staleOption,
         ],

@@ -6,7 +6,7 @@ package struct OptionSyntax: Sendable {
     package var value: String?
     package var summary: String
     /// Whether the option may be given several times. Its values are then joined with commas.
-    package var repeats = false
+    package var isRepeatable = false
 
     static func flag(_ name: String, _ summary: String) -> OptionSyntax {
         OptionSyntax(name: name, value: nil, summary: summary)
@@ -17,7 +17,7 @@ package struct OptionSyntax: Sendable {
     }
 
     static func list(_ name: String, _ value: String, _ summary: String) -> OptionSyntax {
-        OptionSyntax(name: name, value: value, summary: summary, repeats: true)
+        OptionSyntax(name: name, value: value, summary: summary, isRepeatable: true)
     }
 }
 
@@ -108,12 +108,12 @@ extension CommandName {
 
     static let accessOptions: [OptionSyntax] =
         [
-            .value("--admin", "ADDRESS[,...]", askSummary),
+            .value("--admin", "ADDRESS[,...]", endpointsSummary),
             .value("--config", "FILE", "Contact the peers listed in this node file."),
             tokenOption,
         ] + certificateOptions
 
-    static let askSummary = """
+    static let endpointsSummary = """
         Admin APIs to try, in order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or the demo's 127.0.0.1:8091 to \
         8093.
         """

@@ -27,21 +27,23 @@ package enum HelpText {
         return """
             Usage: gwnode \(word) COMMAND [OPTION]...
 
-            \(columns(commands.map { (form($0), $0.syntax.summary) }))
+            \(columns(commands.map { (usage($0), $0.syntax.summary) }))
 
             Run `gwnode help \(word) COMMAND` for options and examples.
 
             """
     }
 
-    package static func explanation(of command: CommandName) -> String {
+    package static func details(of command: CommandName) -> String {
         let syntax = command.syntax
-        var parts = [syntax.summary, "Usage: gwnode \(form(command))" + (syntax.options.isEmpty ? "" : " [OPTION]...")]
-        parts += syntax.paragraphs.map { lines(of: $0, width: width).joined(separator: "\n") }
+        var parts = [
+            syntax.summary, "Usage: gwnode \(usage(command))" + (syntax.options.isEmpty ? "" : " [OPTION]..."),
+        ]
+        parts += syntax.paragraphs.map { wrappedLines(of: $0, width: width).joined(separator: "\n") }
         let access = CommandName.accessOptions.map(\.summary)
         for (title, isAccess) in [("Options", false), ("Connection options", true)] {
             let options = syntax.options.filter { access.contains($0.summary) == isAccess }
-            if !options.isEmpty { parts.append("\(title):\n" + columns(options.map { (form($0), $0.summary) })) }
+            if !options.isEmpty { parts.append("\(title):\n" + columns(options.map { (usage($0), $0.summary) })) }
         }
         if !syntax.examples.isEmpty {
             let examples = syntax.examples.map { "\(indent)# \($0.meaning)\n\(indent)\($0.line)" }
@@ -50,11 +52,11 @@ package enum HelpText {
         return parts.joined(separator: "\n\n") + "\n"
     }
 
-    private static func form(_ command: CommandName) -> String {
+    private static func usage(_ command: CommandName) -> String {
         [command.rawValue, command.syntax.operands].filter { !$0.isEmpty }.joined(separator: " ")
     }
 
-    private static func form(_ option: OptionSyntax) -> String {
+    private static func usage(_ option: OptionSyntax) -> String {
         [option.name, option.value].compactMap(\.self).joined(separator: " ")
     }
 
@@ -65,12 +67,13 @@ package enum HelpText {
         return rows.map { left, right in
             let padding = String(repeating: " ", count: leftWidth - left.count + 2)
             return indent + left + padding
-                + lines(of: right, width: width - start).joined(separator: "\n" + String(repeating: " ", count: start))
+                + wrappedLines(of: right, width: width - start).joined(
+                    separator: "\n" + String(repeating: " ", count: start))
         }.joined(separator: "\n")
     }
 
     /// Word-wraps text to `width` columns. A word longer than that gets a line of its own.
-    static func lines(of text: String, width: Int) -> [String] {
+    static func wrappedLines(of text: String, width: Int) -> [String] {
         var lines: [String] = []
         var line = ""
         for word in text.split(whereSeparator: \.isWhitespace) {

@@ -15,14 +15,14 @@ extension Invocation {
     }
 
     static func registration(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
-        let (first, last) = (Registrations.timesToLive.lowerBound, Registrations.timesToLive.upperBound)
+        let (first, last) = (Registrations.ttlRange.lowerBound, Registrations.ttlRange.upperBound)
         let text = parsed.value("--ttl") ?? "30"
-        guard let time = Int(text), Registrations.timesToLive.contains(time) else {
+        guard let seconds = Int(text), Registrations.ttlRange.contains(seconds) else {
             throw UsageError("--ttl \(printable(text)) is not a number of seconds from \(first) to \(last)")
         }
         let registration = Registration(
             address: try address(parsed.operands[2]), weight: try parsed.value("--weight").map(weight) ?? 1,
-            timeToLiveSeconds: time)
+            timeToLiveSeconds: seconds)
         return .register(try access(parsed), try registrationKey(parsed), registration)
     }
 
@@ -43,8 +43,8 @@ extension Invocation {
     }
 
     private static func weight(_ text: String) throws(UsageError) -> Int {
-        guard let weight = Int(text), BackendEdit.weights.contains(weight) else {
-            let (first, last) = (BackendEdit.weights.lowerBound, BackendEdit.weights.upperBound)
+        guard let weight = Int(text), BackendEdit.weightRange.contains(weight) else {
+            let (first, last) = (BackendEdit.weightRange.lowerBound, BackendEdit.weightRange.upperBound)
             throw UsageError("the weight \(printable(text)) is not a number from \(first) to \(last)")
         }
         return weight

@@ -7,7 +7,7 @@ extension Invocation {
     }
 
     static func certificates(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
-        let node = try number("--node", parsed, NodeConfiguration.nodeIDs)
+        let node = try number("--node", parsed, NodeConfiguration.nodeIDRange)
         let days = try number("--days", parsed, 1...3650) ?? 825
         guard let name = parsed.value("--operator") else {
             return .issueCertificates(
@@ -15,11 +15,11 @@ extension Invocation {
                 renew: parsed.has("--renew"))
         }
         if node != nil { throw UsageError("--node and --operator cannot be used together") }
-        let isName = name.utf8.allSatisfy { byte in
+        let hasValidCharacters = name.utf8.allSatisfy { byte in
             UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte || UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte | 0x20
                 || "-_.".utf8.contains(byte)
         }
-        guard 1...40 ~= name.utf8.count, isName, name.utf8.first != UInt8(ascii: ".") else {
+        guard 1...40 ~= name.utf8.count, hasValidCharacters, name.utf8.first != UInt8(ascii: ".") else {
             throw UsageError(
                 "--operator \(printable(name)) is not a name of 1 to 40 letters, digits, `-`, `_` and `.`")
         }

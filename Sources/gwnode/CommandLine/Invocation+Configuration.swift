@@ -3,9 +3,9 @@ import Posix
 
 extension Invocation {
     static func reference(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
-        guard let word = parsed.value("--schema") else { return .reference }
-        guard let kind = ConfigurationFileKind(rawValue: word) else {
-            throw UsageError("--schema \(printable(word)) is unknown; use node or gateway")
+        guard let value = parsed.value("--schema") else { return .reference }
+        guard let kind = ConfigurationFileKind(rawValue: value) else {
+            throw UsageError("--schema \(printable(value)) is unknown; use node or gateway")
         }
         return .schema(of: kind)
     }
@@ -33,7 +33,7 @@ extension Invocation {
         return message
     }
 
-    static func comparison(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
+    static func diff(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         let (from, to) = (try revision("--from", parsed), try revision("--to", parsed))
         let exitCode = parsed.has("--exit-code")
         guard let file = parsed.operands.first else {

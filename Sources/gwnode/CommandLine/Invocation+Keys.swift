@@ -11,7 +11,7 @@ extension Invocation {
     static func key(_ parsed: ParsedArguments) throws(UsageError) -> KeyName {
         let text = parsed.operands[0]
         guard let key = KeyName(text) else {
-            throw UsageError("\(printable(text)) is not a valid key; a key is \(KeyName.rule)")
+            throw UsageError("\(printable(text)) is not a valid key; a key is \(KeyName.syntaxDescription)")
         }
         return key
     }
@@ -19,7 +19,7 @@ extension Invocation {
     static func keyPrefix(_ parsed: ParsedArguments) throws(UsageError) -> String {
         let prefix = parsed.operands.first ?? ""
         guard KeyName.isPrefix(prefix) else {
-            throw UsageError("\(printable(prefix)) is not a valid prefix; a key is \(KeyName.rule)")
+            throw UsageError("\(printable(prefix)) is not a valid prefix; a key is \(KeyName.syntaxDescription)")
         }
         return prefix
     }

@@ -3,10 +3,10 @@ import Posix
 
 extension Invocation {
     /// Parses `members add`. Here `--admin` is the new node's address, so `--ask` selects the nodes to contact.
-    static func addition(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
+    static func memberAddition(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         let idText = try required("--id", parsed)
-        guard let number = Int(idText), NodeConfiguration.nodeIDs.contains(number) else {
-            let last = NodeConfiguration.nodeIDs.upperBound
+        guard let number = Int(idText), NodeConfiguration.nodeIDRange.contains(number) else {
+            let last = NodeConfiguration.nodeIDRange.upperBound
             throw UsageError("--id \(printable(idText)) is not a number from 1 to \(last)")
         }
         let document = NewMemberDocument(
@@ -37,10 +37,10 @@ extension Invocation {
     }
 
     static func drill(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
-        let word = parsed.value("--kind") ?? DrillKind.transfer.rawValue
-        guard let kind = DrillKind(rawValue: word) else {
+        let kindName = parsed.value("--kind") ?? DrillKind.transfer.rawValue
+        guard let kind = DrillKind(rawValue: kindName) else {
             let known = DrillKind.allCases.map(\.rawValue).joined(separator: ", ")
-            throw UsageError("--kind \(printable(word)) is unknown; use \(known)")
+            throw UsageError("--kind \(printable(kindName)) is unknown; use \(known)")
         }
         let text = parsed.value("--count") ?? "5"
         guard let count = Int(text), 1...1000 ~= count else {

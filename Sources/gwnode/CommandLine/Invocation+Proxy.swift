@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 extension Invocation {
-    private static let standardPort: UInt16 = 8080
+    private static let defaultPort: UInt16 = 8080
 
     static func proxy(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         guard let list = parsed.value("--to") else {
@@ -32,9 +32,9 @@ extension Invocation {
     }
 
     private static func proxyListen(_ text: String?) throws(UsageError) -> SocketAddress {
-        let everywhere = ListenerPlan.allAddresses
-        guard let text else { return SocketAddress(ip: everywhere, port: standardPort) }
-        if let port = port(text) { return SocketAddress(ip: everywhere, port: port) }
+        let wildcard = ListenerPlan.wildcardAddress
+        guard let text else { return SocketAddress(ip: wildcard, port: defaultPort) }
+        if let port = port(text) { return SocketAddress(ip: wildcard, port: port) }
         if let address = HostPort(parsing: text.replacing("localhost:", with: "127.0.0.1:"))?.numericAddress {
             return address
         }

@@ -1,11 +1,11 @@
 extension Invocation {
-    private static let tokenBytes = 64
+    private static let maxTokenBytes = 64
 
     static func restore(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         let token = parsed.value("--token")
-        if let token, token.utf8.count > tokenBytes || !token.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) {
+        if let token, token.utf8.count > maxTokenBytes || !token.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) {
             throw UsageError(
-                "--token can have at most \(tokenBytes) visible ASCII characters; copy what the first node printed")
+                "--token can have at most \(maxTokenBytes) visible ASCII characters; copy what the first node printed")
         }
         return .restoreSnapshot(
             file: parsed.operands[0], configPath: try configPath(parsed), token: token,

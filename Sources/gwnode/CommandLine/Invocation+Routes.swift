@@ -3,7 +3,7 @@ import Posix
 
 extension Invocation {
     static func explanation(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
-        let client = parsed.value("--client") ?? RequestToExplain.standardClient
+        let client = parsed.value("--client") ?? RequestToExplain.defaultClient
         guard let address = IPAddress(client) else {
             throw UsageError("--client \(printable(client)) is not an IP address such as 203.0.113.9")
         }
@@ -17,7 +17,7 @@ extension Invocation {
     }
 
     static func routeWeight(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
-        let weights = RouteWeightEdit.weights
+        let weights = RouteWeightEdit.weightRange
         guard let weight = Int(parsed.operands[2]), weights.contains(weight) else {
             throw UsageError(
                 "the weight \(printable(parsed.operands[2])) is not a number from \(weights.lowerBound) to "

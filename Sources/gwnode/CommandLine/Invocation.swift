@@ -5,7 +5,7 @@ import TLS
 /// A fully parsed and validated command line.
 package enum Invocation: Equatable, Sendable {
     case help(CommandName?)
-    case helpOfGroup(String)
+    case groupHelp(String)
     case version
     case manual
     case reference
@@ -70,16 +70,16 @@ package enum Invocation: Equatable, Sendable {
     /// Parses the command line. `arguments` does not include the program name.
     package init(_ arguments: [String]) throws(UsageError) {
         if arguments.count == 2, ["--help", "-h"].contains(arguments[1]), CommandName.isGroup(arguments[0]) {
-            self = .helpOfGroup(arguments[0])
+            self = .groupHelp(arguments[0])
             return
         }
         let parsed = try ParsedArguments(arguments)
-        self = parsed.wantsHelp ? .help(parsed.command) : try Self.read(parsed)
+        self = parsed.wantsHelp ? .help(parsed.command) : try Self.parse(parsed)
     }
 
-    private static func read(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
+    private static func parse(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         switch parsed.command {
-        case .help: try explanation(of: parsed.operands)
+        case .help: try helpTopic(of: parsed.operands)
         case .version: .version
         case .manual: .manual
         case .reference: try reference(parsed)
@@ -100,14 +100,14 @@ package enum Invocation: Equatable, Sendable {
                 try access(parsed), file: parsed.operands[0], ifRevision: try revision("--if-revision", parsed),
                 message: try message(parsed))
         case .configHistory: .listHistory(try access(parsed), try format(parsed), consistency(parsed))
-        case .configDiff: try comparison(parsed)
+        case .configDiff: try diff(parsed)
         case .configRollback: try rollback(parsed)
         case .top: .top(try access(parsed), try format(parsed), once: parsed.has("--once"))
         case .limits: .limits(try access(parsed), try format(parsed))
         case .events:
             .events(try access(parsed), try format(parsed), consistency(parsed), follow: parsed.has("--follow"))
         case .membersList: .listMembers(try access(parsed), try format(parsed))
-        case .membersAdd: try addition(parsed)
+        case .membersAdd: try memberAddition(parsed)
         case .membersPromote: .promoteMember(try access(parsed), parsed.operands[0])
         case .membersRemove: .removeMember(try access(parsed), parsed.operands[0], isConfirmed: parsed.has("--yes"))
         case .leaderTransfer: .transferLeadership(try access(parsed), to: parsed.value("--to"))
@@ -149,9 +149,9 @@ package enum Invocation: Equatable, Sendable {
         }
     }
 
-    private static func explanation(of words: [String]) throws(UsageError) -> Invocation {
+    private static func helpTopic(of words: [String]) throws(UsageError) -> Invocation {
         if words.isEmpty { return .help(nil) }
-        if words.count == 1, CommandName.isGroup(words[0]) { return .helpOfGroup(words[0]) }
+        if words.count == 1, CommandName.isGroup(words[0]) { return .groupHelp(words[0]) }
         return .help(try ParsedArguments(words + ["--help"]).command)
     }
 
@@ -199,7 +199,8 @@ package enum Invocation: Equatable, Sendable {
         let token = parsed.value("--token-file")
         let certificate = try certificate(parsed)
         guard let list = parsed.value(option) else {
-            return AdminClientOptions(addresses: nil, configPath: configPath, tokenPath: token, certificate: certificate)
+            return AdminClientOptions(
+                addresses: nil, configPath: configPath, tokenPath: token, certificate: certificate)
         }
         if configPath != nil { throw UsageError("\(option) and --config cannot be used together") }
         return AdminClientOptions(
@@ -221,9 +222,9 @@ package enum Invocation: Equatable, Sendable {
     }
 
     static func format(_ parsed: ParsedArguments) throws(UsageError) -> OutputFormat {
-        guard let word = parsed.value("--format") else { return .table }
-        guard let format = OutputFormat(rawValue: word) else {
-            throw UsageError("--format \(printable(word)) is unknown; use table or json")
+        guard let formatName = parsed.value("--format") else { return .table }
+        guard let format = OutputFormat(rawValue: formatName) else {
+            throw UsageError("--format \(printable(formatName)) is unknown; use table or json")
         }
         return format
     }

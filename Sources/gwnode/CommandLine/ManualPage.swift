@@ -33,8 +33,8 @@ package enum ManualPage {
 
     private static func section(of command: CommandName) -> [String] {
         let syntax = command.syntax
-        let form = [command.rawValue, syntax.operands].filter { !$0.isEmpty }.joined(separator: " ")
-        var lines = [".SS gwnode \(escaped(form))", escaped(syntax.summary)]
+        let usage = [command.rawValue, syntax.operands].filter { !$0.isEmpty }.joined(separator: " ")
+        var lines = [".SS gwnode \(escaped(usage))", escaped(syntax.summary)]
         for paragraph in syntax.paragraphs { lines += [".PP", escaped(paragraph)] }
         for option in syntax.options {
             let value = option.value.map { " \\fI\(escaped($0))\\fR" } ?? ""

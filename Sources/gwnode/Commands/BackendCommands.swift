@@ -21,9 +21,9 @@ enum BackendCommands {
     ) throws(CommandError) -> ExitCode {
         let upstreams = if let upstream { [upstream] } else { try upstreamNames(with: address, client) }
         if mode != .enabled {
-            try ConfirmationPrompt.obtain(
+            try ConfirmationPrompt.require(
                 for: mode == .draining ? "Drain \(address)" : "Disable \(address)",
-                ImpactWarnings.taking(address.description, off: upstreams, in: try client.status()),
+                ImpactWarnings.removingBackend(address.description, from: upstreams, in: try client.status()),
                 isConfirmed: isConfirmed)
         }
         guard let body = try? JSONEncoder().encode(BackendModeDocument(mode: mode)) else {
@@ -31,7 +31,7 @@ enum BackendCommands {
         }
         for name in upstreams {
             let backend = "\(PercentEncoding.encode(name))/\(PercentEncoding.encode(address.description))"
-            _ = try client.ask(.put("/v1/backends/\(backend)", Array(body)))
+            _ = try client.send(.put("/v1/backends/\(backend)", Array(body)))
             Terminal.write("\(printable(name)) \(address) is \(mode.rawValue)\n")
         }
         return .success
@@ -40,7 +40,7 @@ enum BackendCommands {
     static func put(
         _ client: ClusterClient, _ backend: BackendKey, weight: Int?, mustExist: Bool, ifRevision: Revision?
     ) throws(CommandError) -> ExitCode {
-        if mustExist { try find(backend, client) }
+        if mustExist { try requireBackend(backend, client) }
         let body = MemberCommands.encoded(BackendWeightDocument(weight: weight))
         return try edit(client, .put(target(backend), body, ifMatch: ifRevision.map { "\"\($0)\"" })) {
             "revision \($0) has \(backend)\(weight.map { " with weight \($0)" } ?? "")"
@@ -50,28 +50,29 @@ enum BackendCommands {
     static func remove(
         _ client: ClusterClient, _ backend: BackendKey, ifRevision: Revision?, isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
-        try ConfirmationPrompt.obtain(
+        try ConfirmationPrompt.require(
             for: "Remove \(backend)",
-            ImpactWarnings.taking(backend.address.description, off: [backend.upstream], in: try client.status()),
+            ImpactWarnings.removingBackend(
+                backend.address.description, from: [backend.upstream], in: try client.status()),
             isConfirmed: isConfirmed)
-        var call = AdminClientRequest.delete(target(backend))
-        call.ifMatch = ifRevision.map { "\"\($0)\"" }
-        return try edit(client, call) { "revision \($0) no longer has \(backend)" }
+        var request = AdminClientRequest.delete(target(backend))
+        request.ifMatch = ifRevision.map { "\"\($0)\"" }
+        return try edit(client, request) { "revision \($0) no longer has \(backend)" }
     }
 
     static func register(
         _ client: ClusterClient, _ key: RegistrationKey, _ registration: Registration
     ) throws(CommandError) -> ExitCode {
         let body = MemberCommands.encoded(RegistrationDocument(registration))
-        let answer = try client.ask(for: RegisteredDocument.self, .put(target(key), body))
-        let done = answer.renewed ? "renewed" : "registered"
-        let time = "\(answer.ttlSeconds) s"
-        Terminal.write(printable("\(key) at \(answer.address) is \(done) for \(time)") + "\n")
+        let response = try client.send(expecting: RegisteredDocument.self, .put(target(key), body))
+        let verb = response.renewed ? "renewed" : "registered"
+        let ttl = "\(response.ttlSeconds) s"
+        Terminal.write(printable("\(key) at \(response.address) is \(verb) for \(ttl)") + "\n")
         return .success
     }
 
     static func deregister(_ client: ClusterClient, _ key: RegistrationKey) throws(CommandError) -> ExitCode {
-        _ = try client.ask(.delete(target(key)))
+        _ = try client.send(.delete(target(key)))
         Terminal.write(printable("\(key) is deregistered") + "\n")
         return .success
     }
@@ -81,12 +82,12 @@ enum BackendCommands {
     }
 
     private static func edit(
-        _ client: ClusterClient, _ call: AdminClientRequest, _ report: (UInt64) -> String
+        _ client: ClusterClient, _ request: AdminClientRequest, _ successMessage: (UInt64) -> String
     ) throws(CommandError) -> ExitCode {
-        guard let revision = try client.ask(for: RevisionDocument.self, call).revision else {
+        guard let revision = try client.send(expecting: RevisionDocument.self, request).revision else {
             throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
         }
-        Terminal.write(printable(report(revision)) + "\n")
+        Terminal.write(printable(successMessage(revision)) + "\n")
         return .success
     }
 
@@ -95,16 +96,16 @@ enum BackendCommands {
             + PercentEncoding.encode(backend.address.description)
     }
 
-    private static func find(_ backend: BackendKey, _ client: ClusterClient) throws(CommandError) {
+    private static func requireBackend(_ backend: BackendKey, _ client: ClusterClient) throws(CommandError) {
         let upstreams = try client.status().upstreams
         guard let upstream = upstreams.first(where: { $0.name == backend.upstream }) else {
-            let advice = NameSuggestion.text(for: backend.upstream, among: upstreams.map(\.name))
-            throw CommandError(.failure, "there is no upstream \(backend.upstream); \(advice)")
+            let hint = NameSuggestion.text(for: backend.upstream, among: upstreams.map(\.name))
+            throw CommandError(.failure, "there is no upstream \(backend.upstream); \(hint)")
         }
         let known = upstream.backends.map(\.address)
         if known.contains(backend.address.description) { return }
-        let advice = NameSuggestion.text(for: backend.address.description, among: known)
-        throw CommandError(.failure, "upstream \(backend.upstream) has no backend \(backend.address); \(advice)")
+        let hint = NameSuggestion.text(for: backend.address.description, among: known)
+        throw CommandError(.failure, "upstream \(backend.upstream) has no backend \(backend.address); \(hint)")
     }
 
     private static func upstreamNames(
@@ -116,8 +117,8 @@ enum BackendCommands {
             .filter { $0.backends.contains { $0.address == address.description } }.map(\.name)
         if names.isEmpty {
             let known = Set(upstreams.flatMap(\.backends).map(\.address)).sorted()
-            let advice = NameSuggestion.text(for: address.description, among: known)
-            throw CommandError(.failure, "no upstream has a backend \(address); \(advice)")
+            let hint = NameSuggestion.text(for: address.description, among: known)
+            throw CommandError(.failure, "no upstream has a backend \(address); \(hint)")
         }
         return names
     }

@@ -5,9 +5,9 @@ enum CacheCommands {
     static func purge(_ client: ClusterClient, _ document: CachePurgeDocument) throws(CommandError)
         -> ExitCode
     {
-        _ = try client.ask(.post("/v1/cache/purge", MemberCommands.encoded(document)))
-        let what = document.path ?? document.tag.map { "tag \($0)" } ?? "everything"
-        Terminal.write(printable("purged \(what) from the caches of all nodes") + "\n")
+        _ = try client.send(.post("/v1/cache/purge", MemberCommands.encoded(document)))
+        let scope = document.path ?? document.tag.map { "tag \($0)" } ?? "everything"
+        Terminal.write(printable("purged \(scope) from the caches of all nodes") + "\n")
         return .success
     }
 }

@@ -8,15 +8,15 @@ import TLS
 enum CertificateCommands {
     static func makeAuthority(in directory: String, days: Int) throws(CommandError) -> ExitCode {
         let files = CertificateAuthorityPaths(directory: directory)
-        try refuseExisting([files.certificate, files.key], cure: "use another --directory")
-        let (authority, key) = try explaining { () throws(TLSError) in
-            try CertificateAuthority.make(name: "gwnode certificate authority", days: days)
+        try refuseExisting([files.certificate, files.key], hint: "use another --directory")
+        let (authority, key) = try mappingErrors { () throws(TLSError) in
+            try CertificateAuthority.generate(name: "gwnode certificate authority", days: days)
         }
         do throws(SystemError) { try makeDirectories(directory) } catch {
-            throw CommandError(.failure, "\(error); \(error.cure)")
+            throw CommandError(.failure, "\(error); \(error.hint)")
         }
-        try FileIO.write(key.text, to: files.key)
-        try FileIO.write(authority.certificate.text, to: files.certificate, mode: 0o644)
+        try FileIO.write(key.pem, to: files.key)
+        try FileIO.write(authority.certificate.pem, to: files.certificate, mode: 0o644)
         Terminal.write(
             """
             \(files.certificate): the CA certificate; copy it to every node
@@ -36,15 +36,17 @@ enum CertificateCommands {
             let known = configuration.peers.map { "\($0.id)" }.joined(separator: ", ")
             throw CommandError(.failure, "\(nodeFile): no peer has id \(node ?? 0); the ids are \(known)")
         }
-        let authority = try openAuthority(CertificateAuthorityPaths(directory: directory))
-        let targets = peers.map { (peer: $0, files: IssuedCertificatePaths(directory: directory, name: "node-\($0.id.number)")) }
+        let authority = try loadAuthority(CertificateAuthorityPaths(directory: directory))
+        let targets = peers.map {
+            (peer: $0, files: IssuedCertificatePaths(directory: directory, name: "node-\($0.id.number)"))
+        }
         if !renew {
             try refuseExisting(
-                targets.flatMap { [$0.files.certificate, $0.files.key] }, cure: "use --renew to replace it")
+                targets.flatMap { [$0.files.certificate, $0.files.key] }, hint: "use --renew to replace it")
         }
         for (peer, files) in targets {
             let name = CertificateNodeName(cluster: configuration.cluster, node: peer.id.number)
-            let (certificate, key) = try explaining { () throws(TLSError) in
+            let (certificate, key) = try mappingErrors { () throws(TLSError) in
                 try authority.issue(for: name, hosts: Self.hosts(of: peer), days: days)
             }
             try write(certificate, key, to: files)
@@ -62,10 +64,10 @@ enum CertificateCommands {
         in directory: String, nodeFile: String, forOperator name: String, days: Int, renew: Bool
     ) throws(CommandError) -> ExitCode {
         let cluster = try read(nodeFile).cluster
-        let authority = try openAuthority(CertificateAuthorityPaths(directory: directory))
+        let authority = try loadAuthority(CertificateAuthorityPaths(directory: directory))
         let files = IssuedCertificatePaths(directory: directory, name: "operator-\(name)")
-        if !renew { try refuseExisting([files.certificate, files.key], cure: "use --renew to replace it") }
-        let (certificate, key) = try explaining { () throws(TLSError) in
+        if !renew { try refuseExisting([files.certificate, files.key], hint: "use --renew to replace it") }
+        let (certificate, key) = try mappingErrors { () throws(TLSError) in
             try authority.issue(forOperator: name, of: cluster, days: days)
         }
         try write(certificate, key, to: files)
@@ -81,8 +83,8 @@ enum CertificateCommands {
     private static func write(
         _ certificate: Certificate, _ key: PrivateKey, to files: IssuedCertificatePaths
     ) throws(CommandError) {
-        try FileIO.write(key.text, to: files.key)
-        try FileIO.write(certificate.text, to: files.certificate, mode: 0o644)
+        try FileIO.write(key.pem, to: files.key)
+        try FileIO.write(certificate.pem, to: files.certificate, mode: 0o644)
     }
 
     /// Returns the host names and IP addresses at which the peer is reached, for its certificate's subject alternative
@@ -102,25 +104,25 @@ enum CertificateCommands {
         }
     }
 
-    private static func openAuthority(_ files: CertificateAuthorityPaths) throws(CommandError) -> CertificateAuthority {
+    private static func loadAuthority(_ files: CertificateAuthorityPaths) throws(CommandError) -> CertificateAuthority {
         let certificate = try FileIO.read(files.certificate)
         let key = try FileIO.read(files.key)
-        return try explaining { () throws(TLSError) in
+        return try mappingErrors { () throws(TLSError) in
             do throws(TLSError) {
                 return try CertificateAuthority(Certificate.readAll(certificate)[0], PrivateKey.read(key))
             } catch { throw TLSError("\(files.certificate), \(files.key): \(error)") }
         }
     }
 
-    private static func refuseExisting(_ paths: [String], cure: String) throws(CommandError) {
+    private static func refuseExisting(_ paths: [String], hint: String) throws(CommandError) {
         // lstat makes a dangling symbolic link count as existing, because another user may have planted it.
         var status = stat()
         for path in paths where lstat(path, &status) == 0 {
-            throw CommandError(.failure, "\(path) exists; nothing was changed; \(cure)")
+            throw CommandError(.failure, "\(path) exists; nothing was changed; \(hint)")
         }
     }
 
-    private static func explaining<Value>(
+    private static func mappingErrors<Value>(
         _ body: () throws(TLSError) -> Value
     ) throws(CommandError) -> Value {
         do throws(TLSError) { return try body() } catch { throw CommandError(.failure, "\(error)") }

@@ -5,7 +5,7 @@ enum ConsumerCommands {
     static func list(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> ExitCode {
-        let document = try client.ask(for: ConsumersDocument.self, .get("/v1/consumers", [], consistency))
+        let document = try client.send(expecting: ConsumersDocument.self, .get("/v1/consumers", [], consistency))
         switch format {
         case .json: Terminal.write(bytes: AdminResponse.json(document).body)
         case .table:
@@ -25,45 +25,45 @@ enum ConsumerCommands {
 
     static func put(_ client: ClusterClient, _ name: String, groups: [String]) throws(CommandError) -> ExitCode {
         let body = MemberCommands.encoded(ConsumerDocument(groups: groups))
-        _ = try client.ask(.put(path(of: name), body))
-        let place = groups.isEmpty ? "no group" : "the groups \(groups.joined(separator: ", "))"
+        _ = try client.send(.put(path(of: name), body))
+        let groupList = groups.isEmpty ? "no group" : "the groups \(groups.joined(separator: ", "))"
         Terminal.write(
-            printable("consumer \(name) is set, in \(place); next: gwnode consumers key \(name)") + "\n")
+            printable("consumer \(name) is set, in \(groupList); next: gwnode consumers key \(name)") + "\n")
         return .success
     }
 
     static func remove(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
-        _ = try client.ask(.delete(path(of: name)))
+        _ = try client.send(.delete(path(of: name)))
         Terminal.write(printable("consumer \(name) is removed") + "\n")
         return .success
     }
 
     /// Creates an API key and prints it alone on the last line of the output, so that scripts can extract it.
     static func makeKey(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
-        let answer = try client.ask(for: NewKeyDocument.self, .post("\(path(of: name))/keys", []))
+        let response = try client.send(expecting: NewKeyDocument.self, .post("\(path(of: name))/keys", []))
         Terminal.write(printable("New key for \(name). It will not be shown again:") + "\n")
-        Terminal.write(printable(answer.key) + "\n")
+        Terminal.write(printable(response.key) + "\n")
         return .success
     }
 
     static func revokeKey(
         _ client: ClusterClient, _ name: String, _ key: String
     ) throws(CommandError) -> ExitCode {
-        _ = try client.ask(.delete("\(path(of: name))/keys/\(PercentEncoding.encode(key))"))
+        _ = try client.send(.delete("\(path(of: name))/keys/\(PercentEncoding.encode(key))"))
         Terminal.write(printable("key \(key) of \(name) is revoked") + "\n")
         return .success
     }
 
     static func setPassword(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
         let password = try PasswordPrompt.read("New password for \(printable(name)): ")
-        _ = try client.ask(
+        _ = try client.send(
             .put("\(path(of: name))/password", MemberCommands.encoded(PasswordDocument(password: password))))
         Terminal.write(printable("the password of \(name) is set") + "\n")
         return .success
     }
 
     static func removePassword(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
-        _ = try client.ask(.delete("\(path(of: name))/password"))
+        _ = try client.send(.delete("\(path(of: name))/password"))
         Terminal.write(printable("the password of \(name) is removed") + "\n")
         return .success
     }

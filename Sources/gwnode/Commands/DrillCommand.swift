@@ -8,57 +8,57 @@ enum DrillCommand {
         _ client: ClusterClient, _ kind: DrillKind, count: Int, isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
         let status = try client.status()
-        let service = try service(client, status)
-        try expectPossible(kind, status)
-        if kind.isFault, !isConfirmed, !isOnOneMachine(status) { try askForConsent(kind, count, status) }
-        let interruption: DrillSignalHandler
-        do throws(SystemError) { interruption = try DrillSignalHandler() } catch {
-            throw CommandError(.failure, "\(error); \(error.cure)")
+        let service = try serviceAddress(client, status)
+        try checkPreconditions(kind, status)
+        if kind.isFault, !isConfirmed, !isOnOneMachine(status) { try confirm(kind, count, status) }
+        let signalHandler: DrillSignalHandler
+        do throws(SystemError) { signalHandler = try DrillSignalHandler() } catch {
+            throw CommandError(.failure, "\(error); \(error.hint)")
         }
-        let place =
+        let target =
             status.virtualAddresses.count == 1 ? "http://\(service)/" : "a virtual address on port \(service.port)"
         Terminal.write(
             printable(
-                "\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(place) every 5 ms")
+                "\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(target) every 5 ms")
                 + "\n")
-        let drill = Drill(client, kind, service: service, interruption)
-        return carryOut(drill, count)
+        let drill = Drill(client, kind, service: service, signalHandler)
+        return runRounds(drill, count)
     }
 
-    private static func carryOut(_ drill: Drill, _ count: Int) -> ExitCode {
+    private static func runRounds(_ drill: Drill, _ count: Int) -> ExitCode {
         var report = DrillReport()
-        var exit = ExitCode.success
+        var exitCode = ExitCode.success
         Terminal.write(DrillReport.heading + "\n")
         for number in 1...count {
             do throws(DrillError) {
-                let (round, leaders) = try drill.round()
+                let (round, leaders) = try drill.runRound()
                 report.add(round)
                 Terminal.write(DrillReport.line(number, round, leaders: leaders) + "\n")
             } catch {
                 switch error {
-                case .interrupted: Terminal.complain("interrupted in round \(number); the fault is repaired")
-                case .failed(let reason): Terminal.complain("round \(number) failed: \(printable(reason))")
+                case .interrupted: Terminal.writeError("interrupted in round \(number); the fault is repaired")
+                case .failed(let reason): Terminal.writeError("round \(number) failed: \(printable(reason))")
                 }
-                exit = .failure
+                exitCode = .failure
                 break
             }
-            if exit != .success { break }
+            if exitCode != .success { break }
         }
         for line in report.summary { Terminal.write(line + "\n") }
-        return exit
+        return exitCode
     }
 
     /// Returns the address for test traffic: the first virtual address, with the port of the first plaintext HTTP
     /// listener.
-    private static func service(
+    private static func serviceAddress(
         _ client: ClusterClient, _ status: StatusDocument
     ) throws(CommandError) -> SocketAddress {
         guard let address = status.virtualAddresses.first.flatMap({ IPAddress($0.address) }) else {
             throw CommandError(.failure, "the cluster has no virtual address; add one to test failover")
         }
-        let text = try client.ask(.get("/v1/config")).body
+        let text = try client.send(.get("/v1/config")).body
         guard
-            let configuration = try? GatewayConfiguration.reading(text, file: "the configuration in force", of: .stored)
+            let configuration = try? GatewayConfiguration.load(text, file: "the configuration in force", as: .stored)
                 .value
         else {
             throw CommandError(
@@ -73,14 +73,14 @@ enum DrillCommand {
     }
 
     /// Throws if this kind of drill cannot run here, before any fault is injected.
-    private static func expectPossible(_ kind: DrillKind, _ status: StatusDocument) throws(CommandError) {
+    private static func checkPreconditions(_ kind: DrillKind, _ status: StatusDocument) throws(CommandError) {
         guard kind.isFault else { return }
         let voters = status.nodes.filter { $0.member == .voter }
-        let spare = voters.count - 1
-        guard spare * 2 > voters.count else {
+        let survivors = voters.count - 1
+        guard survivors * 2 > voters.count else {
             throw CommandError(
                 .failure,
-                "only \(spare) of \(voters.count) voters would remain, which is not a quorum; see `gwnode status`")
+                "only \(survivors) of \(voters.count) voters would remain, which is not a quorum; see `gwnode status`")
         }
         if kind == .cut, isOnOneMachine(status) {
             throw CommandError(
@@ -88,11 +88,13 @@ enum DrillCommand {
         }
         // A round starts only when all nodes are up, so tell the user which ones the drill is waiting for.
         for node in status.nodes where !node.alive {
-            Terminal.note("waiting for \(printable(node.name)), which is down")
+            Terminal.writeNotice("waiting for \(printable(node.name)), which is down")
         }
-        _ = try Drill.victim(status, kind)
+        _ = try Drill.targetProcess(status, kind)
         guard kind == .cut else { return }
-        do throws(NetworkPartition.PartitionError) { _ = try NetworkPartition() } catch { throw CommandError(.failure, error.reason) }
+        do throws(NetworkPartition.PartitionError) { _ = try NetworkPartition() } catch {
+            throw CommandError(.failure, error.reason)
+        }
     }
 
     /// Returns whether all nodes use loopback addresses, as in the demo.
@@ -100,10 +102,9 @@ enum DrillCommand {
         status.nodes.allSatisfy { HostPort(parsing: $0.raft)?.numericAddress?.ip.isLoopback == true }
     }
 
-    private static func askForConsent(_ kind: DrillKind, _ count: Int, _ status: StatusDocument) throws(CommandError)
-    {
+    private static func confirm(_ kind: DrillKind, _ count: Int, _ status: StatusDocument) throws(CommandError) {
         let plan =
-            "would \(kind.deed) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
+            "would \(kind.actionDescription) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
             + "and some requests fail each time"
         guard isatty(STDIN_FILENO) == 1 else { throw CommandError(.failure, "\(plan); add --yes to confirm") }
         Terminal.write("\(plan). Continue? [y/N] ")

@@ -4,14 +4,14 @@ import Glibc
 import Posix
 
 enum EventsCommand {
-    private static let pollMicroseconds: UInt32 = 500_000
+    private static let pollIntervalMicroseconds: UInt32 = 500_000
 
     static func run(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, follow: Bool
     ) throws(CommandError) -> ExitCode {
         var last = try show(client, format, consistency, after: 0)
         while follow {
-            usleep(pollMicroseconds)
+            usleep(pollIntervalMicroseconds)
             // Operators follow events when the cluster is in trouble, so use stale reads, which work without a quorum.
             do throws(CommandError) { last = try show(client, format, .stale, after: last) } catch {
                 guard error.code == .unreachable else { throw error }
@@ -25,11 +25,11 @@ enum EventsCommand {
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency,
         after sequence: UInt64
     ) throws(CommandError) -> UInt64 {
-        let call = AdminClientRequest.get("/v1/events", ["after=\(sequence)"], consistency)
-        let document = try client.ask(for: EventsDocument.self, call)
+        let request = AdminClientRequest.get("/v1/events", ["after=\(sequence)"], consistency)
+        let document = try client.send(expecting: EventsDocument.self, request)
         switch format {
         case .json:
-            for event in document.events { Terminal.write(line(event) + "\n") }
+            for event in document.events { Terminal.write(jsonLine(event) + "\n") }
         case .table:
             for event in document.events {
                 Terminal.write("\(printable(event.at))  \(printable(event.text))\n")
@@ -40,7 +40,7 @@ enum EventsCommand {
     }
 
     /// Encodes an event as a single line of JSON, so that the output can be parsed as a stream.
-    private static func line(_ event: EventsDocument.Event) -> String {
+    private static func jsonLine(_ event: EventsDocument.Event) -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         guard let data = try? encoder.encode(event) else {

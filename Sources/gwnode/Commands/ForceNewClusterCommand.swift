@@ -14,19 +14,19 @@ enum ForceNewClusterCommand {
                 .failure, "\(stopped.directory) has no node data; check dataDirectory in \(configPath)")
         }
         var report = ""
-        try stopped.standAlone { recovered throws(CommandError) in
+        try stopped.forceNewCluster { recovered throws(CommandError) in
             let plan = try RecoveryPlan(recovered, for: node.id, in: stopped.directory)
             guard isConfirmed else {
                 throw CommandError(
                     .failure,
                     "would make node \(node.id) (\(node.name)) the only member of cluster "
-                        + "\(stopped.configuration.cluster), with \(plan.content), and remove \(plan.others) for good. "
+                        + "\(stopped.configuration.cluster), with \(plan.stateSummary), and remove \(plan.removedNodes) for good. "
                         + "Changes that only they had are lost, and they must never run again. Add --yes to confirm")
             }
             let incarnation = ClusterIncarnation.random()
             report = """
                 node \(node.id) (\(node.name)) is the only member of cluster \(stopped.configuration.cluster), \
-                with \(plan.content), incarnation \(incarnation); \(plan.others) removed
+                with \(plan.stateSummary), incarnation \(incarnation); \(plan.removedNodes) removed
                 Next: start this node, then add new nodes with new ids (gwnode members add)
 
                 """
@@ -39,8 +39,8 @@ enum ForceNewClusterCommand {
     /// The commands that remove all other members, with descriptions of the recovered state for the operator.
     private struct RecoveryPlan {
         var commands: [[UInt8]]
-        var others: String
-        var content: String
+        var removedNodes: String
+        var stateSummary: String
 
         init(
             _ recovered: NodeStorage<FileSystem>.Recovered, for node: NodeID, in directory: String
@@ -65,20 +65,20 @@ enum ForceNewClusterCommand {
             for entry in recovered.entries {
                 if case .membership(let newer) = entry.payload { membership = newer }
             }
-            if state.cluster.aims[node] == .removed {
+            if state.cluster.desiredRoles[node] == .removed {
                 throw CommandError(.failure, "node \(node) was removed from its cluster; choose another node")
             }
             let list = state.commands(leaving: node, of: membership, at: .now())
             commands = list.map { $0.encoded() }
             let removed = list.compactMap { command -> String? in
-                guard case .changeMember(let change) = command, case .remove(let other) = change.wish else {
+                guard case .changeMember(let change) = command, case .remove(let other) = change.request else {
                     return nil
                 }
                 return "node \(other)"
             }
-            others = removed.isEmpty ? "no other node" : removed.joined(separator: ", ")
+            removedNodes = removed.isEmpty ? "no other node" : removed.joined(separator: ", ")
             let keys = state.keys.records.count
-            content = "configuration \(state.cluster.revision) and \(counted(keys, "key"))"
+            stateSummary = "configuration \(state.cluster.revision) and \(counted(keys, "key"))"
         }
     }
 }

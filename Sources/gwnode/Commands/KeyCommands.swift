@@ -8,11 +8,11 @@ enum KeyCommands {
         _ client: ClusterClient, prefix: String, _ format: OutputFormat, _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> ExitCode {
         let target = "/v1/keys?prefix=\(PercentEncoding.encode(prefix))\(consistency == .stale ? "&stale" : "")"
-        let answer = try client.ask(.get(target))
+        let response = try client.send(.get(target))
         switch format {
-        case .json: Terminal.write(bytes: answer.body)
+        case .json: Terminal.write(bytes: response.body)
         case .table:
-            guard let document = try? JSONDecoder().decode(KeysDocument.self, from: Data(answer.body)) else {
+            guard let document = try? JSONDecoder().decode(KeysDocument.self, from: Data(response.body)) else {
                 throw CommandError(.failure, "the node's response is not a list of keys")
             }
             var table = TextTable(columns: [.left, .right, .right, .left])
@@ -28,9 +28,9 @@ enum KeyCommands {
     static func get(
         _ client: ClusterClient, _ key: KeyName, _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> ExitCode {
-        let answer = try client.ask(.get("/v1/keys/\(key)\(consistency == .stale ? "?stale" : "")"))
-        Terminal.write(bytes: answer.body)
-        if let tag = answer.entityTag { Terminal.note("revision \(printable(tag.filter { $0 != "\"" }))") }
+        let response = try client.send(.get("/v1/keys/\(key)\(consistency == .stale ? "?stale" : "")"))
+        Terminal.write(bytes: response.body)
+        if let tag = response.entityTag { Terminal.writeNotice("revision \(printable(tag.filter { $0 != "\"" }))") }
         return .success
     }
 
@@ -54,20 +54,21 @@ enum KeyCommands {
     }
 
     private static func change(
-        _ client: ClusterClient, _ call: AdminClientRequest, _ condition: KeyChange.Condition, _ report: (UInt64) -> String
+        _ client: ClusterClient, _ request: AdminClientRequest, _ condition: KeyChange.Condition,
+        _ successMessage: (UInt64) -> String
     ) throws(CommandError) -> ExitCode {
-        var call = call
+        var request = request
         switch condition {
         case .any: break
-        case .absent: call.ifNoneMatch = "*"
-        case .present: call.ifMatch = "*"
-        case .unchangedSince(let revision): call.ifMatch = "\"\(revision)\""
+        case .absent: request.ifNoneMatch = "*"
+        case .present: request.ifMatch = "*"
+        case .unchangedSince(let revision): request.ifMatch = "\"\(revision)\""
         }
-        let answer = try client.ask(call)
-        guard let document = try? JSONDecoder().decode(KeyRevisionDocument.self, from: Data(answer.body)) else {
+        let response = try client.send(request)
+        guard let document = try? JSONDecoder().decode(KeyRevisionDocument.self, from: Data(response.body)) else {
             throw CommandError(.failure, "the node's response has no revision; see `gwnode keys list`")
         }
-        Terminal.write(report(document.revision) + "\n")
+        Terminal.write(successMessage(document.revision) + "\n")
         return .success
     }
 }

@@ -3,7 +3,7 @@ import Gateway
 /// Implements `gwnode limits`, which lists the clients that are at or near a rate limit.
 enum LimitsCommand {
     static func run(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
-        let keys = try client.ask(for: LiveDocument.self, .get("/v1/live")).limits ?? []
+        let keys = try client.send(expecting: LiveDocument.self, .get("/v1/live")).limits ?? []
         switch format {
         case .json: Terminal.write(bytes: AdminResponse.json(keys).body)
         case .table: Terminal.write(text(keys, coloured: Terminal.isColoured))

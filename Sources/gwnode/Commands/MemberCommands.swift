@@ -3,7 +3,7 @@ import Gateway
 import Posix
 
 enum MemberCommands {
-    private static let removalTime = Nanoseconds.seconds(10)
+    private static let removalTimeout = Nanoseconds.seconds(10)
 
     static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
         let members = try client.status().nodes
@@ -21,10 +21,10 @@ enum MemberCommands {
     static func add(
         _ client: ClusterClient, id: UInt64, _ document: NewMemberDocument
     ) throws(CommandError) -> ExitCode {
-        _ = try client.ask(.put("/v1/members/\(id)", encoded(document)))
+        _ = try client.send(.put("/v1/members/\(id)", encoded(document)))
         let name = printable(document.name)
-        let promise = document.votes ? "becomes a voter once it has started and caught up" : "stays a learner"
-        Terminal.write("\(name) (\(id)) was added to the cluster; it \(promise)\n")
+        let futureRole = document.votes ? "becomes a voter once it has started and caught up" : "stays a learner"
+        Terminal.write("\(name) (\(id)) was added to the cluster; it \(futureRole)\n")
         Terminal.write("Its node file needs `join: true` and these peers:\n")
         Terminal.write(MemberReport.peers(try client.status().nodes))
         return .success
@@ -32,7 +32,7 @@ enum MemberCommands {
 
     static func promote(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
-        _ = try client.ask(.put("/v1/members/\(member.id)/vote", []))
+        _ = try client.send(.put("/v1/members/\(member.id)/vote", []))
         Terminal.write("\(printable(member.name)) (\(member.id)) becomes a voter once it has caught up\n")
         return .success
     }
@@ -42,13 +42,13 @@ enum MemberCommands {
         _ client: ClusterClient, _ node: String, isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
-        try ConfirmationPrompt.obtain(
-            for: "Permanently remove \(member.name)", ImpactWarnings.removing(member, from: try client.status()),
+        try ConfirmationPrompt.require(
+            for: "Permanently remove \(member.name)", ImpactWarnings.removingMember(member, from: try client.status()),
             isConfirmed: isConfirmed)
         let name = "\(printable(member.name)) (\(member.id))"
-        _ = try client.ask(.delete("/v1/members/\(member.id)"))
-        let isOut = try client.wait(removalTime) { status in !status.nodes.contains { $0.id == member.id } }
-        guard isOut else {
+        _ = try client.send(.delete("/v1/members/\(member.id)"))
+        let isRemoved = try client.wait(removalTimeout) { status in !status.nodes.contains { $0.id == member.id } }
+        guard isRemoved else {
             throw CommandError(
                 .failure, "the removal of \(name) has started but is not finished; see `gwnode members list`")
         }

@@ -4,22 +4,22 @@ import Posix
 /// Implements `gwnode node drain` and `gwnode node undrain`.
 enum NodeCommands {
     /// The time to wait for a node to drain. It includes the time that in-flight requests get to finish first.
-    private static let moveTime = NodeConfiguration.longestMoveTimeout + .seconds(5)
+    private static let drainTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
 
     /// Drains a node and waits until it is neither the leader nor the holder of a virtual address, or until no other
     /// node could take over.
     static func drain(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
-        _ = try client.ask(.put("/v1/members/\(member.id)/drain", []))
+        _ = try client.send(.put("/v1/members/\(member.id)/drain", []))
         let name = "\(printable(member.name)) (\(member.id))"
         var last: StatusDocument?
-        let isRelieved = try client.wait(moveTime) { status in
+        let isDrained = try client.wait(drainTimeout) { status in
             last = status
             let isHolder = status.virtualAddresses.contains { $0.holder == member.id }
-            let isRelieved = status.leader != nil && status.leader != member.id && !isHolder
-            return isRelieved || !hasCandidate(status, of: member.id)
+            let isDrained = status.leader != nil && status.leader != member.id && !isHolder
+            return isDrained || !hasSuccessor(status, of: member.id)
         }
-        guard isRelieved, let last else {
+        guard isDrained, let last else {
             throw CommandError(.failure, "\(name) is drained but still leads; see `gwnode status`")
         }
         guard last.leader != member.id else {
@@ -34,13 +34,13 @@ enum NodeCommands {
 
     static func undrain(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
-        _ = try client.ask(.delete("/v1/members/\(member.id)/drain"))
+        _ = try client.send(.delete("/v1/members/\(member.id)/drain"))
         Terminal.write("\(printable(member.name)) (\(member.id)) is no longer drained\n")
         return .success
     }
 
     /// Returns whether a healthy voter other than `node` could become the leader.
-    private static func hasCandidate(_ status: StatusDocument, of node: UInt64) -> Bool {
+    private static func hasSuccessor(_ status: StatusDocument, of node: UInt64) -> Bool {
         status.nodes.contains { candidate in
             candidate.id != node && candidate.member == .voter && candidate.alive && !candidate.drained
                 && candidate.transition != .leaving && status.isEligible(candidate)

@@ -12,7 +12,7 @@ enum RouteCommands {
             ("headers", request.headers.joined(separator: "\n")),
         ]
         let query = parameters.map { "\($0)=\(PercentEncoding.encode($1))" }
-        let document = try client.ask(for: ExplanationDocument.self, .get("/v1/explain", query, consistency))
+        let document = try client.send(expecting: ExplanationDocument.self, .get("/v1/explain", query, consistency))
         switch format {
         case .json: Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
         case .table: Terminal.write(ExplanationReport.text(document))
@@ -26,8 +26,8 @@ enum RouteCommands {
         let target =
             "/v1/routes/\(PercentEncoding.encode(edit.route))/weights/\(PercentEncoding.encode(edit.upstream))"
         let body = MemberCommands.encoded(RouteWeightDocument(weight: edit.weight))
-        let call = AdminClientRequest.put(target, body, ifMatch: ifRevision.map { "\"\($0)\"" })
-        guard let revision = try client.ask(for: RevisionDocument.self, call).revision else {
+        let request = AdminClientRequest.put(target, body, ifMatch: ifRevision.map { "\"\($0)\"" })
+        guard let revision = try client.send(expecting: RevisionDocument.self, request).revision else {
             throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
         }
         Terminal.write(

@@ -7,14 +7,14 @@ enum SnapshotCommands {
     static func save(
         _ client: ClusterClient, to file: String, _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> ExitCode {
-        let answer = try client.ask(.get("/v1/snapshot", [], consistency))
-        let archive = try decoded(answer.body, from: "the node's response")
+        let response = try client.send(.get("/v1/snapshot", [], consistency))
+        let archive = try decoded(response.body, from: "the node's response")
         if file.hasSuffix("/") { throw CommandError(.failure, "\(file) is a directory; name a file in it") }
         let isPiped = FileIO.isStandardOutput(file)
-        try FileIO.write(answer.body, to: file)
+        try FileIO.write(response.body, to: file)
         let line = "\(isPiped ? "standard output" : printable(file)): \(summary(of: archive))"
         // If the backup goes to standard output, the summary must go to standard error.
-        if isPiped { Terminal.note(line) } else { Terminal.write(line + "\n") }
+        if isPiped { Terminal.writeNotice(line) } else { Terminal.write(line + "\n") }
         return .success
     }
 
@@ -49,14 +49,14 @@ enum SnapshotCommands {
         let voters = node.configuration.peers.map(\.id)
         let token = token ?? String(UInt64.random(in: 1...UInt64.max), radix: 16)
         let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
-        try node.expectEmptyDirectory()
+        try node.requireEmptyDirectory()
         guard isConfirmed else {
             throw CommandError(
                 .failure,
                 "would restore \(summary(of: archive)) into \(node.directory). Later changes "
                     + "are lost, and nodes with older data must never run again. Add --yes to confirm")
         }
-        state.beginAgain(with: voters)
+        state.resetForRestore(with: voters)
         let snapshot = RaftSnapshot(
             index: max(archive.index, LogIndex(1)), term: max(archive.term, Term(1)),
             membership: Membership(voters: voters), state: state.encoded())
@@ -71,7 +71,7 @@ enum SnapshotCommands {
     }
 
     private static func read(_ file: String) throws(CommandError) -> SnapshotArchive {
-        try decoded(try FileIO.read(file, limit: SnapshotArchive.byteLimit), from: file)
+        try decoded(try FileIO.read(file, limit: SnapshotArchive.maxFileBytes), from: file)
     }
 
     private static func decoded(_ bytes: [UInt8], from source: String) throws(CommandError) -> SnapshotArchive {

@@ -2,7 +2,7 @@ import Gateway
 import Glibc
 
 enum StatusCommand {
-    private static let watchSeconds: UInt32 = 1
+    private static let watchIntervalSeconds: UInt32 = 1
 
     static func run(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, watch: Bool,
@@ -11,18 +11,18 @@ enum StatusCommand {
         guard watch else { return try show(client, format, consistency, wide: wide) }
         while true {
             do throws(CommandError) {
-                _ = try show(client, format, consistency, wide: wide, startOver: Terminal.isPerson)
+                _ = try show(client, format, consistency, wide: wide, clearsScreen: Terminal.isInteractive)
             } catch {
                 guard error.code == .unreachable else { throw error }
-                for line in error.lines { Terminal.complain(line) }
+                for line in error.lines { Terminal.writeError(line) }
             }
-            sleep(watchSeconds)
+            sleep(watchIntervalSeconds)
         }
     }
 
     private static func show(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, wide: Bool,
-        startOver: Bool = false
+        clearsScreen: Bool = false
     ) throws(CommandError) -> ExitCode {
         let status = try client.status(consistency)
         let text =
@@ -30,7 +30,7 @@ enum StatusCommand {
             case .json: String(decoding: AdminResponse.json(status).body, as: UTF8.self)
             case .table: StatusReport.text(status, coloured: Terminal.isColoured, wide: wide)
             }
-        Terminal.write(startOver ? Terminal.startOver + text : text)
-        return ClusterHealth(status).code
+        Terminal.write(clearsScreen ? Terminal.clearScreen + text : text)
+        return ClusterHealth(status).exitCode
     }
 }

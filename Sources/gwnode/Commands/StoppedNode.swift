@@ -21,16 +21,16 @@ struct StoppedNode: Sendable {
         }
     }
 
-    func expectEmptyDirectory() throws(CommandError) {
+    func requireEmptyDirectory() throws(CommandError) {
         guard access(directory, F_OK) == 0 else { return }
-        try Self.explaining { () throws(StorageError) in
+        try Self.mappingErrors { () throws(StorageError) in
             try NodeStorage.expectEmpty(directory, disk)
         }
     }
 
     func restore(_ snapshot: RaftSnapshot, cluster: ClusterIncarnation) throws(CommandError) {
-        try becomeOwner()
-        try Self.explaining { () throws(StorageError) in
+        try switchToDirectoryOwner()
+        try Self.mappingErrors { () throws(StorageError) in
             do throws(SystemError) { try makeDirectories(directory) } catch { throw .system(error) }
             let lock = try DirectoryLock(directory: directory)
             try NodeStorage.restore(snapshot, in: directory, disk: disk, owner: owner, cluster: cluster)
@@ -40,18 +40,18 @@ struct StoppedNode: Sendable {
 
     /// Recovers the node's storage and passes its contents to `body`. If `body` returns a change, the node becomes a
     /// single-member cluster; nil leaves the storage unchanged.
-    func standAlone(
+    func forceNewCluster(
         _ body: (NodeStorage<FileSystem>.Recovered) throws(CommandError) -> ForcedClusterChange?
     ) throws(CommandError) {
-        try becomeOwner()
-        let lock = try Self.explaining { () throws(StorageError) in try DirectoryLock(directory: directory) }
+        try switchToDirectoryOwner()
+        let lock = try Self.mappingErrors { () throws(StorageError) in try DirectoryLock(directory: directory) }
         var recovered = NodeStorage<FileSystem>.Recovered()
-        var storage = try Self.explaining { () throws(StorageError) in
+        var storage = try Self.mappingErrors { () throws(StorageError) in
             try NodeStorage.open(directory, disk: disk, owner: owner, into: &recovered)
         }
         if let change = try body(recovered) {
-            try Self.explaining { () throws(StorageError) in
-                try storage.standAlone(
+            try Self.mappingErrors { () throws(StorageError) in
+                try storage.forceNewCluster(
                     after: recovered, running: change.commands, boot: .random(in: 1...UInt64.max),
                     cluster: change.cluster)
             }
@@ -72,7 +72,7 @@ struct StoppedNode: Sendable {
 
     /// When running as root, switches to the user that owns the data directory. The switch is permanent, which is fine
     /// because the process exits after one command.
-    private func becomeOwner() throws(CommandError) {
+    private func switchToDirectoryOwner() throws(CommandError) {
         var status = stat()
         guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return }
         guard setgroups(0, nil) == 0, setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
@@ -82,7 +82,7 @@ struct StoppedNode: Sendable {
         }
     }
 
-    private static func explaining<Value: ~Copyable>(
+    private static func mappingErrors<Value: ~Copyable>(
         _ body: () throws(StorageError) -> Value
     ) throws(CommandError) -> Value {
         do throws(StorageError) { return try body() } catch { throw CommandError(.failure, error.description) }

@@ -9,24 +9,24 @@ enum TopCommand {
     /// Redraws the live statistics every second. Prints a single sample instead if `once` is set, the format is JSON,
     /// or standard output is not a terminal.
     static func run(_ client: ClusterClient, _ format: OutputFormat, once: Bool) throws(CommandError) -> ExitCode {
-        guard !once, format == .table, Terminal.isPerson else { return try show(client, format) }
+        guard !once, format == .table, Terminal.isInteractive else { return try show(client, format) }
         let signals: SignalDescriptor
         do throws(SystemError) {
             signals = try SignalDescriptor([SIGINT, SIGTERM, SIGHUP, SIGWINCH])
-        } catch { throw CommandError(.failure, "\(error); \(error.cure)") }
-        Terminal.write(Terminal.enterScreen)
-        defer { Terminal.write(Terminal.leaveScreen) }
+        } catch { throw CommandError(.failure, "\(error); \(error.hint)") }
+        Terminal.write(Terminal.enterAlternateScreen)
+        defer { Terminal.write(Terminal.leaveAlternateScreen) }
         while true {
             draw(client)
-            var waiting = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
-            guard poll(&waiting, 1, intervalMilliseconds) > 0, let signal = signals.next() else { continue }
+            var pollDescriptor = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
+            guard poll(&pollDescriptor, 1, intervalMilliseconds) > 0, let signal = signals.next() else { continue }
             // SIGWINCH only triggers a redraw. The other signals end the command.
             if signal != SIGWINCH { return .success }
         }
     }
 
     private static func show(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
-        let live = try ask(client)
+        let live = try fetchStats(client)
         switch format {
         case .json: Terminal.write(bytes: AdminResponse.json(live).body)
         case .table:
@@ -40,12 +40,12 @@ enum TopCommand {
         let lines: [String]
         do throws(CommandError) {
             lines = TopReport.lines(
-                try ask(client), coloured: Terminal.isColoured, rows: size?.rows, columns: size?.columns)
+                try fetchStats(client), coloured: Terminal.isColoured, rows: size?.rows, columns: size?.columns)
         } catch { lines = error.lines }
-        Terminal.write(Terminal.startOver + lines.joined(separator: "\r\n"))
+        Terminal.write(Terminal.clearScreen + lines.joined(separator: "\r\n"))
     }
 
-    private static func ask(_ client: ClusterClient) throws(CommandError) -> LiveDocument {
-        try client.ask(for: LiveDocument.self, .get("/v1/live"))
+    private static func fetchStats(_ client: ClusterClient) throws(CommandError) -> LiveDocument {
+        try client.send(expecting: LiveDocument.self, .get("/v1/live"))
     }
 }

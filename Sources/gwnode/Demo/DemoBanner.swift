@@ -5,14 +5,14 @@ import Posix
 /// processes.
 enum DemoBanner {
     private struct TourStep {
-        var meaning: String
+        var description: String
         var command: String
     }
 
     /// Returns the demo's welcome text.
     ///
     /// - Parameter program: The shell command that runs this binary.
-    static func introduction(
+    static func text(
         _ layout: DemoLayout, _ processes: DemoProcesses, _ status: StatusDocument, program: String
     ) -> String {
         let address = layout.virtualAddress
@@ -27,11 +27,11 @@ enum DemoBanner {
 
             Try this in another terminal:
 
-            \(steps.map { "  \($0 + 1). \($1.meaning)\n       \($1.command)" }.joined(separator: "\n"))
+            \(steps.map { "  \($0 + 1). \($1.description)\n       \($1.command)" }.joined(separator: "\n"))
 
-            Killed processes restart after \(DemoProcesses.pause.count / 1_000_000_000) seconds.
+            Killed processes restart after \(DemoProcesses.restartDelay.count / 1_000_000_000) seconds.
 
-            \(places(layout, processes))
+            \(processTable(layout, processes))
 
             Events appear below. Press ^C to stop everything.
 
@@ -39,31 +39,33 @@ enum DemoBanner {
     }
 
     private static func tour(_ layout: DemoLayout, leader: Int, pid: Int32?, _ program: String) -> [TourStep] {
-        let ask = "curl http://\(layout.virtualAddress)/"
+        let curl = "curl http://\(layout.virtualAddress)/"
         let admins = layout.admins.map(\.description).joined(separator: ",")
-        let isFoundUnasked = layout.basePort == DemoLayout.defaultBasePort
-        let preparation = TourStep(meaning: "Set the addresses of the nodes.", command: "export GWNODE_ADMIN=\(admins)")
-        return (isFoundUnasked ? [] : [preparation]) + [
-            TourStep(meaning: "Send a few requests. The backends take turns.", command: ask),
-            TourStep(meaning: "Show the nodes and the backends.", command: "\(program) status"),
+        let usesDefaultPorts = layout.basePort == DemoLayout.defaultBasePort
+        let preparation = TourStep(
+            description: "Set the addresses of the nodes.", command: "export GWNODE_ADMIN=\(admins)")
+        return (usesDefaultPorts ? [] : [preparation]) + [
+            TourStep(description: "Send a few requests. The backends take turns.", command: curl),
+            TourStep(description: "Show the nodes and the backends.", command: "\(program) status"),
             TourStep(
-                meaning: "Kill the leader, gw\(leader). Half a second later, another node answers on the same address.",
-                command: "kill -9 \(pid ?? 0); sleep 0.5; \(ask)"),
-            TourStep(meaning: "Show what happened.", command: "\(program) events"),
+                description:
+                    "Kill the leader, gw\(leader). Half a second later, another node answers on the same address.",
+                command: "kill -9 \(pid ?? 0); sleep 0.5; \(curl)"),
+            TourStep(description: "Show what happened.", command: "\(program) events"),
             TourStep(
-                meaning: "Drain a backend. No request is lost.",
+                description: "Drain a backend. No request is lost.",
                 command: "\(program) backend drain default \(layout.backend(1))"),
             TourStep(
-                meaning: "Kill the leader five times and measure the failover.",
+                description: "Kill the leader five times and measure the failover.",
                 command: "\(program) drill --kind kill"),
         ]
     }
 
-    private static func places(_ layout: DemoLayout, _ processes: DemoProcesses) -> String {
+    private static func processTable(_ layout: DemoLayout, _ processes: DemoProcesses) -> String {
         var table = TextTable(columns: [.left, .left, .left, .left])
-        func add(_ title: String, _ address: SocketAddress, _ rest: String) {
+        func add(_ title: String, _ address: SocketAddress, _ details: String) {
             let pid = processes.pid(title).map { "pid \($0)" } ?? ""
-            table.add([title, pid, "http://\(address)/", rest].map { TextTable.Cell($0) })
+            table.add([title, pid, "http://\(address)/", details].map { TextTable.Cell($0) })
         }
         for node in 1...DemoLayout.nodeCount { add("gw\(node)", layout.proxy(node), "admin API \(layout.admin(node))") }
         for number in 1...DemoLayout.backendCount { add("b\(number)", layout.backend(number), "sample backend") }

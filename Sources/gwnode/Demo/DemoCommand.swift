@@ -4,11 +4,11 @@ import Posix
 
 /// Implements `gwnode demo`, which runs a three-node cluster with sample backends on this machine.
 enum DemoCommand {
-    private static let startLimit = Nanoseconds.seconds(15)
-    private static let pollMilliseconds: Int32 = 200
+    private static let startTimeout = Nanoseconds.seconds(15)
+    private static let tickMilliseconds: Int32 = 200
     /// The interval between status polls once nothing has happened for `activePeriod`.
-    private static let calmPause = Nanoseconds.seconds(1)
-    private static let liveliness = Nanoseconds.seconds(3)
+    private static let idlePollInterval = Nanoseconds.seconds(1)
+    private static let activePeriod = Nanoseconds.seconds(3)
 
     /// Starts the demo cluster and runs it until the user presses ^C.
     static func start(directory: String?, basePort: UInt16) throws(CommandError) -> ExitCode {
@@ -26,13 +26,13 @@ enum DemoCommand {
             throw DemoError("\(occupied); stop that listener or choose other ports with --base-port N")
         }
         let isTemporary = directory == nil
-        let folder: String
+        let dataDirectory: String
         do throws(SystemError) {
-            folder = if let directory { directory } else { try TemporaryDirectory.make("gwnode-demo") }
+            dataDirectory = if let directory { directory } else { try TemporaryDirectory.make("gwnode-demo") }
         } catch {
-            throw DemoError("\(error); \(error.cure)")
+            throw DemoError("\(error); \(error.hint)")
         }
-        let layout = DemoLayout(directory: folder, basePort: basePort)
+        let layout = DemoLayout(directory: dataDirectory, basePort: basePort)
         try layout.writeFiles()
         guard let binary = executablePath() else { throw DemoError("cannot read /proc/self/exe") }
 
@@ -44,23 +44,23 @@ enum DemoCommand {
         }
         try processes.startAll()
         guard let status = try waitUntilServing(layout, &processes, signals) else { return }
-        Terminal.write(DemoBanner.introduction(layout, processes, status, program: processes.program))
+        Terminal.write(DemoBanner.text(layout, processes, status, program: processes.shellCommand))
 
         let cluster = layout.client
         var events = DemoEventReporter()
         _ = events.lines(for: status)
-        var (lastEvent, nextLook) = (Instant.zero, Instant.zero)
-        while !signals.arrives(withinMilliseconds: pollMilliseconds) {
+        var (lastEvent, nextPoll) = (Instant.zero, Instant.zero)
+        while !signals.waitForSignal(withinMilliseconds: tickMilliseconds) {
             let now = Instant.now()
-            let changes = processes.ended() + processes.startMissing(at: now)
-            for line in changes { tell(line) }
+            let changes = processes.reapExited() + processes.restartExited(at: now)
+            for line in changes { printEvent(line) }
             if !changes.isEmpty { lastEvent = now }
-            let isDue = now < lastEvent + liveliness || now >= nextLook
+            let isDue = now < lastEvent + activePeriod || now >= nextPoll
             guard isDue, let status = try? cluster.status(.stale) else { continue }
             let lines = events.lines(for: status)
-            for line in lines { tell(line) }
+            for line in lines { printEvent(line) }
             if !lines.isEmpty { lastEvent = now }
-            nextLook = now + calmPause
+            nextPoll = now + idlePollInterval
         }
     }
 
@@ -69,17 +69,17 @@ enum DemoCommand {
         _ layout: DemoLayout, _ processes: inout DemoProcesses, _ signals: borrowing SignalDescriptor
     ) throws(DemoError) -> StatusDocument? {
         Terminal.write("starting three nodes and three backends in \(layout.directory)\n")
-        let deadline = Instant.now() + startLimit
+        let deadline = Instant.now() + startTimeout
         while Instant.now() < deadline {
-            if signals.arrives(withinMilliseconds: 50) { return nil }
-            if let ended = processes.ended().first {
+            if signals.waitForSignal(withinMilliseconds: 50) { return nil }
+            if let ended = processes.reapExited().first {
                 throw DemoError("\(ended); its log is in \(layout.directory)")
             }
             guard let status = try? layout.client.status(.stale) else { continue }
             let isHeld = status.virtualAddresses.contains { $0.holder != nil }
             if isHeld && status.nodes.allSatisfy(\.alive) { return status }
         }
-        throw DemoError("the cluster did not come up within \(startLimit); see the logs in \(layout.directory)")
+        throw DemoError("the cluster did not come up within \(startTimeout); see the logs in \(layout.directory)")
     }
 
     private static func stopSignals() throws(DemoError) -> SignalDescriptor {
@@ -88,5 +88,5 @@ enum DemoCommand {
         }
     }
 
-    private static func tell(_ line: String) { Terminal.write("\(WallTime.now())  \(line)\n") }
+    private static func printEvent(_ line: String) { Terminal.write("\(WallTime.now())  \(line)\n") }
 }

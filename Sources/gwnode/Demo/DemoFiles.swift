@@ -70,7 +70,7 @@ extension DemoLayout {
     private func upstream(_ algorithm: BalancingAlgorithm) -> String {
         """
                 {
-                    // \(Self.meaning(algorithm))
+                    // \(Self.explanation(algorithm))
                     name: "\(algorithm.rawValue)",
                     algorithm: "\(algorithm.rawValue)",
                     backends: [
@@ -88,7 +88,7 @@ extension DemoLayout {
         }.joined()
     }
 
-    private static func meaning(_ algorithm: BalancingAlgorithm) -> String {
+    private static func explanation(_ algorithm: BalancingAlgorithm) -> String {
         switch algorithm {
         case .roundRobin: "Backends take turns."
         case .random: "A random backend."

@@ -19,17 +19,17 @@ package struct DemoLayout {
     }
 
     var virtualAddress: SocketAddress { SocketAddress(ip: IPAddress("127.0.0.100")!, port: basePort) }
-    func proxy(_ node: Int) -> SocketAddress { local(node) }
-    func admin(_ node: Int) -> SocketAddress { local(10 + node) }
-    func raft(_ node: Int) -> SocketAddress { local(20 + node) }
-    func backend(_ number: Int) -> SocketAddress { local(30 + number) }
+    func proxy(_ node: Int) -> SocketAddress { loopback(node) }
+    func admin(_ node: Int) -> SocketAddress { loopback(10 + node) }
+    func raft(_ node: Int) -> SocketAddress { loopback(20 + node) }
+    func backend(_ number: Int) -> SocketAddress { loopback(30 + number) }
     func configuration(_ node: Int) -> String { "\(directory)/gw\(node).json5" }
     func log(_ node: Int) -> String { "\(directory)/gw\(node).log" }
 
     var admins: [SocketAddress] { (1...DemoLayout.nodeCount).map(admin) }
     var client: ClusterClient { ClusterClient(addresses: admins.map { .tcp(HostPort($0)) }) }
 
-    private func local(_ offset: Int) -> SocketAddress {
+    private func loopback(_ offset: Int) -> SocketAddress {
         SocketAddress(ip: IPAddress("127.0.0.1")!, port: basePort + UInt16(offset))
     }
 
@@ -57,7 +57,7 @@ package struct DemoLayout {
                 try replaceFile(configuration(node), with: Array(nodeFile(node).utf8), mode: 0o644)
             }
         } catch {
-            throw DemoError("\(error); \(error.cure)")
+            throw DemoError("\(error); \(error.hint)")
         }
     }
 }

@@ -9,20 +9,20 @@ struct DemoProcesses {
         let arguments: [String]
         let log: String
         var process: ChildProcess
-        var hasEnded = false
+        var hasExited = false
         /// The time since which the process has been down. Nil while it runs, and also after its node was removed from
         /// the cluster, so that it is not restarted.
-        var absentSince: Instant?
+        var exitedAt: Instant?
     }
 
     /// The delay before a killed process is restarted. It is long enough for the user to watch the failover.
-    static let pause = Nanoseconds.seconds(5)
-    private static let lookPause = Nanoseconds.seconds(1)
+    static let restartDelay = Nanoseconds.seconds(5)
+    private static let scanInterval = Nanoseconds.seconds(1)
 
     let layout: DemoLayout
     private let binary: String
-    private var members: [SupervisedProcess] = []
-    private var nextLook = Instant.zero
+    private var children: [SupervisedProcess] = []
+    private var nextScan = Instant.zero
 
     init(layout: DemoLayout, binary: String) {
         self.layout = layout
@@ -45,48 +45,48 @@ struct DemoProcesses {
     }
 
     /// The shell command that runs this binary: `gwnode` if PATH resolves to it, and otherwise the quoted full path.
-    var program: String {
+    var shellCommand: String {
         let name = "gwnode"
-        let folders = (environmentVariable("PATH") ?? "").split(separator: ":")
-        guard let folder = folders.first(where: { access("\($0)/\(name)", X_OK) == 0 }),
-            let target = realpath("\(folder)/\(name)", nil)
+        let directories = (environmentVariable("PATH") ?? "").split(separator: ":")
+        guard let directory = directories.first(where: { access("\($0)/\(name)", X_OK) == 0 }),
+            let target = realpath("\(directory)/\(name)", nil)
         else { return shellQuoted(binary) }
         defer { free(target) }
         return String(cString: target) == binary ? name : shellQuoted(binary)
     }
 
-    func pid(_ title: String) -> pid_t? { members.first { $0.title == title }?.process.pid }
+    func pid(_ title: String) -> pid_t? { children.first { $0.title == title }?.process.pid }
 
     /// Reaps the child processes that have exited since the last call, and returns one message for each.
-    mutating func ended() -> [String] {
+    mutating func reapExited() -> [String] {
         var lines: [String] = []
-        for index in members.indices where !members[index].hasEnded {
-            guard let end = members[index].process.poll() else { continue }
-            members[index].hasEnded = true
-            if end != .exited(status: ExitCode.removed.rawValue) { members[index].absentSince = .now() }
-            lines.append("process ended: \(members[index].title) (pid \(members[index].process.pid)), \(end)")
+        for index in children.indices where !children[index].hasExited {
+            guard let termination = children[index].process.poll() else { continue }
+            children[index].hasExited = true
+            if termination != .exited(status: ExitCode.removed.rawValue) { children[index].exitedAt = .now() }
+            lines.append("process ended: \(children[index].title) (pid \(children[index].process.pid)), \(termination)")
         }
         return lines
     }
 
     /// Restarts the processes that have been down for `restartDelay`, unless someone else has restarted them. Returns
     /// one message for each attempt.
-    mutating func startMissing(at now: Instant) -> [String] {
-        guard now >= nextLook, members.contains(where: { $0.absentSince != nil }) else { return [] }
-        nextLook = now + Self.lookPause
-        let commands = startedByOthers().map { Array(commandLine(of: $0).dropFirst()) }
+    mutating func restartExited(at now: Instant) -> [String] {
+        guard now >= nextScan, children.contains(where: { $0.exitedAt != nil }) else { return [] }
+        nextScan = now + Self.scanInterval
+        let commands = externallyStartedPIDs().map { Array(commandLine(of: $0).dropFirst()) }
         var lines: [String] = []
-        for index in members.indices {
-            guard let since = members[index].absentSince else { continue }
-            if commands.contains(members[index].arguments) {
-                members[index].absentSince = now
-            } else if now - since >= Self.pause {
-                let (title, member) = (members[index].title, members[index])
+        for index in children.indices {
+            guard let since = children[index].exitedAt else { continue }
+            if commands.contains(children[index].arguments) {
+                children[index].exitedAt = now
+            } else if now - since >= Self.restartDelay {
+                let (title, child) = (children[index].title, children[index])
                 do throws(DemoError) {
-                    members[index] = try made(title, member.arguments, log: member.log)
-                    lines.append("restarted: \(title) (pid \(members[index].process.pid))")
+                    children[index] = try spawn(title, child.arguments, log: child.log)
+                    lines.append("restarted: \(title) (pid \(children[index].process.pid))")
                 } catch {
-                    members[index].absentSince = now
+                    children[index].exitedAt = now
                     lines.append("cannot restart \(title): \(error)")
                 }
             }
@@ -96,26 +96,27 @@ struct DemoProcesses {
 
     /// Terminates all demo processes, including those that the user or a drill has restarted.
     mutating func stopAll() {
-        let restarted = startedByOthers()
-        for member in members { member.process.signal(SIGTERM) }
+        let restarted = externallyStartedPIDs()
+        for child in children { child.process.signal(SIGTERM) }
         for pid in restarted { kill(pid, SIGTERM) }
         let deadline = Instant.now() + .seconds(5)
         while Instant.now() < deadline {
-            _ = ended()
-            if members.allSatisfy(\.hasEnded) { break }
+            _ = reapExited()
+            if children.allSatisfy(\.hasExited) { break }
             poll(nil, 0, 10)
         }
-        for member in members where !member.hasEnded {
-            member.process.signal(SIGKILL)
-            _ = member.process.wait()
+        for child in children where !child.hasExited {
+            child.process.signal(SIGKILL)
+            _ = child.process.wait()
         }
     }
 
     private mutating func start(_ title: String, _ arguments: [String], logs path: String) throws(DemoError) {
-        members.append(try made(title, arguments, log: path))
+        children.append(try spawn(title, arguments, log: path))
     }
 
-    private func made(_ title: String, _ arguments: [String], log path: String) throws(DemoError) -> SupervisedProcess {
+    private func spawn(_ title: String, _ arguments: [String], log path: String) throws(DemoError) -> SupervisedProcess
+    {
         let raw = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         guard raw >= 0 else { throw DemoError("\(SystemError("open", path))") }
         let output = FileDescriptor(owning: raw)
@@ -130,12 +131,12 @@ struct DemoProcesses {
 
     /// Returns the demo processes that were restarted by the user or by a drill, and so are not children of this
     /// process.
-    private func startedByOthers() -> [pid_t] {
+    private func externallyStartedPIDs() -> [pid_t] {
         let commands =
             (1...DemoLayout.nodeCount).map(nodeArguments) + (1...DemoLayout.backendCount).map(backendArguments)
-        let own = Set(members.map(\.process.pid))
+        let childPIDs = Set(children.map(\.process.pid))
         return runningProcesses().filter { pid in
-            !own.contains(pid) && commands.contains(Array(commandLine(of: pid).dropFirst()))
+            !childPIDs.contains(pid) && commands.contains(Array(commandLine(of: pid).dropFirst()))
         }
     }
 }

@@ -13,11 +13,11 @@ enum SampleBackend {
             var server = try Server(address: address, name: name)
             try server.run()
         } catch {
-            throw CommandError(.failure, "\(error); \(error.cure)")
+            throw CommandError(.failure, "\(error); \(error.hint)")
         }
     }
 
-    private static let maximumConnections = 10_000
+    private static let maxConnections = 10_000
 
     private struct Server: ~Copyable {
         private let poller: Poller
@@ -47,7 +47,7 @@ enum SampleBackend {
         private mutating func acceptAll() throws(SystemError) {
             var peer = SocketAddress(ip: IPAddress(v4: 0), port: 0)
             while let socket = try Socket.accept(from: listener.raw, peer: &peer) {
-                guard connections.count < SampleBackend.maximumConnections else { continue }
+                guard connections.count < SampleBackend.maxConnections else { continue }
                 Socket.setNoDelay(socket.raw)
                 try poller.add(socket.raw, .read, token: UInt64(socket.raw))
                 let raw = socket.raw
@@ -60,10 +60,10 @@ enum SampleBackend {
             if !connection.serve(fields) {
                 poller.remove(descriptor)
                 connections[descriptor] = nil
-            } else if connection.waitsForWriting != connection.isWatchedForWriting {
-                connection.isWatchedForWriting = connection.waitsForWriting
+            } else if connection.hasPendingOutput != connection.isWatchedForWriting {
+                connection.isWatchedForWriting = connection.hasPendingOutput
                 try? poller.modify(
-                    descriptor, connection.waitsForWriting ? .write : .read, token: UInt64(descriptor))
+                    descriptor, connection.hasPendingOutput ? .write : .read, token: UInt64(descriptor))
             }
         }
     }
@@ -75,7 +75,7 @@ enum SampleBackend {
         private var output: [UInt8] = []
         private var body: BodyDecoder?
         private var progress = ParseProgress()
-        private var isLast = false
+        private var closesAfterResponse = false
         var isWatchedForWriting = false
 
         init(socket: consuming FileDescriptor, name: String) {
@@ -83,18 +83,18 @@ enum SampleBackend {
             self.name = name
         }
 
-        var waitsForWriting: Bool { !output.isEmpty }
+        var hasPendingOutput: Bool { !output.isEmpty }
 
         /// Handles a readiness event on the socket. Returns false if the connection should be closed.
         func serve(_ fields: borrowing FieldTable) -> Bool {
-            if waitsForWriting {
+            if hasPendingOutput {
                 guard flush() else { return false }
             } else {
                 guard receive() else { return false }
-                answerAll(fields)
+                processInput(fields)
                 guard flush() else { return false }
             }
-            return waitsForWriting || !isLast
+            return hasPendingOutput || !closesAfterResponse
         }
 
         private func receive() -> Bool {
@@ -105,25 +105,25 @@ enum SampleBackend {
             return count > 0
         }
 
-        private func answerAll(_ fields: borrowing FieldTable) {
-            var used = 0
+        private func processInput(_ fields: borrowing FieldTable) {
+            var consumed = 0
             input.withUnsafeMutableBytes { bytes in
-                while !isLast, used < bytes.count {
-                    let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[used...])
-                    guard let count = body == nil ? takeHead(rest, fields) : takeBody(rest) else { break }
-                    used += count
+                while !closesAfterResponse, consumed < bytes.count {
+                    let remaining = UnsafeMutableRawBufferPointer(rebasing: bytes[consumed...])
+                    guard let count = body == nil ? parseHead(remaining, fields) : discardBody(remaining) else { break }
+                    consumed += count
                 }
             }
-            input.removeFirst(used)
+            input.removeFirst(consumed)
         }
 
         /// Parses a request head and queues the response. Returns the number of bytes consumed, or nil if the head is
         /// incomplete.
-        private func takeHead(_ bytes: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable) -> Int? {
+        private func parseHead(_ bytes: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable) -> Int? {
             switch RequestParser.parse(bytes, fields: fields, progress: &progress) {
             case .incomplete: return nil
-            case .invalid(let fault):
-                respond(status: "\(fault.status) Refused", text: "\(fault.reason)\n", isHead: false, closes: true)
+            case .invalid(let error):
+                respond(status: "\(error.status) Refused", text: "\(error.reason)\n", isHead: false, closes: true)
                 return bytes.count
             case .complete(let head):
                 progress = ParseProgress()
@@ -138,9 +138,9 @@ enum SampleBackend {
         }
 
         /// Discards request body bytes. Returns the number of bytes consumed, or nil if more input is needed.
-        private func takeBody(_ bytes: UnsafeMutableRawBufferPointer) -> Int? {
+        private func discardBody(_ bytes: UnsafeMutableRawBufferPointer) -> Int? {
             guard let progress = try? body?.decode(bytes) else {
-                isLast = true
+                closesAfterResponse = true
                 return bytes.count
             }
             if progress.isComplete { body = nil }
@@ -148,7 +148,7 @@ enum SampleBackend {
         }
 
         private func respond(status: String, text: String, isHead: Bool, closes: Bool) {
-            isLast = isLast || closes
+            closesAfterResponse = closesAfterResponse || closes
             output += "HTTP/1.1 \(status)\r\nContent-Type: text/plain\r\nX-Backend: \(name)\r\n".utf8
             output += "Content-Length: \(text.utf8.count)\r\n\(closes ? "Connection: close\r\n" : "")\r\n".utf8
             if !isHead { output += text.utf8 }

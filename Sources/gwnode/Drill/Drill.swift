@@ -14,8 +14,8 @@ final class DrillSignalHandler {
     init() throws(SystemError) { signals = try SignalDescriptor([SIGINT, SIGTERM, SIGHUP]) }
 
     func wait(milliseconds: Int32) throws(DrillError) {
-        var waiting = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
-        if poll(&waiting, 1, milliseconds) > 0, signals.next() != nil { throw .interrupted }
+        var pollDescriptor = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
+        if poll(&pollDescriptor, 1, milliseconds) > 0, signals.next() != nil { throw .interrupted }
     }
 }
 
@@ -23,23 +23,23 @@ final class DrillSignalHandler {
 /// reverts the fault.
 final class Drill {
     /// The time to wait for the cluster to become healthy before and after each round.
-    private static let healthLimit = Nanoseconds.seconds(60)
-    private static let takeoverLimit = Nanoseconds.seconds(20)
-    private static let answerLimit = Nanoseconds.seconds(10)
+    private static let healthTimeout = Nanoseconds.seconds(60)
+    private static let takeoverTimeout = Nanoseconds.seconds(20)
+    private static let responseTimeout = Nanoseconds.seconds(10)
 
     private let client: ClusterClient
     private let kind: DrillKind
     /// The address for test traffic. Its IP address is used only if the leader holds no virtual address.
     private let service: SocketAddress
-    private let interruption: DrillSignalHandler
+    private let signalHandler: DrillSignalHandler
     /// The node processes that the drill has restarted. They are retained so that they can be reaped.
-    private var started: [ChildProcess] = []
+    private var restartedNodes: [ChildProcess] = []
 
-    init(_ client: ClusterClient, _ kind: DrillKind, service: SocketAddress, _ interruption: DrillSignalHandler) {
+    init(_ client: ClusterClient, _ kind: DrillKind, service: SocketAddress, _ signalHandler: DrillSignalHandler) {
         self.client = client
         self.kind = kind
         self.service = service
-        self.interruption = interruption
+        self.signalHandler = signalHandler
     }
 
     /// The fault that a round will inject, its target, and the cluster status before the fault.
@@ -62,83 +62,84 @@ final class Drill {
     }
 
     /// Runs one round. Returns its measurements, and the names of the leaders before and after it.
-    func round() throws(DrillError) -> (DrillRoundResult, leaders: String) {
+    func runRound() throws(DrillError) -> (DrillRoundResult, leaders: String) {
         let plan = try prepare()
         let nodes = plan.status.nodes.filter { !kind.isFault || $0.id != plan.leader.id }
-        let places = nodes.compactMap { AdminAddress(parsing: $0.admin) }
-        let watch: DrillStatusPoller
+        let endpoints = nodes.compactMap { AdminAddress(parsing: $0.admin) }
+        let poller: DrillStatusPoller
         let probe: DrillTrafficGenerator
         let service = SocketAddress(ip: plan.address ?? service.ip, port: service.port)
         do throws(SystemError) {
             probe = try DrillTrafficGenerator(service)
-            watch = try DrillStatusPoller(places.map(client.asking))
+            poller = try DrillStatusPoller(endpoints.map(client.targeting))
         } catch { throw .failed("\(error)") }
         defer {
             probe.stop()
-            watch.stop()
+            poller.stop()
         }
-        try waitForAnswers(of: service, probe)
+        try waitForResponses(of: service, probe)
         let timeline: DrillTimeline
         do throws(DrillError) {
-            timeline = try watchTakeover(plan, probe, watch)
+            timeline = try watchTakeover(plan, probe, poller)
         } catch {
-            mend(plan.fault)
+            revert(plan.fault)
             throw error
         }
-        mend(plan.fault)
+        revert(plan.fault)
         let after = try waitUntilHealthy { [kind] status in
             let leader = status.nodes.first { $0.id == plan.leader.id }
             // The other nodes may still show the killed process's last report, so wait for a new pid.
             return status.term > plan.status.term && (kind != .kill || leader?.pid != plan.leader.pid)
         }
         let next = after.nodes.first { $0.id == after.leader }
-        return (timeline.round, printable("\(plan.leader.name) -> \(next?.name ?? "?")"))
+        return (timeline.result, printable("\(plan.leader.name) -> \(next?.name ?? "?")"))
     }
 
-    private func watchTakeover(_ plan: RoundPlan, _ probe: DrillTrafficGenerator, _ watch: DrillStatusPoller) throws(DrillError)
+    private func watchTakeover(_ plan: RoundPlan, _ probe: DrillTrafficGenerator, _ poller: DrillStatusPoller)
+        throws(DrillError)
         -> DrillTimeline
     {
-        let began = try cause(plan)
-        var timeline = DrillTimeline(began: began, leader: plan.leader.id, term: plan.status.term)
+        let faultTime = try injectFault(plan)
+        var timeline = DrillTimeline(faultTime: faultTime, leader: plan.leader.id, term: plan.status.term)
         while true {
             // Read the oldest pending request first. Every older request has then completed and is collected below.
-            let oldestOpen = probe.oldestOpen
-            for request in probe.takeEnded() { timeline.note(request) }
-            for sighting in watch.take() { timeline.note(sighting) }
-            if case .stop = plan.fault, timeline.isTakenOver { mend(plan.fault) }
-            if timeline.isOver(at: Instant.now(), oldestOpen: oldestOpen) { return timeline }
-            if Instant.now() > began + Self.takeoverLimit {
-                throw .failed("no other node took over within \(Self.takeoverLimit)")
+            let oldestOpen = probe.oldestPendingStart
+            for request in probe.takeCompleted() { timeline.record(request) }
+            for sample in poller.takeSamples() { timeline.record(sample) }
+            if case .stop = plan.fault, timeline.isTakenOver { revert(plan.fault) }
+            if timeline.isOver(at: Instant.now(), oldestPendingStart: oldestOpen) { return timeline }
+            if Instant.now() > faultTime + Self.takeoverTimeout {
+                throw .failed("no other node took over within \(Self.takeoverTimeout)")
             }
-            try interruption.wait(milliseconds: 5)
+            try signalHandler.wait(milliseconds: 5)
         }
     }
 
     /// Injects the planned fault and returns the instant from which the round's times are measured.
-    private func cause(_ plan: RoundPlan) throws(DrillError) -> Instant {
-        let began = Instant.now()
+    private func injectFault(_ plan: RoundPlan) throws(DrillError) -> Instant {
+        let faultTime = Instant.now()
         switch plan.fault {
         case .kill(let node): node.kill()
         case .stop(let node): node.signal(SIGSTOP)
         case .cut(let cut):
             let ports = Set(plan.status.nodes.compactMap { HostPort(parsing: $0.raft)?.port })
-            do throws(NetworkPartition.PartitionError) { try cut.begin(ports) } catch { throw .failed(error.reason) }
+            do throws(NetworkPartition.PartitionError) { try cut.start(ports) } catch { throw .failed(error.reason) }
             return Instant.now()
-        case .transfer: try order(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: nil))))
+        case .transfer: try send(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: nil))))
         }
-        return began
+        return faultTime
     }
 
-    private func mend(_ fault: InjectedFault) {
+    private func revert(_ fault: InjectedFault) {
         switch fault {
         case .kill(let node):
             do throws(SystemError) {
-                if let process = try node.startAgain() { started.append(process) }
+                if let process = try node.restart() { restartedNodes.append(process) }
             } catch {
-                Terminal.complain("cannot restart the killed node: \(error)")
+                Terminal.writeError("cannot restart the killed node: \(error)")
             }
         case .stop(let node): node.signal(SIGCONT)
-        case .cut(let cut): cut.mend()
+        case .cut(let cut): cut.heal()
         case .transfer: break
         }
     }
@@ -154,7 +155,7 @@ final class Drill {
         }
         if !kind.isFault { return RoundPlan(status: status, leader: leader, fault: .transfer) }
         let node: LocalNodeProcess
-        do throws(CommandError) { node = try Self.victim(status, kind) } catch {
+        do throws(CommandError) { node = try Self.targetProcess(status, kind) } catch {
             throw .failed(error.lines.joined(separator: "; "))
         }
         guard node.id == leader.id else {
@@ -171,20 +172,24 @@ final class Drill {
         case .kill: return .kill(node)
         case .stop: return .stop(node)
         case .cut:
-            do throws(NetworkPartition.PartitionError) { return .cut(try NetworkPartition()) } catch { throw .failed(error.reason) }
+            do throws(NetworkPartition.PartitionError) { return .cut(try NetworkPartition()) } catch {
+                throw .failed(error.reason)
+            }
         case .transfer: return .transfer
         }
     }
 
     /// Returns the process to inject the fault into: the leader if it runs on this machine, or else a local voter.
-    static func victim(_ status: StatusDocument, _ kind: DrillKind) throws(CommandError) -> LocalNodeProcess {
+    static func targetProcess(_ status: StatusDocument, _ kind: DrillKind) throws(CommandError) -> LocalNodeProcess {
         let voters = status.nodes.filter { node in
             node.member == .voter && node.alive
                 && (node.id == status.leader || !node.drained && status.isEligible(node))
         }
         var reasons: [String] = []
         for node in voters.filter({ $0.id == status.leader }) + voters.filter({ $0.id != status.leader }) {
-            do throws(LocalNodeProcess.UnusableProcessError) { return try LocalNodeProcess(node, cluster: status.cluster) } catch {
+            do throws(LocalNodeProcess.UnusableProcessError) {
+                return try LocalNodeProcess(node, cluster: status.cluster)
+            } catch {
                 reasons.append("\(node.name) \(error.reason)")
             }
         }
@@ -195,36 +200,38 @@ final class Drill {
                     + "Run it on a node as root, or use --kind transfer"))
     }
 
-    private func order(_ call: AdminClientRequest) throws(DrillError) {
-        do throws(CommandError) { _ = try client.ask(call) } catch {
+    private func send(_ adminRequest: AdminClientRequest) throws(DrillError) {
+        do throws(CommandError) { _ = try client.send(adminRequest) } catch {
             throw .failed(error.lines.joined(separator: "; "))
         }
     }
 
-    private func waitForAnswers(of service: SocketAddress, _ probe: DrillTrafficGenerator) throws(DrillError) {
-        let deadline = Instant.now() + Self.answerLimit
-        var answers = 0
-        while answers < 20 {
-            for request in probe.takeEnded() { answers = request.isAnswered ? answers + 1 : 0 }
+    private func waitForResponses(of service: SocketAddress, _ probe: DrillTrafficGenerator) throws(DrillError) {
+        let deadline = Instant.now() + Self.responseTimeout
+        var consecutiveResponses = 0
+        while consecutiveResponses < 20 {
+            for request in probe.takeCompleted() {
+                consecutiveResponses = request.succeeded ? consecutiveResponses + 1 : 0
+            }
             if Instant.now() > deadline {
                 throw .failed(
                     "http://\(service)/ does not respond; is this machine on the same network?")
             }
-            try interruption.wait(milliseconds: 10)
+            try signalHandler.wait(milliseconds: 10)
         }
     }
 
-    private func waitUntilHealthy(_ isAsWanted: (StatusDocument) -> Bool) throws(DrillError) -> StatusDocument {
-        let deadline = Instant.now() + Self.healthLimit
+    private func waitUntilHealthy(_ condition: (StatusDocument) -> Bool) throws(DrillError) -> StatusDocument {
+        let deadline = Instant.now() + Self.healthTimeout
         while true {
-            for process in started { _ = process.poll() }
+            for process in restartedNodes { _ = process.poll() }
             let status = try? client.status()
-            if let status, Self.isHealthy(status), isAsWanted(status) { return status }
+            if let status, Self.isHealthy(status), condition(status) { return status }
             if Instant.now() > deadline {
                 let state = status.map { ClusterHealth($0).line } ?? "no node responds"
-                throw .failed("the cluster was not healthy after \(Self.healthLimit): \(state)")
+                throw .failed("the cluster was not healthy after \(Self.healthTimeout): \(state)")
             }
-            try interruption.wait(milliseconds: 50)
+            try signalHandler.wait(milliseconds: 50)
         }
     }
 

@@ -20,7 +20,7 @@ package enum DrillKind: String, CaseIterable, Hashable, Sendable {
     }
 
     /// The description of the fault for the confirmation prompt.
-    var deed: String {
+    var actionDescription: String {
         switch self {
         case .kill: "kill the leader's process"
         case .stop: "stop the leader's process for a while"

@@ -27,24 +27,26 @@ package struct DrillReport: Sendable {
         let lost = rounds.reduce(0) { $0 + $1.lost }
         guard !rounds.isEmpty else { return ["no round succeeded"] }
         var lines = ["", "\(count), \(counted(lost, "request")) lost"]
-        for (name, pick) in [("minimum", \DrillTimeStats.minimum), ("median", \.median), ("maximum", \.maximum)] {
-            let cells = figures.map { figure in DrillTimeStats(figure).map { Self.milliseconds($0[keyPath: pick]) } }
+        for (name, statistic) in [("minimum", \DrillTimeStats.minimum), ("median", \.median), ("maximum", \.maximum)] {
+            let cells = measurements.map { times in
+                DrillTimeStats(times).map { Self.milliseconds($0[keyPath: statistic]) }
+            }
             lines.append(
                 name.padded(to: 8) + cells.map { ($0 ?? "-").leftPadded(to: Self.columnWidth) }.joined().dropFirst(2))
         }
-        let histogram = DrillHistogram(rounds.compactMap(\.firstAnswer))
+        let histogram = DrillHistogram(rounds.compactMap(\.firstResponse))
         return lines + ["", "first answer, ms"] + histogram.lines
     }
 
-    private var figures: [[Nanoseconds]] {
+    private var measurements: [[Nanoseconds]] {
         [
             rounds.compactMap(\.detection), rounds.compactMap(\.election), rounds.compactMap(\.address),
-            rounds.compactMap(\.firstAnswer),
+            rounds.compactMap(\.firstResponse),
         ]
     }
 
     private static func cells(_ round: DrillRoundResult) -> [String] {
-        [round.detection, round.election, round.address, round.firstAnswer].map { $0.map(milliseconds) ?? "-" }
+        [round.detection, round.election, round.address, round.firstResponse].map { $0.map(milliseconds) ?? "-" }
             + ["\(round.lost)"]
     }
 
@@ -91,11 +93,11 @@ package struct DrillHistogram: Sendable {
     /// The histogram as a text bar chart, from the first non-empty bucket to the last.
     package var lines: [String] {
         guard let first = counts.firstIndex(where: { $0 > 0 }), let last = counts.lastIndex(where: { $0 > 0 }),
-            let most = counts.max()
+            let maxCount = counts.max()
         else { return [] }
         return (first...last).map { index in
             let count = counts[index]
-            let length = (count * Self.barWidth + most - 1) / most
+            let length = (count * Self.barWidth + maxCount - 1) / maxCount
             let bar = String(repeating: "#", count: length)
             return "\(Self.label(index).padded(to: 14))\("\(count)".leftPadded(to: 5))  \(bar)".trimmingEnd
         }

@@ -6,9 +6,9 @@ import Synchronization
 /// Polls each node's local view of the cluster during a drill. There is one thread per node, so that a dead node does
 /// not delay the others.
 final class DrillStatusPoller: Sendable {
-    private static let pauseMilliseconds: Int32 = 2
+    private static let intervalMilliseconds: Int32 = 2
 
-    private let sightings = Mutex<[DrillTimeline.StatusSample]>([])
+    private let samples = Mutex<[DrillTimeline.StatusSample]>([])
     private let isStopping = Atomic(false)
     private let threads = Mutex<[Thread]>([])
 
@@ -17,8 +17,8 @@ final class DrillStatusPoller: Sendable {
         for node in nodes {
             let thread = try Thread(name: "drill-watch") { [self] in
                 while !isStopping.load(ordering: .acquiring) {
-                    watch(node)
-                    _ = poll(nil, 0, Self.pauseMilliseconds)
+                    pollStatus(node)
+                    _ = poll(nil, 0, Self.intervalMilliseconds)
                 }
             }
             threads.withLock { $0.append(thread) }
@@ -31,17 +31,17 @@ final class DrillStatusPoller: Sendable {
     }
 
     /// Returns the status samples collected since the last call.
-    func take() -> [DrillTimeline.StatusSample] {
-        sightings.withLock { sightings in
-            defer { sightings = [] }
-            return sightings
+    func takeSamples() -> [DrillTimeline.StatusSample] {
+        samples.withLock { samples in
+            defer { samples = [] }
+            return samples
         }
     }
 
-    private func watch(_ node: ClusterClient) {
+    private func pollStatus(_ node: ClusterClient) {
         guard let status = try? node.status(.stale) else { return }
-        let sighting = DrillTimeline.StatusSample(
+        let sample = DrillTimeline.StatusSample(
             at: Instant.now(), term: status.term, leader: status.leader, holders: status.virtualAddresses.map(\.holder))
-        sightings.withLock { $0.append(sighting) }
+        samples.withLock { $0.append(sample) }
     }
 }

@@ -5,15 +5,15 @@ import Posix
 package struct DrillTimeline: Sendable {
     /// The outcome of one test request.
     package struct Request: Sendable {
-        package var opened: Instant
+        package var startTime: Instant
         /// The time at which the response arrived or the request failed.
-        package var ended: Instant
-        package var isAnswered: Bool
+        package var endTime: Instant
+        package var succeeded: Bool
 
-        package init(opened: Instant, ended: Instant, isAnswered: Bool) {
-            self.opened = opened
-            self.ended = ended
-            self.isAnswered = isAnswered
+        package init(startTime: Instant, endTime: Instant, succeeded: Bool) {
+            self.startTime = startTime
+            self.endTime = endTime
+            self.succeeded = succeeded
         }
     }
 
@@ -34,75 +34,77 @@ package struct DrillTimeline: Sendable {
     }
 
     /// A round is over only after this much time has passed without a lost request.
-    private static let calm = Nanoseconds.milliseconds(300)
+    private static let settlePeriod = Nanoseconds.milliseconds(300)
     /// How long to wait for the first lost request if no surviving node can be polled. Test requests are then the only
     /// evidence of the fault, and the first loss may come late.
-    private static let longestDelay = Nanoseconds.seconds(3)
+    private static let maxFirstLossDelay = Nanoseconds.seconds(3)
 
-    private let began: Instant
+    private let faultTime: Instant
     private let leader: UInt64
     private let term: UInt64
-    private var detected: Instant?
-    private var elected: Instant?
-    private var moved: Instant?
-    private var isWatched = false
+    private var detectedAt: Instant?
+    private var electedAt: Instant?
+    private var addressesMovedAt: Instant?
+    private var hasStatusSamples = false
     private var lost = 0
-    private var lastLost: Instant?
-    private var answered: [Request] = []
+    private var lastLossStart: Instant?
+    private var successfulRequests: [Request] = []
 
     /// - Parameters:
     ///   - faultTime: The instant at which the fault was injected.
     ///   - leader: The node that the fault targets, which was the leader in `term`.
-    package init(began: Instant, leader: UInt64, term: UInt64) {
-        self.began = began
+    package init(faultTime: Instant, leader: UInt64, term: UInt64) {
+        self.faultTime = faultTime
         self.leader = leader
         self.term = term
     }
 
-    package mutating func note(_ sighting: StatusSample) {
-        guard sighting.at >= began else { return }
-        isWatched = true
-        guard sighting.leader != leader || sighting.term > term else { return }
-        detected = min(detected ?? .distantFuture, sighting.at)
-        guard sighting.term > term, sighting.leader != nil, sighting.leader != leader else { return }
-        elected = min(elected ?? .distantFuture, sighting.at)
-        guard sighting.holders.allSatisfy({ $0 != nil && $0 != leader }) else { return }
-        moved = min(moved ?? .distantFuture, sighting.at)
+    package mutating func record(_ sample: StatusSample) {
+        guard sample.at >= faultTime else { return }
+        hasStatusSamples = true
+        guard sample.leader != leader || sample.term > term else { return }
+        detectedAt = min(detectedAt ?? .distantFuture, sample.at)
+        guard sample.term > term, sample.leader != nil, sample.leader != leader else { return }
+        electedAt = min(electedAt ?? .distantFuture, sample.at)
+        guard sample.holders.allSatisfy({ $0 != nil && $0 != leader }) else { return }
+        addressesMovedAt = min(addressesMovedAt ?? .distantFuture, sample.at)
     }
 
     /// Records a completed test request. Requests that ended before the fault are ignored.
-    package mutating func note(_ request: Request) {
-        guard request.ended >= began else { return }
-        if request.isAnswered {
-            answered.append(request)
+    package mutating func record(_ request: Request) {
+        guard request.endTime >= faultTime else { return }
+        if request.succeeded {
+            successfulRequests.append(request)
         } else {
             lost += 1
-            lastLost = max(lastLost ?? .zero, request.opened)
+            lastLossStart = max(lastLossStart ?? .zero, request.startTime)
         }
     }
 
     /// Whether another node has been observed holding the virtual addresses.
-    package var isTakenOver: Bool { moved != nil }
+    package var isTakenOver: Bool { addressesMovedAt != nil }
 
     /// Returns whether another node has taken over and clients are being served normally again. `oldestPendingStart` is
     /// the start time of the oldest request still in flight.
-    package func isOver(at now: Instant, oldestOpen: Instant?) -> Bool {
-        let disturbed = max(began, max(moved ?? began, lastLost ?? began))
-        guard now > disturbed + Self.calm, firstAnswer != nil, oldestOpen ?? now > disturbed else { return false }
-        return isWatched ? moved != nil : lost > 0 || now > began + Self.longestDelay
+    package func isOver(at now: Instant, oldestPendingStart: Instant?) -> Bool {
+        let lastDisruption = max(faultTime, max(addressesMovedAt ?? faultTime, lastLossStart ?? faultTime))
+        guard now > lastDisruption + Self.settlePeriod, firstResponse != nil, oldestPendingStart ?? now > lastDisruption
+        else { return false }
+        return hasStatusSamples ? addressesMovedAt != nil : lost > 0 || now > faultTime + Self.maxFirstLossDelay
     }
 
     /// The earliest completion time among the successful requests that started after the last lost request.
-    private var firstAnswer: Instant? {
-        let bound = lastLost.map { $0 + Nanoseconds(1) } ?? .zero
-        return answered.filter { $0.opened >= bound }.map(\.ended).min()
+    private var firstResponse: Instant? {
+        let bound = lastLossStart.map { $0 + Nanoseconds(1) } ?? .zero
+        return successfulRequests.filter { $0.startTime >= bound }.map(\.endTime).min()
     }
 
     /// The round's measurements so far.
-    package var round: DrillRoundResult {
+    package var result: DrillRoundResult {
         DrillRoundResult(
-            detection: detected.map { $0 - began }, election: elected.map { $0 - began },
-            address: moved.map { $0 - began }, firstAnswer: firstAnswer.map { $0 - began }, lost: lost)
+            detection: detectedAt.map { $0 - faultTime }, election: electedAt.map { $0 - faultTime },
+            address: addressesMovedAt.map { $0 - faultTime }, firstResponse: firstResponse.map { $0 - faultTime },
+            lost: lost)
     }
 }
 
@@ -115,18 +117,18 @@ package struct DrillRoundResult: Equatable, Sendable {
     /// The time until other nodes held all virtual addresses.
     package var address: Nanoseconds?
     /// The time until the first response after which no more requests were lost.
-    package var firstAnswer: Nanoseconds?
+    package var firstResponse: Nanoseconds?
     /// The number of test requests that failed or timed out.
     package var lost: Int
 
     package init(
         detection: Nanoseconds? = nil, election: Nanoseconds? = nil, address: Nanoseconds? = nil,
-        firstAnswer: Nanoseconds? = nil, lost: Int = 0
+        firstResponse: Nanoseconds? = nil, lost: Int = 0
     ) {
         self.detection = detection
         self.election = election
         self.address = address
-        self.firstAnswer = firstAnswer
+        self.firstResponse = firstResponse
         self.lost = lost
     }
 }

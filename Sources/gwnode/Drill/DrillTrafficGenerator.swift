@@ -10,25 +10,25 @@ final class DrillTrafficGenerator: Sendable {
     private static let interval = Nanoseconds.milliseconds(5)
     /// The time after which a request counts as lost. TCP retransmits a lost SYN after one second, and no client should
     /// have to wait for that.
-    private static let limit = Nanoseconds.seconds(1)
+    private static let requestTimeout = Nanoseconds.seconds(1)
 
     private struct PendingRequest {
         var socket: HTTPClientSocket
-        var opened: Instant
+        var startTime: Instant
         var isSent = false
     }
 
     private struct Results {
-        var ended: [DrillTimeline.Request] = []
-        var oldestOpen: Instant?
+        var completed: [DrillTimeline.Request] = []
+        var oldestPendingStart: Instant?
     }
 
-    private let findings = Mutex(Results())
+    private let results = Mutex(Results())
     private let isStopping = Atomic(false)
     private let thread = Mutex<Thread?>(nil)
 
     init(_ address: SocketAddress) throws(SystemError) {
-        let started = try Thread(name: "drill-client") { [self] in ask(address) }
+        let started = try Thread(name: "drill-client") { [self] in run(address) }
         thread.withLock { $0 = started }
     }
 
@@ -38,17 +38,17 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     /// Returns the requests that have succeeded or failed since the last call.
-    func takeEnded() -> [DrillTimeline.Request] {
-        findings.withLock { findings in
-            defer { findings.ended = [] }
-            return findings.ended
+    func takeCompleted() -> [DrillTimeline.Request] {
+        results.withLock { results in
+            defer { results.completed = [] }
+            return results.completed
         }
     }
 
-    var oldestOpen: Instant? { findings.withLock { $0.oldestOpen } }
+    var oldestPendingStart: Instant? { results.withLock { $0.oldestPendingStart } }
 
-    private func ask(_ address: SocketAddress) {
-        let request = HTTPClientRequest.message(.get, "/", host: "\(address)", agent: "gwnode-drill")
+    private func run(_ address: SocketAddress) {
+        let request = HTTPClientRequest.serialized(.get, "/", host: "\(address)", userAgent: "gwnode-drill")
         var pending: [PendingRequest] = []
         var due = Instant.now()
         while !isStopping.load(ordering: .acquiring) {
@@ -64,52 +64,53 @@ final class DrillTrafficGenerator: Sendable {
 
     private func open(_ address: SocketAddress, _ now: Instant, _ pending: inout [PendingRequest]) {
         do throws(HTTPClientError) {
-            pending.append(PendingRequest(socket: try HTTPClientSocket(to: address), opened: now))
+            pending.append(PendingRequest(socket: try HTTPClientSocket(to: address), startTime: now))
         } catch {
-            note(now, isAnswered: false)
+            record(now, succeeded: false)
         }
     }
 
     private static func wait(for pending: [PendingRequest], until due: Instant) {
-        var polls = pending.map(\.socket.awaited)
-        let left = (due - Instant.now()).count
-        _ = poll(&polls, nfds_t(polls.count), Int32((left + 999_999) / 1_000_000))
+        var polls = pending.map(\.socket.pollEntry)
+        let remaining = (due - Instant.now()).count
+        _ = poll(&polls, nfds_t(polls.count), Int32((remaining + 999_999) / 1_000_000))
     }
 
     private func advance(_ pending: inout [PendingRequest], _ request: [UInt8]) {
-        var kept: [PendingRequest] = []
-        for var one in pending {
-            switch Self.advance(&one, request) {
-            case let isAnswered?: note(one.opened, isAnswered: isAnswered)
-            case nil where Instant.now() - one.opened > Self.limit: note(one.opened, isAnswered: false)
-            case nil: kept.append(one)
+        var stillPending: [PendingRequest] = []
+        for var attempt in pending {
+            switch Self.advance(&attempt, request) {
+            case let succeeded?: record(attempt.startTime, succeeded: succeeded)
+            case nil where Instant.now() - attempt.startTime > Self.requestTimeout:
+                record(attempt.startTime, succeeded: false)
+            case nil: stillPending.append(attempt)
             }
         }
-        pending = kept
-        findings.withLock { $0.oldestOpen = kept.first?.opened }
+        pending = stillPending
+        results.withLock { $0.oldestPendingStart = stillPending.first?.startTime }
     }
 
     /// Advances one request without blocking. Returns whether it succeeded, or nil if it is still in flight.
-    private static func advance(_ one: inout PendingRequest, _ request: [UInt8]) -> Bool? {
-        var awaited = one.socket.awaited
+    private static func advance(_ attempt: inout PendingRequest, _ request: [UInt8]) -> Bool? {
+        var awaited = attempt.socket.pollEntry
         guard poll(&awaited, 1, 0) > 0 else { return nil }
         do throws(HTTPClientError) {
-            if !one.isSent, try one.socket.open() {
-                one.isSent = true
-                try one.socket.send(request)
+            if !attempt.isSent, try attempt.socket.continueConnecting() {
+                attempt.isSent = true
+                try attempt.socket.send(request)
             }
-            _ = try one.socket.receive()
+            _ = try attempt.socket.receive()
         } catch { return false }
-        switch StatusLine.final(in: &one.socket.input) {
-        case .incomplete: return one.socket.hasEnded ? false : nil
+        switch StatusLine.final(in: &attempt.socket.input) {
+        case .incomplete: return attempt.socket.isAtEOF ? false : nil
         case .invalid: return false
         // Any status below 500 shows that the gateway is serving.
         case .status(let code): return code < 500
         }
     }
 
-    private func note(_ opened: Instant, isAnswered: Bool) {
-        let request = DrillTimeline.Request(opened: opened, ended: Instant.now(), isAnswered: isAnswered)
-        findings.withLock { $0.ended.append(request) }
+    private func record(_ startTime: Instant, succeeded: Bool) {
+        let request = DrillTimeline.Request(startTime: startTime, endTime: Instant.now(), succeeded: succeeded)
+        results.withLock { $0.completed.append(request) }
     }
 }

@@ -9,17 +9,17 @@ import Raft
 final class LocalNodeProcess {
     let id: UInt64
     private let pid: pid_t
-    private let handle: FileDescriptor
+    private let pidfd: FileDescriptor
     private let program: String
     private let arguments: [String]
     private let directory: String
     private let environment: [String]
     /// Whether systemd restarts the process when it exits. The drill must not restart it in that case.
-    private let isManaged: Bool
+    private let isManagedBySystemd: Bool
     /// The killed process's standard output, which the restarted process inherits.
     private var output: FileDescriptor?
 
-    private static let endMilliseconds: Int32 = 30_000
+    private static let exitTimeoutMilliseconds: Int32 = 30_000
 
     /// The reason why a drill cannot use a node's process.
     struct UnusableProcessError: Error {
@@ -27,23 +27,26 @@ final class LocalNodeProcess {
     }
 
     init(_ node: StatusDocument.Node, cluster: String) throws(UnusableProcessError) {
-        guard let pid = node.pid, pid > 1 else { throw UnusableProcessError(reason: "is the main process of a container") }
+        guard let pid = node.pid, pid > 1 else {
+            throw UnusableProcessError(reason: "is the main process of a container")
+        }
         let raw = clinux_pidfd_open(pid)
         guard raw >= 0 else { throw UnusableProcessError(reason: "does not run on this machine") }
-        handle = FileDescriptor(owning: raw)
-        var words = Self.strings("/proc/\(pid)/cmdline")
+        pidfd = FileDescriptor(owning: raw)
+        var argv = Self.readNullSeparated("/proc/\(pid)/cmdline")
         // A process started by an upgrade cannot be restarted with the same arguments, because the old process is gone.
         // Restart it with `run` instead.
-        let hasTakenOver = words.count == 3 && words[1] == NewProcess.command
-        if hasTakenOver { words[1...] = ["run", "--config", words[2]] }
-        guard let program = Self.link("/proc/\(pid)/exe"), let directory = Self.link("/proc/\(pid)/cwd") else {
+        let hasTakenOver = argv.count == 3 && argv[1] == NewProcess.command
+        if hasTakenOver { argv[1...] = ["run", "--config", argv[2]] }
+        guard let program = Self.readLink("/proc/\(pid)/exe"), let directory = Self.readLink("/proc/\(pid)/cwd") else {
             throw UnusableProcessError(reason: "belongs to another user")
         }
-        for space in ["net", "mnt"] where Self.link("/proc/\(pid)/ns/\(space)") != Self.link("/proc/self/ns/\(space)") {
+        for namespace in ["net", "mnt"]
+        where Self.readLink("/proc/\(pid)/ns/\(namespace)") != Self.readLink("/proc/self/ns/\(namespace)") {
             throw UnusableProcessError(reason: "runs in its own container or network namespace; run the drill there")
         }
-        let environment = Self.strings("/proc/\(pid)/environ")
-        guard let file = Self.nodeFile(words.dropFirst()),
+        let environment = Self.readNullSeparated("/proc/\(pid)/environ")
+        guard let file = Self.nodeFile(argv.dropFirst()),
             let bytes = try? FileIO.readConfiguration(
                 Self.absolute(file, in: directory), in: { Self.variable($0, in: environment) }),
             let configuration = try? NodeConfiguration.read(bytes, file: Self.absolute(file, in: directory)),
@@ -53,22 +56,22 @@ final class LocalNodeProcess {
         self.pid = pid
         self.program = program
         self.directory = directory
-        arguments = Array(words.dropFirst())
+        arguments = Array(argv.dropFirst())
         self.environment = environment
         // systemd sets SYSTEMD_EXEC_PID to the main process's pid (systemd.exec(5)). Comparing the pid rules out a
         // value inherited from another service.
-        isManaged = environment.contains {
+        isManagedBySystemd = environment.contains {
             $0 == "SYSTEMD_EXEC_PID=\(pid)" || (hasTakenOver && $0.hasPrefix("SYSTEMD_EXEC_PID="))
         }
         let owner = Self.owner(of: pid)
-        if owner != geteuid(), !isManaged || geteuid() != 0 {
+        if owner != geteuid(), !isManagedBySystemd || geteuid() != 0 {
             throw UnusableProcessError(reason: "belongs to another user, and only a systemd service could be restarted")
         }
     }
 
     /// Sends a signal unless the process has exited, so that a process that reuses the pid is never hit.
     func signal(_ number: Int32) {
-        if !hasEnded(withinMilliseconds: 0) { _ = Glibc.kill(pid, number) }
+        if !hasExited(withinMilliseconds: 0) { _ = Glibc.kill(pid, number) }
     }
 
     func kill() {
@@ -81,16 +84,16 @@ final class LocalNodeProcess {
 
     /// Waits for the killed process to exit, then restarts it with the same arguments, environment and directory.
     /// Returns nil if systemd restarts it.
-    func startAgain() throws(SystemError) -> ChildProcess? {
-        if isManaged { return nil }
-        _ = hasEnded(withinMilliseconds: Self.endMilliseconds)
+    func restart() throws(SystemError) -> ChildProcess? {
+        if isManagedBySystemd { return nil }
+        _ = hasExited(withinMilliseconds: Self.exitTimeoutMilliseconds)
         if output == nil { output = FileDescriptor(owning: open("/dev/null", O_WRONLY | O_CLOEXEC)) }
         return try ChildProcess(program, arguments, output: output?.raw, environment: environment, directory: directory)
     }
 
-    private func hasEnded(withinMilliseconds limit: Int32) -> Bool {
-        var waiting = pollfd(fd: handle.raw, events: Int16(POLLIN), revents: 0)
-        return poll(&waiting, 1, limit) > 0
+    private func hasExited(withinMilliseconds timeout: Int32) -> Bool {
+        var pollDescriptor = pollfd(fd: pidfd.raw, events: Int16(POLLIN), revents: 0)
+        return poll(&pollDescriptor, 1, timeout) > 0
     }
 
     private static func nodeFile(_ arguments: ArraySlice<String>) -> String? {
@@ -98,7 +101,7 @@ final class LocalNodeProcess {
         return path
     }
 
-    private static func link(_ path: String) -> String? {
+    private static func readLink(_ path: String) -> String? {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
         guard readlink(path, &buffer, Int(PATH_MAX)) > 0 else { return nil }
         let target = buffer.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
@@ -106,7 +109,7 @@ final class LocalNodeProcess {
         return target.hasSuffix(" (deleted)") ? String(target.dropLast(" (deleted)".count)) : target
     }
 
-    private static func strings(_ path: String) -> [String] {
+    private static func readNullSeparated(_ path: String) -> [String] {
         let bytes = (try? readFile(path, limit: 1 << 20)) ?? []
         return bytes.split(separator: 0).map { String(decoding: $0, as: UTF8.self) }
     }

@@ -5,7 +5,7 @@ import Posix
 /// partition heals even if the drill is killed.
 struct NetworkPartition {
     private static let table = "gwnode-drill"
-    private static let limitSeconds = 30
+    private static let maxDurationSeconds = 30
 
     private let program: String
 
@@ -14,8 +14,8 @@ struct NetworkPartition {
     }
 
     init() throws(PartitionError) {
-        let places = ["/usr/sbin/nft", "/usr/bin/nft", "/sbin/nft", "/bin/nft"]
-        guard let program = places.first(where: { Glibc.access($0, X_OK) == 0 }) else {
+        let paths = ["/usr/sbin/nft", "/usr/bin/nft", "/sbin/nft", "/bin/nft"]
+        guard let program = paths.first(where: { Glibc.access($0, X_OK) == 0 }) else {
             throw PartitionError(reason: "cut needs the program nft (package nftables)")
         }
         self.program = program
@@ -27,9 +27,9 @@ struct NetworkPartition {
     /// Starts dropping traffic.
     ///
     /// - Parameter ports: The TCP and UDP ports on which the nodes communicate.
-    func begin(_ ports: Set<UInt16>) throws(PartitionError) {
-        mend()
-        let elements = ports.sorted().map { "\($0) timeout \(Self.limitSeconds)s" }.joined(separator: ", ")
+    func start(_ ports: Set<UInt16>) throws(PartitionError) {
+        heal()
+        let elements = ports.sorted().map { "\($0) timeout \(Self.maxDurationSeconds)s" }.joined(separator: ", ")
         let rules = ["sport", "dport"].map { "meta l4proto { tcp, udp } th \($0) @cut drop;" }.joined(separator: " ")
         let chains = ["input", "output"].map { "chain \($0) { type filter hook \($0) priority -300; \(rules) };" }
         let set = "set cut { type inet_service; flags timeout; elements = { \(elements) }; };"
@@ -37,7 +37,7 @@ struct NetworkPartition {
     }
 
     /// Removes the nftables rules. Does nothing if there are none.
-    func mend() { try? run("delete table inet \(Self.table)") }
+    func heal() { try? run("delete table inet \(Self.table)") }
 
     private func run(_ command: String) throws(PartitionError) {
         let run: CapturedProcess
@@ -45,14 +45,14 @@ struct NetworkPartition {
             throw PartitionError(reason: "\(error)")
         }
         while run.descriptor >= 0 {
-            var waiting = pollfd(fd: run.descriptor, events: Int16(POLLIN), revents: 0)
-            _ = poll(&waiting, 1, -1)
+            var pollDescriptor = pollfd(fd: run.descriptor, events: Int16(POLLIN), revents: 0)
+            _ = poll(&pollDescriptor, 1, -1)
             run.read()
         }
         guard run.process.wait() != .exited(status: 0) else { return }
-        let said =
+        let firstLine =
             String(decoding: run.output, as: UTF8.self).split(separator: "\n").first.map(String.init) ?? "no reason"
         throw PartitionError(
-            reason: "cut needs CAP_NET_ADMIN and a kernel with nftables: nft says \(printable(said))")
+            reason: "cut needs CAP_NET_ADMIN and a kernel with nftables: nft says \(printable(firstLine))")
     }
 }

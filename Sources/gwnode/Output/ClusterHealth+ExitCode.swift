@@ -1,7 +1,7 @@
 import Gateway
 
 extension ClusterHealth {
-    package var code: ExitCode {
+    package var exitCode: ExitCode {
         switch condition {
         case .healthy: .success
         case .degraded: .failure

@@ -7,8 +7,8 @@ package enum HistoryReport {
         table.add(["REVISION", "APPLIED", "BYTES", "BY"].map { .init($0, .heading) })
         for entry in history.revisions {
             let author = entry.message.map { "\(entry.author): \($0)" } ?? entry.author
-            let mark = entry.inForce ? "\(author) (in force)" : author
-            table.add([.init("\(entry.revision)"), .init(entry.at), .init("\(entry.bytes)"), .init(mark)])
+            let label = entry.inForce ? "\(author) (in force)" : author
+            table.add([.init("\(entry.revision)"), .init(entry.at), .init("\(entry.bytes)"), .init(label)])
         }
         return table
     }
@@ -17,17 +17,17 @@ package enum HistoryReport {
 package enum DiffFormatter {
     /// Returns the diff unchanged if standard output is not a terminal, so that `patch` can read it. For a terminal,
     /// escapes control characters and adds colors.
-    package static func text(_ difference: String) -> String {
-        guard Terminal.isPerson else { return difference }
-        return difference.split(separator: "\n", omittingEmptySubsequences: false).map { line in
-            let shown = line.split(separator: "\t", omittingEmptySubsequences: false)
+    package static func text(_ diff: String) -> String {
+        guard Terminal.isInteractive else { return diff }
+        return diff.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+            let escaped = line.split(separator: "\t", omittingEmptySubsequences: false)
                 .map { printable(String($0)) }.joined(separator: "    ")
-            guard Terminal.isColoured else { return shown }
+            guard Terminal.isColoured else { return escaped }
             switch line.first {
-            case "+": return Terminal.Style.good.applied(to: shown)
-            case "-": return Terminal.Style.bad.applied(to: shown)
-            case "@": return Terminal.Style.heading.applied(to: shown)
-            case _: return shown
+            case "+": return Terminal.Style.good.applied(to: escaped)
+            case "-": return Terminal.Style.bad.applied(to: escaped)
+            case "@": return Terminal.Style.heading.applied(to: escaped)
+            case _: return escaped
             }
         }.joined(separator: "\n")
     }

@@ -9,7 +9,7 @@ package enum StatusReport {
     package static func text(_ status: StatusDocument, coloured: Bool, wide: Bool = false) -> String {
         let limit = wide ? Int.max : width
         let verdict = ClusterHealth(status)
-        var lines = ProblemReport.lines(verdict.problems, coloured: coloured, limit: limit)
+        var lines = ProblemReport.lines(verdict.problems, coloured: coloured, width: limit)
         if !lines.isEmpty { lines.append("") }
         lines += wrapped(headline(status), to: limit)
         if let level = status.featureLevel {
@@ -17,17 +17,17 @@ package enum StatusReport {
             lines += wrapped("feature level \(level)\(waiting)", to: limit)
         }
         lines += virtualAddresses(status).lines(coloured: coloured, limit: limit) + [""]
-        lines += (wide ? allOfNodes(status) : nodes(status)).lines(coloured: coloured, limit: limit)
-        if wide { lines += olderGuards(status) + movedConnections(status) + rebuiltConnections(status) }
+        lines += (wide ? wideNodeTable(status) : nodeTable(status)).lines(coloured: coloured, limit: limit)
+        if wide { lines += outdatedGuards(status) + movedConnections(status) + rebuiltConnections(status) }
         lines.append("")
         if !status.upstreams.isEmpty {
             lines +=
                 wide
                 ? backends(status.upstreams).lines(coloured: coloured)
-                : briefBackends(status.upstreams, coloured: coloured)
+                : compactBackends(status.upstreams, coloured: coloured)
             lines.append("")
         }
-        lines += names(status.upstreams, coloured: coloured, limit: limit)
+        lines += dnsNames(status.upstreams, coloured: coloured, limit: limit)
         lines += certificates(status.certificates ?? [], coloured: coloured, limit: limit)
         lines += queues(status.upstreams, coloured: coloured, limit: limit)
         lines.append(conclusion(verdict, coloured: coloured))
@@ -62,7 +62,7 @@ package enum StatusReport {
 
     /// Formats the backend table for 80 columns. A reason that does not fit into its row is printed in full below the
     /// row.
-    private static func briefBackends(_ upstreams: [StatusDocument.Upstream], coloured: Bool) -> [String] {
+    private static func compactBackends(_ upstreams: [StatusDocument.Upstream], coloured: Bool) -> [String] {
         let backends = upstreams.flatMap { upstream in
             upstream.backends.enumerated().map { (name: $0 == 0 ? upstream.name : "", backend: $1) }
         }
@@ -86,7 +86,7 @@ package enum StatusReport {
                 lines.append(row + gap + styled(reason, .faint))
             } else {
                 lines.append(row)
-                lines += HelpText.lines(of: reason, width: width - 4).map { "    " + styled($0, .faint) }
+                lines += HelpText.wrappedLines(of: reason, width: width - 4).map { "    " + styled($0, .faint) }
             }
         }
         return lines
@@ -105,7 +105,7 @@ package enum StatusReport {
     }
 
     /// Returns a line for each DNS name of a backend, with the number of addresses and the age of the DNS answer.
-    private static func names(_ upstreams: [StatusDocument.Upstream], coloured: Bool, limit: Int) -> [String] {
+    private static func dnsNames(_ upstreams: [StatusDocument.Upstream], coloured: Bool, limit: Int) -> [String] {
         let lines = upstreams.flatMap { upstream in
             (upstream.names ?? []).flatMap { name -> [String] in
                 let count = name.addresses.count
@@ -174,21 +174,21 @@ package enum StatusReport {
         return table
     }
 
-    private static func nodes(_ status: StatusDocument) -> TextTable {
+    private static func nodeTable(_ status: StatusDocument) -> TextTable {
         var table = TextTable(columns: [.left, .left, .left, .right, .left, .left])
         table.add(heading("NODE", "ROLE", "MEMBER", "LAG", "VERSION", "ADMIN"))
         for node in status.nodes {
-            let figures: Terminal.Style = node.alive ? .plain : .faint
+            let style: Terminal.Style = node.alive ? .plain : .faint
             table.add([
                 .init(node.name), role(of: node), .init(membership(of: node, status)),
-                .init(node.trailing.map { "\($0)" } ?? "-", figures), .init(node.version ?? "-", figures),
-                .init(node.admin, figures),
+                .init(node.trailing.map { "\($0)" } ?? "-", style), .init(node.version ?? "-", style),
+                .init(node.admin, style),
             ])
         }
         return table
     }
 
-    private static func allOfNodes(_ status: StatusDocument) -> TextTable {
+    private static func wideNodeTable(_ status: StatusDocument) -> TextTable {
         let columns: [TextTable.Alignment] = [
             .left, .right, .left, .left, .right, .right, .right, .right, .left, .right, .left, .left, .left,
         ]
@@ -198,9 +198,9 @@ package enum StatusReport {
                 "NODE", "ID", "MEMBER", "ROLE", "TERM", "COMMIT", "APPLIED", "LAG", "FENCE", "PID", "VERSION",
                 "RAFT", "ADMIN"))
         for node in status.nodes {
-            let figures: Terminal.Style = node.alive ? .plain : .faint
+            let style: Terminal.Style = node.alive ? .plain : .faint
             func cell(_ value: (some CustomStringConvertible)?) -> TextTable.Cell {
-                .init(value?.description ?? "-", figures)
+                .init(value?.description ?? "-", style)
             }
             table.add([
                 .init(node.name), cell(node.id), .init(membership(of: node, status)), role(of: node), cell(node.term),
@@ -217,11 +217,13 @@ package enum StatusReport {
 
     /// Returns a line for each node whose guard process runs a different version, which happens because an upgrade
     /// keeps the guard.
-    private static func olderGuards(_ status: StatusDocument) -> [String] {
+    private static func outdatedGuards(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
-            guard let keeper = node.guard, let version = node.version, keeper.version != version else { return nil }
+            guard let guardProcess = node.guard, let version = node.version, guardProcess.version != version else {
+                return nil
+            }
             return printable(
-                "\(node.name) still has the guard process of version \(keeper.version), pid \(keeper.pid)")
+                "\(node.name) still has the guard process of version \(guardProcess.version), pid \(guardProcess.pid)")
         }
     }
 
@@ -258,6 +260,6 @@ package enum StatusReport {
     }
 
     private static func wrapped(_ text: String, to limit: Int) -> [String] {
-        HelpText.lines(of: printable(text), width: limit)
+        HelpText.wrappedLines(of: printable(text), width: limit)
     }
 }

@@ -21,21 +21,21 @@ package enum Terminal {
     }
 
     /// Whether standard output is a terminal.
-    package static var isPerson: Bool { isatty(STDOUT_FILENO) == 1 }
+    package static var isInteractive: Bool { isatty(STDOUT_FILENO) == 1 }
 
     /// Whether to use colors: only on a terminal, and only if NO_COLOR is unset or empty (no-color.org).
     package static var isColoured: Bool {
-        let refusal = getenv("NO_COLOR").map { String(cString: $0) } ?? ""
-        return isPerson && refusal.isEmpty
+        let noColor = getenv("NO_COLOR").map { String(cString: $0) } ?? ""
+        return isInteractive && noColor.isEmpty
     }
 
     /// The escape sequence that moves the cursor to the top left and erases everything below it, so that a refreshed
     /// table does not flicker.
-    package static let startOver = "\u{1b}[H\u{1b}[J"
+    package static let clearScreen = "\u{1b}[H\u{1b}[J"
 
     /// The escape sequence that switches to the alternate screen and hides the cursor.
-    package static let enterScreen = "\u{1b}[?1049h\u{1b}[?25l"
-    package static let leaveScreen = "\u{1b}[?25h\u{1b}[?1049l"
+    package static let enterAlternateScreen = "\u{1b}[?1049h\u{1b}[?25l"
+    package static let leaveAlternateScreen = "\u{1b}[?25h\u{1b}[?1049l"
 
     /// The size of the terminal on standard output, or nil if there is no terminal or its size is unknown.
     package static var size: (rows: Int, columns: Int)? {
@@ -44,26 +44,26 @@ package enum Terminal {
         return (Int(size.ws_row), Int(size.ws_col))
     }
 
-    package static func write(_ text: String) { put(Array(text.utf8), STDOUT_FILENO) }
+    package static func write(_ text: String) { writeAll(Array(text.utf8), STDOUT_FILENO) }
 
     /// Writes raw bytes to standard output, for output that programs read.
-    package static func write(bytes: [UInt8]) { put(bytes, STDOUT_FILENO) }
+    package static func write(bytes: [UInt8]) { writeAll(bytes, STDOUT_FILENO) }
 
     /// Writes a one-line error message to standard error, prefixed with the program name.
-    package static func complain(_ message: String) { put(Array("gwnode: \(message)\n".utf8), STDERR_FILENO) }
+    package static func writeError(_ message: String) { writeAll(Array("gwnode: \(message)\n".utf8), STDERR_FILENO) }
 
-    package static func note(_ line: String) { put(Array("\(line)\n".utf8), STDERR_FILENO) }
+    package static func writeNotice(_ line: String) { writeAll(Array("\(line)\n".utf8), STDERR_FILENO) }
 
     /// Writes a prompt to standard error, without a trailing newline.
-    package static func ask(_ question: String) { put(Array(question.utf8), STDERR_FILENO) }
+    package static func writePrompt(_ prompt: String) { writeAll(Array(prompt.utf8), STDERR_FILENO) }
 
-    private static func put(_ bytes: [UInt8], _ descriptor: Int32) {
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress!, $0.count) }
+    private static func writeAll(_ bytes: [UInt8], _ descriptor: Int32) {
+        var remaining = bytes[...]
+        while !remaining.isEmpty {
+            let count = remaining.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress!, $0.count) }
             if count < 0 && errno == EINTR { continue }
             guard count > 0 else { return }
-            rest = rest.dropFirst(count)
+            remaining = remaining.dropFirst(count)
         }
     }
 }

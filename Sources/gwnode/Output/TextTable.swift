@@ -37,9 +37,9 @@ package struct TextTable: Sendable {
         return rows.map { row in
             var line = ""
             for (column, cell) in row.enumerated() {
-                let shown = Self.cut(cell.text, to: widths[column])
-                let padding = String(repeating: " ", count: widths[column] - shown.count)
-                let text = coloured ? cell.style.applied(to: shown) : shown
+                let truncated = Self.truncate(cell.text, to: widths[column])
+                let padding = String(repeating: " ", count: widths[column] - truncated.count)
+                let text = coloured ? cell.style.applied(to: truncated) : truncated
                 let isLast = column == row.count - 1
                 switch columns[column] {
                 case .left: line += text + (isLast ? "" : padding)
@@ -61,7 +61,7 @@ package struct TextTable: Sendable {
         return widths
     }
 
-    private static func cut(_ text: String, to width: Int) -> String {
+    private static func truncate(_ text: String, to width: Int) -> String {
         text.count > width ? text.prefix(max(0, width - 1)) + "…" : text
     }
 }

@@ -6,30 +6,34 @@ import Posix
 enum ProxyCommand {
     /// The drain timeout at exit. It is short because development servers keep connections open indefinitely, and the
     /// user expects ^C to act at once.
-    private static let endLimit = Nanoseconds.milliseconds(300)
-    private static let startLimit = Nanoseconds.seconds(10)
+    private static let drainTimeout = Nanoseconds.milliseconds(300)
+    private static let startTimeout = Nanoseconds.seconds(10)
 
     /// Runs the proxy until it is interrupted.
     ///
     /// - Parameter directory: The directory for configuration files and data. If nil, a temporary directory is used and
     ///   removed at exit.
     static func run(
-        listen: SocketAddress, to targets: [HostPort], directory: String?, prints: Bool
+        listen: SocketAddress, to targets: [HostPort], directory: String?, printsOnly: Bool
     ) throws(CommandError) -> ExitCode {
         let plan = ProxyCommandConfiguration(
             listen: listen, backends: ProxyCommandPreflight.backends(targets),
-            admin: try ProxyCommandPreflight.freeLocal(preferring: 8091), raft: try ProxyCommandPreflight.freeLocal(preferring: 8101))
-        if prints {
+            admin: try ProxyCommandPreflight.freeLoopbackAddress(preferring: 8091),
+            raft: try ProxyCommandPreflight.freeLoopbackAddress(preferring: 8101))
+        if printsOnly {
             Terminal.write(
-                "// \(ProxyCommandConfiguration.nodeName)\n\(plan.nodeFile)\n// \(ProxyCommandConfiguration.gatewayName)\n\(plan.gatewayFile)")
+                "// \(ProxyCommandConfiguration.nodeFileName)\n\(plan.nodeFile)\n// \(ProxyCommandConfiguration.gatewayFileName)\n\(plan.gatewayFile)"
+            )
             return .success
         }
-        try ProxyCommandPreflight.expectFree(listen)
-        let folder = try place(directory)
-        defer { if directory == nil { TemporaryDirectory.remove(folder) } }
-        let path = "\(folder)/\(ProxyCommandConfiguration.nodeName)"
+        try ProxyCommandPreflight.requireFree(listen)
+        let workingDirectory = try prepareDirectory(directory)
+        defer { if directory == nil { TemporaryDirectory.remove(workingDirectory) } }
+        let path = "\(workingDirectory)/\(ProxyCommandConfiguration.nodeFileName)"
         try FileIO.write(Array(plan.nodeFile.utf8), to: path, mode: 0o644)
-        try FileIO.write(Array(plan.gatewayFile.utf8), to: "\(folder)/\(ProxyCommandConfiguration.gatewayName)", mode: 0o644)
+        try FileIO.write(
+            Array(plan.gatewayFile.utf8), to: "\(workingDirectory)/\(ProxyCommandConfiguration.gatewayFileName)",
+            mode: 0o644)
         defer { Log.flush() }
         do throws(StartupError) { try serve(plan, path: path, directory: directory) } catch {
             throw CommandError(.failure, lines: error.description.split(separator: "\n").map(String.init))
@@ -39,12 +43,12 @@ enum ProxyCommand {
 
     /// Creates the working directory. Throws if it already contains configuration files, because the user may have
     /// edited them.
-    private static func place(_ directory: String?) throws(CommandError) -> String {
-        for name in [ProxyCommandConfiguration.nodeName, ProxyCommandConfiguration.gatewayName] {
+    private static func prepareDirectory(_ directory: String?) throws(CommandError) -> String {
+        for name in [ProxyCommandConfiguration.nodeFileName, ProxyCommandConfiguration.gatewayFileName] {
             guard let directory, access("\(directory)/\(name)", F_OK) == 0 else { continue }
             throw CommandError(
                 .failure,
-                "\(directory)/\(name) already exists; start it with `gwnode run --config \(directory)/\(ProxyCommandConfiguration.nodeName)`, "
+                "\(directory)/\(name) already exists; start it with `gwnode run --config \(directory)/\(ProxyCommandConfiguration.nodeFileName)`, "
                     + "or use another --directory")
         }
         do throws(SystemError) {
@@ -52,11 +56,12 @@ enum ProxyCommand {
             try makeDirectories(directory)
             return directory
         } catch {
-            throw CommandError(.failure, "\(error); \(error.cure)")
+            throw CommandError(.failure, "\(error); \(error.hint)")
         }
     }
 
-    private static func serve(_ plan: ProxyCommandConfiguration, path: String, directory: String?) throws(StartupError) {
+    private static func serve(_ plan: ProxyCommandConfiguration, path: String, directory: String?) throws(StartupError)
+    {
         // Block the signals before any other thread starts, so that all threads inherit the mask and only this one
         // receives them.
         let signals = try StartupError.wrap { () throws(SystemError) in
@@ -69,20 +74,22 @@ enum ProxyCommand {
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: nil)
         defer {
             Log.setLevel(.error)
-            node.stop(finishingWithin: endLimit)
+            node.stop(finishingWithin: drainTimeout)
         }
-        let deadline = Instant.now() + startLimit
-        while ProxyCommandPreflight.obstacle(to: plan.client) != nil {
-            if Instant.now() > deadline { throw StartupError("no connection to \(plan.client) after \(startLimit)") }
-            if signals.arrives(withinMilliseconds: 5) { return }
+        let deadline = Instant.now() + startTimeout
+        while ProxyCommandPreflight.connectError(to: plan.clientAddress) != nil {
+            if Instant.now() > deadline {
+                throw StartupError("no connection to \(plan.clientAddress) after \(startTimeout)")
+            }
+            if signals.waitForSignal(withinMilliseconds: 5) { return }
         }
-        Terminal.write(ProxyCommandMessages.introduction(plan, directory: directory))
+        Terminal.write(ProxyCommandMessages.banner(plan, directory: directory))
         for backend in plan.backends {
-            if let obstacle = ProxyCommandPreflight.obstacle(to: backend) {
-                Terminal.note(ProxyCommandMessages.absence(backend, obstacle))
+            if let obstacle = ProxyCommandPreflight.connectError(to: backend) {
+                Terminal.writeNotice(ProxyCommandMessages.unreachableNotice(backend, obstacle))
             }
         }
-        while !signals.arrives(withinMilliseconds: 1000) {
+        while !signals.waitForSignal(withinMilliseconds: 1000) {
             if let reason = node.failureReason { throw StartupError("\(reason)") }
             // The initial health checks are over by now, so further log messages report real changes.
             Log.setLevel(configuration.logLevel)

@@ -17,21 +17,21 @@ package struct ProxyCommandConfiguration: Sendable {
     }
 
     /// The address at which a client on this machine reaches the proxy.
-    package var client: SocketAddress {
+    package var clientAddress: SocketAddress {
         listen.ip.isUnspecified ? SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: listen.port) : listen
     }
 
     /// The names of the two configuration files, which are written to the same directory.
-    package static let (nodeName, gatewayName) = ("node.json5", "gateway.json5")
+    package static let (nodeFileName, gatewayFileName) = ("node.json5", "gateway.json5")
 
     package var nodeFile: String {
-        let own = listen.ip.isUnspecified ? "" : "\n    listen: { web: \"\(listen)\" },"
+        let listenLine = listen.ip.isUnspecified ? "" : "\n    listen: { web: \"\(listen)\" },"
         return """
-            // This machine: its name, its addresses and its data. Start it with `gwnode run --config \(Self.nodeName)`.
+            // This machine: its name, its addresses and its data. Start it with `gwnode run --config \(Self.nodeFileName)`.
             {
                 cluster: "proxy",
                 node: { id: 1, name: "gw1" },
-                dataDirectory: "data",\(own)
+                dataDirectory: "data",\(listenLine)
 
                 // The dashboard and the admin API. `gwnode status` connects here.
                 admin: "\(admin)",
@@ -40,8 +40,8 @@ package struct ProxyCommandConfiguration: Sendable {
                 // own `node`, and list all three peers in each file, with addresses that the others can reach.
                 peers: [{ id: 1, name: "gw1", raft: "\(raft)", admin: "\(admin)" }],
 
-                // Used at the first start. Later, apply changes with `gwnode config apply \(Self.gatewayName)`.
-                gatewayFile: "\(Self.gatewayName)",
+                // Used at the first start. Later, apply changes with `gwnode config apply \(Self.gatewayFileName)`.
+                gatewayFile: "\(Self.gatewayFileName)",
             }
 
             """

@@ -3,24 +3,27 @@ import Posix
 
 enum ProxyCommandMessages {
     /// Returns the text to print once the proxy accepts connections.
-    static func introduction(_ plan: ProxyCommandConfiguration, directory: String?) -> String {
+    static func banner(_ plan: ProxyCommandConfiguration, directory: String?) -> String {
         let backends = plan.backends.map(\.description).joined(separator: ", ")
         return """
-            http://\(plan.client)/ forwards to \(backends)
+            http://\(plan.clientAddress)/ forwards to \(backends)
             Dashboard: http://\(plan.admin)/
 
-            \(next(directory))
+            \(nextSteps(directory))
             Press ^C to stop.
 
             """
     }
 
-    private static func next(_ directory: String?) -> String {
+    private static func nextSteps(_ directory: String?) -> String {
         guard let directory else {
             return
                 "Nothing is saved. Add --directory DIR to keep the configuration files and grow them into a cluster."
         }
-        let (node, gateway) = ("\(directory)/\(ProxyCommandConfiguration.nodeName)", "\(directory)/\(ProxyCommandConfiguration.gatewayName)")
+        let (node, gateway) = (
+            "\(directory)/\(ProxyCommandConfiguration.nodeFileName)",
+            "\(directory)/\(ProxyCommandConfiguration.gatewayFileName)"
+        )
         return """
             Start again:  gwnode run --config \(node)
             Change it:    edit \(gateway), then run: gwnode config apply \(gateway)
@@ -28,7 +31,7 @@ enum ProxyCommandMessages {
             """
     }
 
-    static func absence(_ backend: HostPort, _ obstacle: String) -> String {
-        "\(backend) is not reachable yet (\(obstacle)). It will get requests as soon as it is up."
+    static func unreachableNotice(_ backend: HostPort, _ reason: String) -> String {
+        "\(backend) is not reachable yet (\(reason)). It will get requests as soon as it is up."
     }
 }

@@ -16,34 +16,34 @@ final class ClusterHost: ConsensusHost {
     private let virtualIP: any AddressController
     private let noticeKey: NoticeSigningKey
     private let view: SharedClusterView
-    private var sightings: [NodeID: StatusSources.LastReport] = [:]
+    private var lastReports: [NodeID: StatusSources.LastReport] = [:]
     /// The latest report extension received from each other node.
-    private var supplements: [NodeID: ReportExtension] = [:]
+    private var reportExtensions: [NodeID: ReportExtension] = [:]
     private var clusterHasChanged = true
     private var isShuttingDown = false
     /// The term of a surrendered lease whose addresses are not yet confirmed to be off this machine.
     private var surrendered: Term?
     /// A leadership transfer request that was applied in this turn, with the term of its log entry.
-    private var wantedMove: (move: LeadershipTransferRequest, term: Term)?
+    private var pendingMove: (move: LeadershipTransferRequest, term: Term)?
     private var spreading = AddressSpreader()
     /// The share of the virtual addresses that the lease covers, as of the last turn.
     private var share = AddressShare.all
     /// False once it is known that this node has no virtual address to hold.
     private var needsLease = true
     /// After failing to hold an address, this node takes no loans until this time.
-    private var ableAgain = Instant.zero
+    private var holdBackoffEnd = Instant.zero
     private var isLeaving = false
     /// Whether this process is about to pause for an upgrade.
-    private var pauses = false
+    private var isPausing = false
     /// The drained and unfit nodes. They neither lead nor borrow addresses as long as another node can.
     private var avoided: Set<NodeID> { state.cluster.drained.union(unfit) }
     private var unfit: Set<NodeID> = []
     var eligibility = LeaderEligibility()
     /// The nodes that should lead only as a last resort, as last passed to Raft.
-    private var spared: Set<NodeID> = []
-    private let supplement: LocalReportExtension
+    private var lastResorts: Set<NodeID> = []
+    private let reportExtension: LocalReportExtension
     /// The problems that Raft reported in the last turn.
-    private var complaints: [ConsensusProblem] = []
+    private var raftProblems: [ConsensusProblem] = []
     private let node: RaftNode<ClusterHost>
     private let mover: AddressMover
     /// The connection migration service. Nil if migration is disabled or unsupported.
@@ -53,8 +53,10 @@ final class ClusterHost: ConsensusHost {
     private let tokenKeys: JWKSFetcher
 
     init(
-        on node: RaftNode<ClusterHost>, virtualIP: any AddressController, noticeKey: NoticeSigningKey, view: SharedClusterView,
-        supplement: LocalReportExtension, mover: AddressMover, migration: ConnectionMigration?, limits: RateLimitController,
+        on node: RaftNode<ClusterHost>, virtualIP: any AddressController, noticeKey: NoticeSigningKey,
+        view: SharedClusterView,
+        reportExtension: LocalReportExtension, mover: AddressMover, migration: ConnectionMigration?,
+        limits: RateLimitController,
         encryptionKeys: EncryptionKeyInbox, tokenKeys: JWKSFetcher, timing: RaftTiming
     ) {
         staleness = StaleStateDetector(timing)
@@ -67,14 +69,16 @@ final class ClusterHost: ConsensusHost {
         self.virtualIP = virtualIP
         self.noticeKey = noticeKey
         self.view = view
-        self.supplement = supplement
-        supplement.change { $0.canHoldAddresses = virtualIP.canHold }
+        self.reportExtension = reportExtension
+        reportExtension.update { $0.canHoldAddresses = virtualIP.canHoldAddresses }
     }
 
     var state: ReplicatedState { log.state }
     var lastDurableChange: LogIndex { log.lastDurableChange }
 
-    static func check(_ command: [UInt8]) throws(BinaryDecodingError) { _ = try ReplicatedState.Change(decoding: command) }
+    static func validate(_ command: [UInt8]) throws(BinaryDecodingError) {
+        _ = try ReplicatedState.Change(decoding: command)
+    }
 
     func apply(_ bytes: [UInt8], at position: LogPosition) throws(UnreadableEntryError) -> CommandOutcome {
         let command: ClusterCommand?
@@ -83,20 +87,20 @@ final class ClusterHost: ConsensusHost {
             throw UnreadableEntryError("\(error)")
         }
         if command != nil { clusterHasChanged = true }
-        if case .moveLeadership(let move) = command { wantedMove = (move, position.term) }
-        if case .refused(.beyondLimit(let fault)) = outcome {
-            Log.warning("raft: entry \(position.index) has no effect on any node: \(fault.problem)")
+        if case .transferLeadership(let move) = command { pendingMove = (move, position.term) }
+        if case .refused(.beyondLimit(let error)) = outcome {
+            Log.warning("raft: entry \(position.index) has no effect on any node: \(error.problem)")
         }
         return outcome
     }
 
-    func presumeCommitted(_ entries: [LogEntry]) {
-        var whole = log
+    func assumeCommitted(_ entries: [LogEntry]) {
+        var fullLog = log
         // The error can be ignored here: an entry from a newer version stops the node as soon as it is known to be
         // committed.
-        try? whole.apply(entries)
-        presumed = whole
-        served.presume(whole.state.cluster)
+        try? fullLog.apply(entries)
+        presumed = fullLog
+        served.serveProvisionally(fullLog.state.cluster)
         Log.info("raft: the commit index is not on disk; serving from the entire log until a leader is known")
     }
 
@@ -113,20 +117,20 @@ final class ClusterHost: ConsensusHost {
     }
 
     func turn(_ turn: HostTurnContext) -> HostTurnResult {
-        if turn.complaints != complaints { tell(turn.complaints) }
+        if turn.problems != raftProblems { reportProblems(turn.problems) }
         updateServedState(turn.raft, at: turn.now)
         let plan = spreading.turn(conditions(turn))
         share = plan.share
-        let deadline = keepAddresses(by: plan.lease, at: turn.now)
+        let deadline = updateAddresses(by: plan.lease, at: turn.now)
         for var change in plan.changes {
             change.at = .now()
             node.propose(ClusterCommand.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
         }
         let departure = AddressDeparture(plan.departing.intersection(virtualIP.held), to: plan.nextHolder)
-        if mover.departures.want(departure, held: virtualIP.held) { mover.clearDepartures() }
+        if mover.departures.request(departure, held: virtualIP.held) { mover.startPendingDeparture() }
         confirmSurrender()
         moveLeadership(turn.raft)
-        spareLastResorts(turn.raft)
+        updateLastResorts(turn.raft)
         // Update the migration before publishing the held addresses, because other threads may act on them.
         migration?.turn(turn, held: virtualIP.held)
         view.publish(
@@ -134,68 +138,70 @@ final class ClusterHost: ConsensusHost {
                 state: state.cluster, served: served.current, isStale: staleness.isStale, raft: turn.raft,
                 connected: turn.connected,
                 openedConnections: turn.openedConnections, heldAddresses: virtualIP.held,
-                onHold: virtualIP.onHold,
+                onHold: virtualIP.ingressBlock,
                 fence: virtualIP.fence, guardIdentity: virtualIP.guardIdentity, noticeKey: noticeKey,
                 moved: mover.workers.moved,
-                rebuilt: mover.workers.rebuilt, sightings: sightings),
+                rebuilt: mover.workers.rebuilt, lastReports: lastReports),
             stateHasChanged: clusterHasChanged)
         clusterHasChanged = false
         return HostTurnResult(
-            deadline: min(deadline, plan.deadline), lent: plan.lent, long: plan.long, wish: plan.wish,
+            deadline: min(deadline, plan.deadline), lent: plan.lent, longGrantees: plan.longGrantees,
+            borrowerRequest: plan.request,
             // If no address is or can be lent, only this node's own lease changes from turn to turn.
-            isSettled: surrendered == nil && plan.wish == nil && plan.lease == turn.raft.lease,
+            isIdle: surrendered == nil && plan.request == nil && plan.lease == turn.raft.lease,
             needsLease: needsLease)
     }
 
     private func updateServedState(_ raft: RaftCoreStatus, at now: Instant) {
         if !raft.isReplaying { presumed = nil }
-        let hasCaughtUp = served.follow(
+        let hasCaughtUp = served.update(
             state.cluster, lastChange: lastDurableChange, recordedCommit: raft.recordedCommit,
             isReplaying: raft.isReplaying)
         if hasCaughtUp { clusterHasChanged = true }
         let wasStale = staleness.isStale
-        let leadersCommit = raft.leader.flatMap { sightings[$0]?.report.commitIndex } ?? .zero
+        let leaderCommit = raft.leader.flatMap { lastReports[$0]?.report.commitIndex } ?? .zero
         staleness.update(
             served: lastDurableChange > raft.recordedCommit ? raft.recordedCommit : raft.applied,
-            committed: max(raft.commit, leadersCommit), at: now)
+            committed: max(raft.commit, leaderCommit), at: now)
         guard staleness.isStale != wasStale else { return }
         let subject = "stale state"
-        guard staleness.isStale else { return supplement.settle(subject) }
+        guard staleness.isStale else { return reportExtension.resolveProblem(subject) }
         let what = "the cluster's latest changes are not in effect on this node; its disk may hang or be full"
         Log.warning("raft: \(what)")
-        supplement.note(
-            subject, .degraded, what: what,
+        reportExtension.recordProblem(
+            subject, .degraded, summary: what,
             effect: "it gives up spread addresses, and serves its own address with outdated routes and access rules")
     }
 
-    func extended(_ lease: Lease) -> Instant {
-        let deadline = virtualIP.extended(to: lease) ?? keepAddresses(by: lease, at: .now())
+    func leaseExtended(_ lease: Lease) -> Instant {
+        let deadline = virtualIP.leaseExtended(to: lease) ?? updateAddresses(by: lease, at: .now())
         view.extend(lease)
         return clusterHasChanged ? .zero : deadline
     }
 
     /// Claims or releases virtual addresses according to `lease`. Returns the deadline for the next call.
-    private func keepAddresses(by lease: Lease?, at now: Instant) -> Instant {
+    private func updateAddresses(by lease: Lease?, at now: Instant) -> Instant {
         let address = virtualIP.turn(now: now, lease: lease, share: share, isShuttingDown: isShuttingDown)
-        if address.hasChanged { clusterHasChanged = true }
+        if address.didHeldAddressesChange { clusterHasChanged = true }
         if address.resignation != nil {
             node.stepDown()
-            ableAgain = now + Self.unablePause
+            holdBackoffEnd = now + Self.holdBackoff
         }
         return address.nextDeadline
     }
 
-    private static let unablePause = Nanoseconds.seconds(5)
+    private static let holdBackoff = Nanoseconds.seconds(5)
     private static let loanTimeout = Nanoseconds.seconds(1)
 
-    private func tell(_ complaints: [ConsensusProblem]) {
-        self.complaints = complaints
-        let problems = complaints.map {
+    private func reportProblems(_ raftProblems: [ConsensusProblem]) {
+        self.raftProblems = raftProblems
+        let problems = raftProblems.map {
             Problem(
-                $0.subject, $0.isPressing ? .degraded : .warning, what: $0.what, effect: $0.effect, command: $0.command,
+                $0.subject, $0.isUrgent ? .degraded : .warning, summary: $0.summary, effect: $0.effect,
+                command: $0.command,
                 since: .now())
         }
-        supplement.change { $0.problems.replace(ConsensusProblem.prefix, with: problems) }
+        reportExtension.update { $0.problems.replace(ConsensusProblem.subjectPrefix, with: problems) }
     }
 
     private func conditions(_ turn: HostTurnContext) -> AddressSpreader.Conditions {
@@ -204,35 +210,36 @@ final class ClusterHost: ConsensusHost {
             now: turn.now, raft: turn.raft, addresses: configuration?.virtualAddresses ?? [],
             isSpread: configuration?.spreadsAddresses ?? false, loans: state.cluster.loans.all,
             drained: avoided, barred: eligibility.outdated, occupied: virtualIP.occupied,
-            deserted: mover.departures.deserted,
+            evacuated: mover.departures.evacuated,
             refused: virtualIP.refused,
-            isAble: virtualIP.canHold && !isShuttingDown && !isLeaving && turn.now >= ableAgain && !staleness.isStale,
-            pauses: pauses)
+            canHold: virtualIP.canHoldAddresses && !isShuttingDown && !isLeaving && turn.now >= holdBackoffEnd
+                && !staleness.isStale,
+            isUpgrading: isPausing)
     }
 
-    private func spareLastResorts(_ raft: RaftCoreStatus) {
+    private func updateLastResorts(_ raft: RaftCoreStatus) {
         let leader = raft.leader ?? state.cluster.leader?.node
         let nodes = eligibility.lastResorts(
             avoiding: avoided, successors: raft.membership.voters.filter { $0 != leader })
-        guard nodes != spared else { return }
-        spared = nodes
-        node.spare(nodes)
+        guard nodes != lastResorts else { return }
+        lastResorts = nodes
+        node.deprioritize(nodes)
     }
 
     /// Sets the nodes that serve clients worse than others, and so should not lead or borrow addresses.
     func avoid(_ nodes: Set<NodeID>) { unfit = nodes }
 
     /// Stops using borrowed addresses permanently, because the node is about to shut down.
-    func leave() { isLeaving = true }
+    func stopBorrowing() { isLeaving = true }
 
     /// Sets whether loans to and from this node must outlast the pause of an upgrade.
-    func prepareToPause(_ pauses: Bool) { self.pauses = pauses }
+    func prepareToPause(_ isPausing: Bool) { self.isPausing = isPausing }
 
     /// Executes a pending leadership transfer request, but only on the leader of the request's term. A request that is
     /// replayed after a restart, or applied by a later leader, is obsolete.
     private func moveLeadership(_ raft: RaftCoreStatus) {
-        guard let (move, term) = wantedMove else { return }
-        wantedMove = nil
+        guard let (move, term) = pendingMove else { return }
+        pendingMove = nil
         guard raft.role == .leader, raft.term == term, move.target != raft.id else { return }
         // Nodes of the first release accept a request for any target, so the target is checked again here.
         if let target = move.target, eligibility.ineligible.contains(target), !eligibility.outdated.contains(raft.id) {
@@ -257,11 +264,11 @@ final class ClusterHost: ConsensusHost {
 
     func received(info: [UInt8], from node: NodeID, at now: Instant) {
         do throws(BinaryDecodingError) {
-            let earlier = sightings[node]
+            let previous = lastReports[node]
             let report = try NodeReport(decoding: info)
-            sightings[node] = StatusSources.LastReport(
-                report: report, at: now, after: earlier, supplement: supplements[node])
-            if earlier?.report.role != report.role || earlier?.report.heldAddresses != report.heldAddresses {
+            lastReports[node] = StatusSources.LastReport(
+                report: report, at: now, after: previous, reportExtension: reportExtensions[node])
+            if previous?.report.role != report.role || previous?.report.heldAddresses != report.heldAddresses {
                 clusterHasChanged = true
             }
         } catch {
@@ -269,35 +276,37 @@ final class ClusterHost: ConsensusHost {
         }
     }
 
-    func received(note: [UInt8], from node: NodeID) {
+    func received(peerMessage: [UInt8], from node: NodeID) {
         do throws(BinaryDecodingError) {
-            switch PeerMessageKind(of: note) {
-            case .limits: limits.received(note, from: node)
-            case .issuerKeys: tokenKeys.received(note, from: node)
-            case .encryptionKey: encryptionKeys.received(note, from: node)
-            case .supplement:
-                let supplement = try ReportExtension(decoding: note)
-                supplements[node] = supplement
-                if sightings[node]?.report.pid == supplement.pid { sightings[node]?.supplement = supplement }
-            case nil: migration?.received(try MigrationMessage(decoding: note), from: node)
+            switch PeerMessageKind(of: peerMessage) {
+            case .rateLimits: limits.received(peerMessage, from: node)
+            case .issuerKeys: tokenKeys.handle(peerMessage, from: node)
+            case .encryptionKey: encryptionKeys.received(peerMessage, from: node)
+            case .reportExtension:
+                let reportExtension = try ReportExtension(decoding: peerMessage)
+                reportExtensions[node] = reportExtension
+                if lastReports[node]?.report.pid == reportExtension.pid {
+                    lastReports[node]?.reportExtension = reportExtension
+                }
+            case nil: migration?.received(try MigrationMessage(decoding: peerMessage), from: node)
             }
         } catch {
             Log.debug("cannot decode a message from node \(node): \(error)")
         }
     }
 
-    func received(visitor: Int32, _ word: UInt64) { mover.workers.serveNode(on: visitor, listener: word) }
+    func received(hostConnection: Int32, _ word: UInt64) { mover.workers.servePeer(on: hostConnection, listener: word) }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) {
-        needsLease = virtualIP.canHold && !addresses.isEmpty
+        needsLease = virtualIP.canHoldAddresses && !addresses.isEmpty
         virtualIP.configure(addresses: addresses, ports: ports)
         migration?.serve(addresses: addresses, ports: ports)
     }
 
-    func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>) { virtualIP.keepBack(hold, for: addresses) }
+    func setHold(_ hold: IngressBlock, for addresses: Set<IPAddress>) { virtualIP.blockIngress(hold, for: addresses) }
 
     /// Leaves the virtual addresses in place for the new process of an upgrade.
-    func leaveAddresses() { virtualIP.leaveToNewProcess() }
+    func leaveAddressesToNewProcess() { virtualIP.detachForUpgrade() }
 
     /// Releases the virtual addresses permanently, because the node is about to stop.
     func shutDown() {

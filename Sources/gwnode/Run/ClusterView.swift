@@ -29,11 +29,11 @@ struct ClusterView: Sendable {
     var moved: MovedConnectionCounts
     /// The counts of client connections that this node rebuilt after another node died.
     var rebuilt: RebuiltConnectionCounts
-    var sightings: [NodeID: StatusSources.LastReport]
+    var lastReports: [NodeID: StatusSources.LastReport]
 
     /// The state to show to operators. While the commit index is unknown, this is the result of the entire log, which
     /// is also what clients are served from.
-    var shown: (state: ClusterState, applied: LogIndex) {
+    var displayed: (state: ClusterState, applied: LogIndex) {
         guard raft.isReplaying, let served else { return (state, raft.applied) }
         return (served, raft.last.index)
     }
@@ -53,7 +53,7 @@ final class SharedClusterView: Sendable {
     func extend(_ lease: Lease) { latest.withLock { $0?.raft.lease = lease } }
 
     func publish(_ view: ClusterView, stateHasChanged: Bool) {
-        let isNews = latest.withLock { latest -> Bool in
+        let hasChanged = latest.withLock { latest -> Bool in
             defer { latest = view }
             guard let before = latest, !stateHasChanged else { return true }
             return before.raft.role != view.raft.role || before.raft.term != view.raft.term
@@ -62,22 +62,23 @@ final class SharedClusterView: Sendable {
                 || before.raft.membership != view.raft.membership
                 || before.raft.committedMembership != view.raft.committedMembership
         }
-        if isNews { wake() }
+        if hasChanged { wake() }
     }
 }
 
 extension NodeReport {
     /// Builds the report that this node sends to its peers about itself.
-    init(of view: ClusterView?, serving: DataPlaneState, renewals: [UInt64] = [], sample: TrafficSample? = nil) {
+    init(of view: ClusterView?, dataPlane: DataPlaneState, renewals: [UInt64] = [], sample: TrafficSample? = nil) {
         self.init(
             pid: getpid(), version: gwnodeVersion, role: view.map { NodeRole($0.raft.role) } ?? .follower,
             term: view?.raft.term ?? .zero, commitIndex: view?.raft.commit ?? .zero,
-            appliedIndex: view?.shown.applied ?? .zero, heldAddresses: view?.heldAddresses ?? [],
-            fence: view?.fence ?? .lease, guardIdentity: view?.guardIdentity, engine: serving.engine,
-            noticeKey: view?.noticeKey ?? NoticeSigningKey(first: 0, second: 0), activeRequests: serving.activeRequests,
+            appliedIndex: view?.displayed.applied ?? .zero, heldAddresses: view?.heldAddresses ?? [],
+            fence: view?.fence ?? .lease, guardIdentity: view?.guardIdentity, engine: dataPlane.engine,
+            noticeKey: view?.noticeKey ?? NoticeSigningKey(first: 0, second: 0),
+            activeRequests: dataPlane.activeRequests,
             moved: view?.moved ?? MovedConnectionCounts(), rebuilt: view?.rebuilt ?? RebuiltConnectionCounts(),
-            ejected: serving.ejectedBackends(at: .now()),
-            queues: serving.queues, renewals: renewals,
-            problems: serving.problems, sample: sample)
+            ejected: dataPlane.ejectedBackends(at: .now()),
+            queues: dataPlane.queues, renewals: renewals,
+            problems: dataPlane.problems, sample: sample)
     }
 }

@@ -8,11 +8,11 @@ import VirtualIP
 /// A running gateway node. It creates the components of the process, wires them together, and stops them.
 final class GatewayNode: Sendable {
     /// The time that in-flight requests get to finish when the node stops.
-    private static let drainLimit = Nanoseconds.seconds(30)
+    private static let drainTimeout = Nanoseconds.seconds(30)
 
     let configuration: NodeConfiguration
     let view: SharedClusterView
-    let serving: DataPlaneState
+    let dataPlane: DataPlaneState
     let workers: WorkerPool
     let prober: HealthProber
     let names: DNSResolverThread
@@ -27,13 +27,13 @@ final class GatewayNode: Sendable {
     private let failure = Mutex<RaftNodeError?>(nil)
     let configPath: String
     /// The path of the executable when this process started. An upgrade runs the file that is at this path by then.
-    let program: String
+    let programPath: String
     /// Returns the state and descriptors with which a new process takes over the guard. Nil if there is no guard.
     let passGuard: (@Sendable () -> GuardHandoff?)?
     /// The state of the upgrade that replaces this process.
-    let replacement = Mutex(UpgradeState.none)
+    let upgradeState = Mutex(UpgradeState.none)
     /// False while the old process of an upgrade may still roll the upgrade back.
-    private let hasProven: Atomic<Bool>
+    private let isProvenFlag: Atomic<Bool>
 
     /// Starts all components, taking over from `oldProcess` if this is an upgrade. Errors are thrown with a one-line
     /// message.
@@ -41,8 +41,8 @@ final class GatewayNode: Sendable {
         _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, oldProcess: OldProcess?
     ) throws(StartupError) {
         configPath = path
-        program = installedPath() ?? ""
-        hasProven = Atomic(oldProcess == nil)
+        programPath = installedPath() ?? ""
+        isProvenFlag = Atomic(oldProcess == nil)
         let upgrades = UpgradeTrigger()
         let events = try StartupError.wrap { () throws(SystemError) in
             try Mailbox<ControlLoop.Event>(capacity: ControlLoop.mailboxCapacity)
@@ -50,43 +50,43 @@ final class GatewayNode: Sendable {
         let token = try GatewayNode.adminToken(configuration)
         let renewals = SharedRegistrationRenewals()
         let view = SharedClusterView { events.post(.viewChanged) }
-        let continuity = try ConnectionMigrationSetup(configuration)
+        let migrationSetup = try ConnectionMigrationSetup(configuration)
         let limits = try StartupError.wrap { () throws(SystemError) in try RateLimitController() }
-        var proxy = try ProxyOptions(configuration, continuity, limits.limiter)
+        var proxy = try ProxyOptions(configuration, migrationSetup, limits.limiter)
         let cacheSecret = PreSharedKey.random()
-        proxy.desk = try? TLSServerContext(cacheSecret)
-        let serving = DataPlaneState(
+        proxy.peerCacheServer = try? TLSServerContext(cacheSecret)
+        let dataPlane = DataPlaneState(
             firstStep: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
-        if proxy.desk != nil { serving.supplement.change { $0.cacheSecret = cacheSecret } }
+        if proxy.peerCacheServer != nil { dataPlane.reportExtension.update { $0.cacheSecret = cacheSecret } }
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in
-            try WorkerPool(proxy, table: serving.emptyTable())
+            try WorkerPool(proxy, table: dataPlane.emptyTable())
         }
-        let own = UpgradeOffer(configuration, workers: workers.count, guardVersion: GuardCommand.version)
-        let passed = try oldProcess?.takeOver(configuration, own, version: gwnodeVersion)
-        workers.inherit(passed?.listeners ?? [:])
-        let raft = try Self.makeRaft(configuration, inheriting: passed?.raft)
-        workers.tokenKeys.join { note, node in raft.send(note: note, to: node) }
-        let troubles = AddressProblemReporter(node: configuration.node.name, serving.supplement)
+        let localOffer = UpgradeOffer(configuration, workers: workers.count, guardVersion: GuardCommand.version)
+        let inherited = try oldProcess?.takeOver(configuration, localOffer, version: gwnodeVersion)
+        workers.inherit(inherited?.listeners ?? [:])
+        let raft = try Self.makeRaft(configuration, inheriting: inherited?.raft)
+        workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
+        let addressProblems = AddressProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
         // The address controller is created here so that its errors fail the startup. Only the consensus thread uses it
         // afterwards.
-        nonisolated(unsafe) let virtualIP = try VirtualAddressSetup.keeper(
-            configuration, workers, continuity.custody, inheriting: passed?.guard,
-            onChange: { raft.perform { _ in } }, noteTroubles: troubles.note)
+        nonisolated(unsafe) let virtualIP = try VirtualAddressSetup.makeController(
+            configuration, workers, migrationSetup.descriptorStore, inheriting: inherited?.guard,
+            onChange: { raft.perform { _ in } }, reportProblems: addressProblems.report)
         let noticeKey = NoticeSigningKey.random()
-        let migration = try continuity.migration(raft, workers, view)
+        let migration = try migrationSetup.makeMigration(raft, workers, view)
         let mover = AddressMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
             exporter: migration?.exporter)
-        passGuard = (virtualIP as? GuardAddressController)?.pass
-        let setWitnesses = (virtualIP as? GuardAddressController)?.setWitnesses
-        let prober = try Self.makeProber(serving, events)
+        passGuard = (virtualIP as? GuardAddressController)?.makeHandoff
+        let setGuardPeers = (virtualIP as? GuardAddressController)?.setNoticePeers
+        let prober = try Self.makeProber(dataPlane, events)
         let names = try StartupError.wrap { () throws(SystemError) in
             try DNSResolverThread(DNSSources(servers: configuration.nameServers)) { events.post(.perform {}) }
         }
 
         self.configuration = configuration
         self.view = view
-        self.serving = serving
+        self.dataPlane = dataPlane
         self.workers = workers
         self.prober = prober
         self.names = names
@@ -95,79 +95,81 @@ final class GatewayNode: Sendable {
         self.migration = migration
         self.limits = limits
         self.events = events
-        notices = VirtualAddressSetup.listener(
-            on: raft.listenAddress, inheriting: passed?.notices, view, raft, migration)
+        notices = VirtualAddressSetup.makeNoticeListener(
+            on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration)
         let services = NodeAdminServices(
-            configuration, view: view, serving: serving, liveBoard: LiveStatsStore(), raft: raft,
+            configuration, view: view, dataPlane: dataPlane, liveStats: LiveStatsStore(), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
             upgrades: upgrades, limiter: limits.limiter)
         let encryptionKeys = EncryptionKeyInbox()
-        let admin = try Self.makeAdmin(configuration, inheriting: passed?.admin, services, token)
+        let admin = try Self.makeAdmin(configuration, inheriting: inherited?.admin, services, token)
         self.admin = admin
         control = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "control") {
                 GatewayNode.runControl(
-                    configuration, seed, events, view, serving, workers, prober, names, raft, mover, renewals, services,
-                    continuity.custody, troubles, limits, encryptionKeys, isUpgrade: passed != nil,
-                    tellWatchers: { admin.tellWatchers() }
+                    configuration, seed, events, view, dataPlane, workers, prober, names, raft, mover, renewals,
+                    services,
+                    migrationSetup.descriptorStore, addressProblems, limits, encryptionKeys,
+                    isUpgrade: inherited != nil,
+                    notifyWatchers: { admin.notifySubscribers() }
                 ) { peers in
-                    setWitnesses?(NoticePeers(node: configuration.node.id, key: noticeKey, peers: peers))
+                    setGuardPeers?(NoticePeers(node: configuration.node.id, key: noticeKey, peers: peers))
                 }
             }
         }
         try StartupError.wrap { () throws(SystemError) in
-            try limits.start(workers) { note, node in raft.send(note: note, to: node) }
+            try limits.start(workers) { message, node in raft.send(peerMessage: message, to: node) }
         }
-        oldProcess?.tell(.begins)
+        oldProcess?.send(.consensusStarted)
         do throws(RaftNodeError) {
             try raft.start(
                 makeHost: {
                     ClusterHost(
                         on: $0, virtualIP: virtualIP, noticeKey: noticeKey, view: view,
-                        supplement: serving.supplement, mover: mover, migration: migration,
+                        reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys,
                         timing: RaftTiming(configuration.timing))
                 },
-                ended: { [weak self] reason in self?.failure.withLock { $0 = reason } })
+                onExit: { [weak self] reason in self?.failure.withLock { $0 = reason } })
         } catch {
             throw StartupError("\(error)")
         }
-        upgrades.open { [weak self] done in
+        upgrades.setHandler { [weak self] done in
             guard let self else { return done(.failure(.unavailable("this node is stopping"))) }
             upgrade(done: done)
         }
-        if let oldProcess, let passed { try takeOver(from: oldProcess, passed) }
+        if let oldProcess, let inherited { try takeOver(from: oldProcess, inherited) }
     }
 
     var timing: RaftTiming { RaftTiming(configuration.timing) }
     var hasGuard: Bool { passGuard != nil }
-    var isProven: Bool { hasProven.load(ordering: .acquiring) }
-    func noteProven() { hasProven.store(true, ordering: .releasing) }
+    var isProven: Bool { isProvenFlag.load(ordering: .acquiring) }
+    func markProven() { isProvenFlag.store(true, ordering: .releasing) }
 
     func stopControl() {
-        events.insist(on: .stop)
+        events.post(blocking: .stop)
         control.join()
     }
 
     /// Stops the workers after an upgrade. Connections that could not move to the new process get the drain timeout to
     /// finish.
-    func stopRemains() { workers.stop(drainingUntil: .now() + GatewayNode.drainLimit) }
+    func drainRemainingConnections() { workers.stop(drainingUntil: .now() + GatewayNode.drainTimeout) }
 
     private static func makeRaft(
-        _ configuration: NodeConfiguration, inheriting passed: InheritedRaftState?
+        _ configuration: NodeConfiguration, inheriting inherited: InheritedRaftState?
     ) throws(StartupError) -> RaftNode<ClusterHost> {
         try StartupError.wrap { () throws(SystemError) in try makeDirectories(configuration.dataDirectory) }
         var options = try RaftNodeOptions(configuration)
-        options.passed = passed
+        options.inherited = inherited
         do throws(RaftNodeError) { return try RaftNode(options) } catch { throw StartupError("\(error)") }
     }
 
     private static func makeProber(
-        _ serving: DataPlaneState, _ events: Mailbox<ControlLoop.Event>
+        _ dataPlane: DataPlaneState, _ events: Mailbox<ControlLoop.Event>
     ) throws(StartupError) -> HealthProber {
         try StartupError.wrap { () throws(SystemError) in
             try HealthProber(seed: .random(in: 0 ... .max)) { observation in
-                if observation.result.isSuccess == true { serving.readmit(observation.backend) }
+                if observation.result.isSuccess == true { dataPlane.readmit(observation.backend) }
                 guard observation.isChange, let verdict = observation.verdict else { return }
                 events.post(.verdict(observation.backend, verdict))
             }
@@ -175,13 +177,15 @@ final class GatewayNode: Sendable {
     }
 
     private static func makeAdmin(
-        _ configuration: NodeConfiguration, inheriting passed: Int32?, _ services: NodeAdminServices, _ token: AdminToken?
+        _ configuration: NodeConfiguration, inheriting inherited: Int32?, _ services: NodeAdminServices,
+        _ token: AdminToken?
     ) throws(StartupError) -> AdminServer {
         let certificate = try adminCertificate(configuration)
-        let handler = AdminHandler(services: services.adminServices, names: adminNames(configuration), token: token)
+        let handler = AdminHandler(
+            services: services.adminServices, allowedHosts: adminNames(configuration), token: token)
         do throws(AdminServerError) {
             return try AdminServer(
-                configuration.admin, rights: configuration.adminSocket, inheriting: passed, handler: handler,
+                configuration.admin, permissions: configuration.adminSocket, inheriting: inherited, handler: handler,
                 certificate: certificate)
         } catch {
             throw StartupError("\(error)")
@@ -208,14 +212,14 @@ final class GatewayNode: Sendable {
     }
 
     /// Releases the virtual addresses and leadership, lets in-flight requests finish, and stops all threads.
-    func stop(finishingWithin limit: Nanoseconds = GatewayNode.drainLimit) {
+    func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
-        mover.leave()
+        mover.handOverBeforeShutdown()
         limits.stop()
         raft.perform { $0.shutDown() }
         raft.stop(graceful: true)
         migration?.stop()
-        workers.stop(drainingUntil: .now() + limit)
+        workers.stop(drainingUntil: .now() + timeout)
         stopControl()
         prober.stop()
         names.stop()

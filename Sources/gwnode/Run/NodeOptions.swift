@@ -8,7 +8,7 @@ import VirtualIP
 
 extension ProxyOptions {
     init(
-        _ configuration: NodeConfiguration, _ continuity: ConnectionMigrationSetup, _ limiter: RateLimiter
+        _ configuration: NodeConfiguration, _ migrationSetup: ConnectionMigrationSetup, _ limiter: RateLimiter
     ) throws(StartupError) {
         let workers = configuration.workers ?? processorCount()
         let limits = configuration.limits.fitting(openFileLimit(), workers: workers)
@@ -20,24 +20,25 @@ extension ProxyOptions {
         }
         self.init(
             workers: workers, limits: ProxyLimits(limits, workers: workers),
-            pauses: ProxyTimings(amongNodesWith: RaftTiming(configuration.timing)),
+            timings: ProxyTimings(amongNodesWith: RaftTiming(configuration.timing)),
             engine: try StartupError.wrap { () throws(SystemError) in try configuration.engine.resolved() },
-            accessLog: configuration.accessLog, custody: continuity.custody, sharing: continuity.sharing,
-            limiter: limiter, cache: ResponseCache(limit: configuration.limits.cacheBytes))
+            accessLog: configuration.accessLog, descriptorStore: migrationSetup.descriptorStore,
+            sharing: migrationSetup.sharing,
+            limiter: limiter, cache: ResponseCache(memoryLimit: configuration.limits.cacheBytes))
     }
 }
 
 extension RaftNodeOptions {
     init(_ configuration: NodeConfiguration) throws(StartupError) {
-        guard let own = configuration.ownPeer else { throw StartupError("peers does not list this node") }
-        guard let listen = own.raft.numericAddress ?? SocketAddress("0.0.0.0:\(own.raft.port)") else {
-            throw StartupError("\(own.raft) is not an IP address that this node can listen on")
+        guard let localPeer = configuration.localPeer else { throw StartupError("peers does not list this node") }
+        guard let listen = localPeer.raft.numericAddress ?? SocketAddress("0.0.0.0:\(localPeer.raft.port)") else {
+            throw StartupError("\(localPeer.raft) is not an IP address that this node can listen on")
         }
         self.init(
             cluster: configuration.cluster, id: configuration.node.id, listen: listen,
             dataDirectory: configuration.dataDirectory,
-            founding: Membership(voters: configuration.join ? [] : configuration.peers.map(\.id)),
-            peers: configuration.peers.filter { $0.id != own.id }.map {
+            initialMembership: Membership(voters: configuration.join ? [] : configuration.peers.map(\.id)),
+            peers: configuration.peers.filter { $0.id != localPeer.id }.map {
                 PeerAddress(id: $0.id, address: $0.raft.description)
             })
         certificate = configuration.certificate

@@ -11,7 +11,7 @@ final class RateLimitController: Sendable {
     private let events: Mailbox<RateLimiter.Event>
     private let thread = Mutex<Posix.Thread?>(nil)
     /// The cluster state that was last sent to the agent. Only the control thread uses it.
-    private let sight = Mutex<RateLimitCoordinator.ClusterSnapshot?>(nil)
+    private let lastClusterState = Mutex<RateLimitCoordinator.ClusterSnapshot?>(nil)
 
     init() throws(SystemError) {
         events = try Mailbox(capacity: Self.mailboxCapacity)
@@ -27,33 +27,33 @@ final class RateLimitController: Sendable {
     }
 
     /// Passes changes of role and connectivity to the agent. Call on the control thread after every cluster event.
-    func follow(_ view: ClusterView?) {
+    func update(_ view: ClusterView?) {
         guard let view else { return }
-        let present = RateLimitCoordinator.ClusterSnapshot(view)
-        let isNews = sight.withLock { sight in
-            defer { sight = present }
-            return sight != present
+        let current = RateLimitCoordinator.ClusterSnapshot(view)
+        let hasChanged = lastClusterState.withLock { lastClusterState in
+            defer { lastClusterState = current }
+            return lastClusterState != current
         }
-        if isNews { events.post(.follow(present)) }
+        if hasChanged { events.post(.clusterChanged(current)) }
     }
 
     /// Queues a rate limit message from another node. Called on the consensus thread.
-    func received(_ note: [UInt8], from node: NodeID) { events.post(.note(note, node)) }
+    func received(_ message: [UInt8], from node: NodeID) { events.post(.message(message, node)) }
 
     /// Sends the unreported counts to the other nodes and stops the thread. Later requests are decided from local state
     /// alone.
     func stop() {
-        events.insist(on: .stop)
+        events.post(blocking: .stop)
         thread.withLock { $0.take() }?.join()
     }
 
     private func run(_ workers: WorkerPool, _ send: (_ note: [UInt8], _ node: NodeID) -> Void) {
         var agent = RateLimitCoordinator(limiter)
-        func carryOut(_ outputs: [RateLimitCoordinator.Output]) {
+        func perform(_ outputs: [RateLimitCoordinator.Output]) {
             for output in outputs {
                 switch output {
-                case .send(let note, let node): send(note.encoded(), node)
-                case .decided(let request, let decision): workers.proceed(request, decision)
+                case .send(let message, let node): send(message.encoded(), node)
+                case .decided(let request, let decision): workers.resume(request, decision)
                 }
             }
         }
@@ -62,24 +62,24 @@ final class RateLimitController: Sendable {
             let now = Instant.now()
             for event in events.drain() {
                 switch event {
-                case .ask(let ask): agent.ask(ask, at: now)
-                case .changed: agent.noteChange(at: now)
-                case .follow(let sight): agent.follow(sight, at: now)
-                case .note(let bytes, let node):
+                case .check(let limitRequest): agent.check(limitRequest, at: now)
+                case .usageChanged: agent.scheduleSync(at: now)
+                case .clusterChanged(let lastClusterState): agent.update(lastClusterState, at: now)
+                case .message(let bytes, let node):
                     do throws(BinaryDecodingError) {
-                        agent.received(try RateLimitMessage(decoding: bytes), from: node, at: now)
+                        agent.handle(try RateLimitMessage(decoding: bytes), from: node, at: now)
                     } catch {
                         Log.debug("limits: cannot decode a message from node \(node): \(error)")
                     }
                 case .stop:
-                    limiter.end()
-                    carryOut(agent.end(at: now))
+                    limiter.shutDown()
+                    perform(agent.shutDown(at: now))
                     // Decide the requests that were queued while the agent was stopping.
-                    for case .ask(let ask) in events.drain() { agent.ask(ask, at: now) }
-                    return carryOut(agent.turn(at: now))
+                    for case .check(let limitRequest) in events.drain() { agent.check(limitRequest, at: now) }
+                    return perform(agent.turn(at: now))
                 }
             }
-            carryOut(agent.turn(at: now))
+            perform(agent.turn(at: now))
         }
     }
 }
@@ -93,10 +93,10 @@ extension RateLimitCoordinator.ClusterSnapshot {
             } else if raft.hasQuorum, let leader = raft.leader, view.connected.contains(leader) {
                 .borrower(of: leader)
             } else {
-                .alone
+                .leaderless
             }
         self.init(
-            role: role, voters: raft.membership.voters.count, connected: view.connected,
+            role: role, voters: raft.membership.voters.count, connectedPeers: view.connected,
             openedConnections: view.openedConnections)
     }
 }

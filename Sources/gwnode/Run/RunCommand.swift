@@ -26,7 +26,7 @@ enum RunCommand {
         do throws(StartupError) {
             return try run(configPath, in: oldProcess)
         } catch {
-            oldProcess.tell(.refused(error.description.replacing("\n", with: "; ")))
+            oldProcess.send(.refused(error.description.replacing("\n", with: "; ")))
             Log.error("upgrade: this process cannot take over: \(error)")
             return .failure
         }
@@ -41,11 +41,11 @@ enum RunCommand {
         signal(SIGHUP, SIG_DFL)
         // Block the signals before any other thread starts, so that all threads inherit the mask and only this one
         // receives them.
-        let arrivals = try StartupError.wrap { () throws(SystemError) in try SignalDescriptor(signals) }
+        let signalDescriptor = try StartupError.wrap { () throws(SystemError) in try SignalDescriptor(signals) }
         ignoreBrokenPipes()
         let (configuration, seed) = try prepare(path)
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
-        let manager = SystemdNotifier()
+        let systemd = SystemdNotifier()
         Log.info(
             "gwnode \(gwnodeVersion) node \(configuration.node.name) (\(configuration.node.id)) of cluster "
                 + "\(configuration.cluster), pid \(getpid())",
@@ -53,16 +53,16 @@ enum RunCommand {
                 .event("node-started"), .node(configuration.node.id.number), .name(configuration.node.name),
                 .cluster(configuration.cluster), .version(gwnodeVersion), .pid(getpid()),
             ])
-        manager.ready()
-        let failure = wait(arrivals, node, manager, path)
-        switch node.replacement.withLock({ $0 }) {
+        systemd.notifyReady()
+        let failure = waitForStop(signalDescriptor, node, systemd, path)
+        switch node.upgradeState.withLock({ $0 }) {
         case .done:
             Log.info("stopped: another process took over, and this one has finished its connections")
             return .success
         case .failed(let reason): throw StartupError("upgrade: \(reason)")
-        case .none, .underWay: break
+        case .none, .inProgress: break
         }
-        manager.stopping()
+        systemd.notifyStopping()
         node.stop()
         guard let failure else { return .success }
         guard failure == .removed else { throw StartupError(failure.description) }
@@ -80,7 +80,7 @@ enum RunCommand {
         let configuration = try read(path)
         Log.setFormat(configuration.logFormat)
         Log.setLevel(configuration.logLevel)
-        for advice in configuration.advice { Log.warning("config: \(path): \(advice)") }
+        for warning in configuration.warnings { Log.warning("config: \(path): \(warning)") }
         try checkHook(configuration)
         raiseOpenFileLimit()
         return (configuration, try seed(of: configuration))
@@ -88,21 +88,21 @@ enum RunCommand {
 
     /// Handles signals until the node must stop. Returns the error that stopped the node, or nil after a stop signal or
     /// an upgrade.
-    private static func wait(
-        _ arrivals: borrowing SignalDescriptor, _ node: GatewayNode, _ manager: SystemdNotifier, _ path: String
+    private static func waitForStop(
+        _ signalDescriptor: borrowing SignalDescriptor, _ node: GatewayNode, _ systemd: SystemdNotifier, _ path: String
     ) -> RaftNodeError? {
-        var waiting = pollfd(fd: arrivals.raw, events: Int16(POLLIN), revents: 0)
-        let pause = min(manager.watchdogInterval ?? .seconds(1), .seconds(1))
-        var isSettled = false
+        var pollDescriptor = pollfd(fd: signalDescriptor.raw, events: Int16(POLLIN), revents: 0)
+        let pollInterval = min(systemd.watchdogInterval ?? .seconds(1), .seconds(1))
+        var hasReleasedCode = false
         while true {
-            if poll(&waiting, 1, Int32(pause.milliseconds)) == 0, !isSettled {
-                isSettled = true
+            if poll(&pollDescriptor, 1, Int32(pollInterval.milliseconds)) == 0, !hasReleasedCode {
+                hasReleasedCode = true
                 releaseCode()
             }
             if let failure = node.failureReason { return failure }
             if node.isReplaced { return nil }
-            manager.keepAlive()
-            while let signal = arrivals.next() {
+            systemd.pingWatchdog()
+            while let signal = signalDescriptor.next() {
                 switch signal {
                 case SIGHUP:
                     reload(path)
@@ -114,7 +114,7 @@ enum RunCommand {
                         // Never interrupt an upgrade halfway. Only the connections that remain in this process are
                         // drained.
                         Log.info("stopping on signal \(signal): closing the connections that the upgrade left here")
-                        node.stopRemains()
+                        node.drainRemainingConnections()
                         continue
                     }
                     Log.info("stopping on signal \(signal)", [.event("node-stopping"), .signal(signal)])
@@ -158,7 +158,7 @@ enum RunCommand {
     private static func checkHook(_ configuration: NodeConfiguration) throws(StartupError) {
         guard let hook = configuration.scalingHook, access(hook.path, X_OK) != 0 else { return }
         let error = SystemError("run", hook.path)
-        throw StartupError("scalingHook.path: \(error); \(error.cure)")
+        throw StartupError("scalingHook.path: \(error); \(error.hint)")
     }
 
     /// Loads the seed configuration. An unusable gateway file is fatal for a new node, but only a warning for a node

@@ -7,7 +7,7 @@ struct SeedConfiguration: Sendable {
     private let source: String
     private let configuration: GatewayConfiguration
     /// The feature level that the cluster must have before this configuration can be proposed.
-    let need: FeatureLevelRequirement?
+    let requiredLevel: FeatureLevelRequirement?
 
     enum LoadError: Error, CustomStringConvertible {
         case unreadable(SystemError)
@@ -15,7 +15,7 @@ struct SeedConfiguration: Sendable {
 
         var description: String {
             switch self {
-            case .unreadable(let error): "\(error); \(error.cure) (gatewayFile in the node file)"
+            case .unreadable(let error): "\(error); \(error.hint) (gatewayFile in the node file)"
             case .invalid(let problems): problems.description
             }
         }
@@ -28,11 +28,12 @@ struct SeedConfiguration: Sendable {
             throw .unreadable(error)
         }
         do throws(ConfigurationProblems) {
-            let bytes = try EnvironmentExpander.resolve(bytes, file: path, variable: environmentVariable)
-            let reading = try GatewayConfiguration.reading(bytes, file: path, of: .new)
+            let bytes = try EnvironmentExpander.resolve(bytes, file: path, lookup: environmentVariable)
+            let reading = try GatewayConfiguration.load(bytes, file: path, as: .new)
             configuration = reading.value
             source = String(decoding: bytes, as: UTF8.self)
-            need = reading.need ?? Self.change(source, configuration, author: path).need
+            requiredLevel =
+                reading.levelRequirement ?? Self.change(source, configuration, author: path).levelRequirement
         } catch {
             throw .invalid(error)
         }

@@ -7,6 +7,6 @@ struct StartupError: Error, CustomStringConvertible {
     init(_ description: String) { self.description = description }
 
     static func wrap<Value: ~Copyable>(_ body: () throws(SystemError) -> Value) throws(StartupError) -> Value {
-        do throws(SystemError) { return try body() } catch { throw StartupError("\(error); \(error.cure)") }
+        do throws(SystemError) { return try body() } catch { throw StartupError("\(error); \(error.hint)") }
     }
 }

@@ -4,24 +4,26 @@ import Posix
 
 /// Reports the service's state to systemd (sd_notify(3)). Does nothing if NOTIFY_SOCKET is not set.
 struct SystemdNotifier: Sendable {
-    private let path: String?
+    private let socketPath: String?
     /// The interval at which `pingWatchdog` must be called, or nil if systemd's watchdog is disabled.
     let watchdogInterval: Nanoseconds?
 
     init() {
-        path = getenv("NOTIFY_SOCKET").map { String(cString: $0) }
+        socketPath = getenv("NOTIFY_SOCKET").map { String(cString: $0) }
         let microseconds = getenv("WATCHDOG_USEC").flatMap { UInt64(String(cString: $0)) }
         watchdogInterval = microseconds.map { .microseconds(min($0, 3_600_000_000) / 2) }
     }
 
-    func ready() { send("READY=1\nSTATUS=serving") }
-    func stopping() { send("STOPPING=1") }
+    func notifyReady() { send("READY=1\nSTATUS=serving") }
+    func notifyStopping() { send("STOPPING=1") }
     /// Tells systemd that `pid` is now the main process of the service.
-    func nameMainProcess(_ pid: pid_t) { send("MAINPID=\(pid)\nSTATUS=serving") }
-    func keepAlive() { send("WATCHDOG=1") }
+    func notifyMainProcess(_ pid: pid_t) { send("MAINPID=\(pid)\nSTATUS=serving") }
+    func pingWatchdog() { send("WATCHDOG=1") }
 
     private func send(_ message: String) {
-        guard let path, path.utf8.count < 108, path.first == "/" || path.first == "@" else { return }
+        guard let socketPath, socketPath.utf8.count < 108, socketPath.first == "/" || socketPath.first == "@" else {
+            return
+        }
         let type = Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(AF_UNIX, type, 0)
         guard raw >= 0 else { return }
@@ -29,7 +31,7 @@ struct SystemdNotifier: Sendable {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         // A leading @ stands for the zero byte that starts an abstract socket address.
-        let name = path.utf8.enumerated().map { $0 == 0 && $1 == UInt8(ascii: "@") ? 0 : $1 }
+        let name = socketPath.utf8.enumerated().map { $0 == 0 && $1 == UInt8(ascii: "@") ? 0 : $1 }
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
         let length = socklen_t(MemoryLayout<sa_family_t>.size + name.count)
         let bytes = Array(message.utf8)

@@ -13,7 +13,7 @@ ask "$url/http2-large" | cmp - "$work/large"
 ask --upload-file - "$url/http2-pieces" < "$work/large"
 ask "$url/http2-pieces" | cmp - "$work/large"
 echo small | ask --upload-file - "$url/http2-small"
-# Fifty at once on one connection: by TLS, as curl 7.88 can not use one again where it only knows.
+# Fifty at once on one connection: by TLS, as curl 7.88 cannot use one again where it only knows.
 host=${url#http://}
 seq 50 | sed "s|.*|url = https://${host%:*}:$SECURE_PORT/http2-small|" > "$work/urls"
 expect "requests side by side" \

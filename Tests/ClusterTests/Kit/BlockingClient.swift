@@ -27,11 +27,11 @@ struct BlockingClient: ~Copyable {
         guard raw >= 0 else { throw .connect(errno) }
         let socket = FileDescriptor(owning: raw)
         // SO_SNDTIMEO also limits how long `connect` blocks.
-        var limit = timeval(
+        var timeout = timeval(
             tv_sec: timeoutMilliseconds / 1000, tv_usec: timeoutMilliseconds % 1000 * 1000)
         let size = socklen_t(MemoryLayout<timeval>.size)
-        setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &limit, size)
-        setsockopt(raw, SOL_SOCKET, SO_SNDTIMEO, &limit, size)
+        setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, size)
+        setsockopt(raw, SOL_SOCKET, SO_SNDTIMEO, &timeout, size)
         Socket.setNoDelay(raw)
         guard address.withSockaddr({ connect(raw, $0, $1) }) == 0 else { throw .connect(errno) }
         self.socket = socket
@@ -41,12 +41,12 @@ struct BlockingClient: ~Copyable {
     mutating func request(
         _ method: String = "GET", _ path: String, fields: [String: String] = [:], body: String = ""
     ) throws(RequestError) -> Response {
-        try ask(method, path, fields: fields, body: body)
-        return try answer()
+        try sendRequest(method, path, fields: fields, body: body)
+        return try receiveResponse()
     }
 
     /// Sends a request without waiting for the response. Call `receiveResponse` to read it.
-    func ask(
+    func sendRequest(
         _ method: String = "GET", _ path: String, fields: [String: String] = [:], body: String = ""
     ) throws(RequestError) {
         var head = "\(method) \(path) HTTP/1.1\r\n"
@@ -67,11 +67,11 @@ struct BlockingClient: ~Copyable {
         }
     }
 
-    mutating func answer() throws(RequestError) -> Response {
-        let end: [UInt8] = Array("\r\n\r\n".utf8)
+    mutating func receiveResponse() throws(RequestError) -> Response {
+        let headTerminator: [UInt8] = Array("\r\n\r\n".utf8)
         var headEnd = 0
         while true {
-            if let found = buffer.firstRange(of: end) {
+            if let found = buffer.firstRange(of: headTerminator) {
                 headEnd = found.lowerBound
                 break
             }

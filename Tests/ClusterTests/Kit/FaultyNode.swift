@@ -23,8 +23,8 @@ final class FaultyNode {
     }
 
     /// Sends `message` to all running nodes repeatedly, until each has logged `logText`.
-    func tell(_ message: RaftMessage, to cluster: TestCluster, until complaint: String) throws {
-        let isHeard = eventually(every: 20) { () -> Bool? in
+    func send(_ message: RaftMessage, to cluster: TestCluster, untilLogged logText: String) throws {
+        let isLogged = eventually(every: 20) { () -> Bool? in
             let now = Instant.now()
             transport.tick(at: now)
             for event in (try? poller.poll()) ?? [] {
@@ -32,10 +32,10 @@ final class FaultyNode {
             }
             for node in cluster.running { transport.send(message, to: NodeID(UInt64(node.id))) }
             transport.flush(at: now)
-            _ = transport.takeEvents()
-            return cluster.running.allSatisfy { cluster.log(of: $0.id).contains(complaint) } ? true : nil
+            _ = transport.drainEvents()
+            return cluster.running.allSatisfy { cluster.log(of: $0.id).contains(logText) } ? true : nil
         }
-        try #require(isHeard == true, "\(cluster.logs())")
+        try #require(isLogged == true, "\(cluster.logs())")
     }
 }
 

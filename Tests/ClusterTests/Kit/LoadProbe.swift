@@ -22,26 +22,26 @@ final class LoadProbe: Sendable {
     private let thread = Mutex<Thread?>(nil)
 
     init(
-        _ address: SocketAddress, path: String = "/", timeoutMilliseconds: Int = 10_000, pauseMilliseconds: Int32 = 0
+        _ address: SocketAddress, path: String = "/", timeoutMilliseconds: Int = 10_000, intervalMilliseconds: Int32 = 0
     ) throws {
         let thread = try Thread(name: "load") { [self] in
             while !state.withLock({ $0.stopping }) {
                 do throws(BlockingClient.RequestError) {
                     let response = try BlockingClient.get(address, path, timeoutMilliseconds: timeoutMilliseconds)
-                    if response.status == 200 { noteSuccess() } else { noteFailure("status \(response.status)") }
+                    if response.status == 200 { recordSuccess() } else { recordFailure("status \(response.status)") }
                 } catch {
-                    noteFailure("\(error)")
+                    recordFailure("\(error)")
                 }
-                if pauseMilliseconds > 0 { _ = poll(nil, 0, pauseMilliseconds) }
+                if intervalMilliseconds > 0 { _ = poll(nil, 0, intervalMilliseconds) }
             }
         }
         self.thread.withLock { $0 = thread }
     }
 
     /// Waits for `count` more successful responses. Returns false on timeout.
-    func waitForSuccesses(_ count: Int, within limit: Nanoseconds = .seconds(20)) -> Bool {
+    func waitForSuccesses(_ count: Int, within timeout: Nanoseconds = .seconds(20)) -> Bool {
         let target = state.withLock { $0.outcome.succeeded } + count
-        return eventually(within: limit) { state.withLock { $0.outcome.succeeded } >= target ? true : nil } == true
+        return eventually(within: timeout) { state.withLock { $0.outcome.succeeded } >= target ? true : nil } == true
     }
 
     func stop() -> Outcome {
@@ -50,7 +50,7 @@ final class LoadProbe: Sendable {
         return state.withLock { $0.outcome }
     }
 
-    private func noteSuccess() {
+    private func recordSuccess() {
         let now = Instant.now()
         state.withLock { state in
             state.outcome.succeeded += 1
@@ -59,9 +59,9 @@ final class LoadProbe: Sendable {
         }
     }
 
-    private func noteFailure(_ what: String) {
+    private func recordFailure(_ reason: String) {
         state.withLock { state in
-            if state.outcome.failures.count < 1000 { state.outcome.failures.append(what) }
+            if state.outcome.failures.count < 1000 { state.outcome.failures.append(reason) }
         }
     }
 }

@@ -12,10 +12,11 @@ struct RequestGenerator {
     }
 
     private static let byteLimits = [
-        Consumers.Limit.nameBytes, KeyValueStore.Limit.nameBytes, ClusterCommand.Limit.nameBytes, ClusterCommand.Limit.addressBytes,
+        Consumers.Limit.nameBytes, KeyValueStore.Limit.nameBytes, ClusterCommand.Limit.nameBytes,
+        ClusterCommand.Limit.addressBytes,
         CachePurge.Limit.pathBytes, IssuerKeys.Limit.urlBytes,
     ]
-    private static let numbers = [
+    private static let boundaryNumbers = [
         "-1", "0", "1", "1000", "1001", "3600", "3601", "65535", "65536", "4294967296", "4611686018427387905",
         "9223372036854775807", "18446744073709551615", "18446744073709551616",
     ]
@@ -41,7 +42,9 @@ struct RequestGenerator {
             }
             var choices: [(part: Int, value: String)] = [(0, "")]
             for index in parts.indices.dropFirst() {
-                choices += (parts[index][0].hasPrefix("text:") ? texts() : Self.numbers).map { (index, $0) }
+                choices += (parts[index][0].hasPrefix("text:") ? boundaryStrings() : Self.boundaryNumbers).map {
+                    (index, $0)
+                }
             }
             return choices.map { choice in
                 var text = String(parts[0][0])
@@ -51,8 +54,8 @@ struct RequestGenerator {
                     text +=
                         (text.contains(" ") ? value : Self.percentEncoded(value)) + parts[index].dropFirst().joined()
                 }
-                let words = text.split(separator: " ", maxSplits: 1).map(String.init)
-                return Request(method: method, path: words[0], body: words.count > 1 ? words[1] : "")
+                let pathAndBody = text.split(separator: " ", maxSplits: 1).map(String.init)
+                return Request(method: method, path: pathAndBody[0], body: pathAndBody.count > 1 ? pathAndBody[1] : "")
             }
         }
     }
@@ -104,7 +107,7 @@ struct RequestGenerator {
 
     /// Returns ASCII strings at and just over each byte limit, and multibyte strings near it. U+0130 gets longer when
     /// lowercased.
-    private mutating func texts() -> [String] {
+    private mutating func boundaryStrings() -> [String] {
         Self.byteLimits.flatMap { limit in
             let letter = ["\u{130}", "\u{e9}", "\u{1f600}"][Int(random.below(3))]
             let counts = [(limit - Int(random.below(24))) / 2, limit / letter.utf8.count + Int(random.below(2))]

@@ -17,7 +17,7 @@ final class ScriptedBackend: Sendable {
         /// Accepts no connections, and has a full accept queue.
         case notAccepting
         /// Responds with 503 immediately.
-        case refusing
+        case unavailable
     }
 
     /// Handles one request. Returns false to close the connection.
@@ -29,12 +29,12 @@ final class ScriptedBackend: Sendable {
     /// The connections that fill the accept queue in the mode `notAccepting`.
     private let fillers: [Int32]
 
-    convenience init(_ illness: FailureMode) throws {
-        try self.init(accepts: illness != .notAccepting) { _, connection in Self.show(illness, connection) }
+    convenience init(_ mode: FailureMode) throws {
+        try self.init(accepts: mode != .notAccepting) { _, connection in Self.simulate(mode, connection) }
     }
 
-    convenience init(answering answer: @escaping @Sendable (_ request: String) -> String) throws {
-        try self.init(accepts: true) { Self.send(answer($0), $1) }
+    convenience init(responding makeResponse: @escaping @Sendable (_ request: String) -> String) throws {
+        try self.init(accepts: true) { Self.send(makeResponse($0), $1) }
     }
 
     private init(accepts: Bool, _ script: @escaping Script) throws {
@@ -50,7 +50,7 @@ final class ScriptedBackend: Sendable {
     }
 
     var address: SocketAddress { acceptor.address }
-    var requests: Int { count.load(ordering: .relaxed) }
+    var requestCount: Int { count.load(ordering: .relaxed) }
 
     /// Refuses connections from now on.
     func stop() {
@@ -67,14 +67,14 @@ final class ScriptedBackend: Sendable {
         }
     }
 
-    private static func show(_ illness: FailureMode, _ connection: Int32) -> Bool {
-        switch illness {
+    private static func simulate(_ mode: FailureMode, _ connection: Int32) -> Bool {
+        switch mode {
         case .slow:
             _ = poll(nil, 0, 2_000)
             return send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate", connection)
-        case .resetting: Socket.resetWhenClosed(connection)
+        case .resetting: Socket.resetOnClose(connection)
         case .garbage: _ = send("\u{16}\u{3}\u{1} this is not HTTP\r\n\r\n", connection)
-        case .refusing: return send("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick", connection)
+        case .unavailable: return send("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick", connection)
         case .notAccepting: break
         }
         return false

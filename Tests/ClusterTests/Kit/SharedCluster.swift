@@ -9,7 +9,7 @@ struct SharedCluster: SuiteTrait, TestScoping {
     static func get() throws -> TestCluster {
         let cluster = try running ?? TestCluster()
         running = cluster
-        try cluster.waitUntilLevel()
+        try cluster.waitUntilCaughtUp()
         return cluster
     }
 

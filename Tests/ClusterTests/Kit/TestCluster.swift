@@ -33,12 +33,13 @@ final class TestCluster {
     private(set) var nodes: [Node]
     private(set) var backends: [Backend]
     /// A random response body that identifies the configuration from the last `applyAndWait`.
-    private var mark = ""
+    private var marker = ""
 
     /// Starts the backends and all nodes, and waits until the virtual address is served. `extraSettings` is added to
     /// every node file.
     init(
-        nodes count: Int = 3, backends backendCount: Int = 3, timing: TimingProfile = .cautious, more: String = ""
+        nodes count: Int = 3, backends backendCount: Int = 3, timing: TimingProfile = .cautious,
+        extraSettings: String = ""
     ) throws {
         self.timing = timing
         directory = try TestCluster.makeDirectory()
@@ -47,20 +48,20 @@ final class TestCluster {
         virtualAddress = SocketAddress("\(host):\(freePort())")!
         nodes = (0..<count).map { Node(id: $0 + 1) }
         backends = (0..<backendCount).map { Backend(name: "b\($0 + 1)", address: freeAddress()) }
-        try writeConfiguration(more)
+        try writeConfiguration(extraSettings)
         for index in backends.indices { try startBackend(index) }
         for node in nodes { try start(node.id) }
         try waitUntilServing()
-        try waitUntilAcquainted()
+        try waitUntilFeatureLevelsAreKnown()
     }
 
     deinit {
-        for node in nodes { end(node.process) }
-        for backend in backends { end(backend.process) }
+        for node in nodes { killAndWait(node.process) }
+        for backend in backends { killAndWait(backend.process) }
         _ = try? FileManager.default.removeItem(atPath: directory)
     }
 
-    private func end(_ process: ChildProcess?) {
+    private func killAndWait(_ process: ChildProcess?) {
         process?.signal(SIGKILL)
         _ = process?.wait()
     }
@@ -73,8 +74,8 @@ final class TestCluster {
     func start(_ id: Int, through wrapper: [String] = []) throws {
         let log = open("\(directory)/gw\(id).log", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         let descriptor = FileDescriptor(owning: log)
-        let words = wrapper + [TestCluster.binary, "run", "--config", "\(directory)/gw\(id).json5"]
-        nodes[id - 1].process = try ChildProcess(words[0], Array(words.dropFirst()), output: descriptor.raw)
+        let commandLine = wrapper + [TestCluster.binary, "run", "--config", "\(directory)/gw\(id).json5"]
+        nodes[id - 1].process = try ChildProcess(commandLine[0], Array(commandLine.dropFirst()), output: descriptor.raw)
     }
 
     /// Sends the node a signal, SIGKILL by default, and waits until the process has exited and its sockets are closed.
@@ -91,25 +92,25 @@ final class TestCluster {
     }
 
     /// Waits for node `id` to exit on its own. Returns nil on timeout.
-    func waitForEnd(of id: Int) -> ChildProcess.Termination? {
-        let end = eventually { nodes[id - 1].process?.poll() }
-        if end != nil { nodes[id - 1].process = nil }
-        return end
+    func waitForExit(of id: Int) -> ChildProcess.Termination? {
+        let termination = eventually { nodes[id - 1].process?.poll() }
+        if termination != nil { nodes[id - 1].process = nil }
+        return termination
     }
 
     /// Sends SIGKILL and returns immediately, so that a failover can be timed from this point.
-    func killAtOnce(_ id: Int) { nodes[id - 1].process?.signal(SIGKILL) }
+    func killWithoutWaiting(_ id: Int) { nodes[id - 1].process?.signal(SIGKILL) }
 
     func startBackend(_ index: Int) throws {
         let backend = backends[index]
         backends[index].process = try ChildProcess(
             TestCluster.binary, ["demo-backend", "--listen", "\(backend.address)", "--name", backend.name])
-        let answered = eventually { try? BlockingClient.get(backend.address) }
-        try #require(answered?.status == 200, "the sample backend answers")
+        let response = eventually { try? BlockingClient.get(backend.address) }
+        try #require(response?.status == 200, "the sample backend answers")
     }
 
     func killBackend(_ index: Int) {
-        end(backends[index].process)
+        killAndWait(backends[index].process)
         backends[index].process = nil
     }
 
@@ -141,22 +142,22 @@ final class TestCluster {
     }
 
     /// A node refuses changes that need a newer feature level until it knows the level of every member.
-    private func waitUntilAcquainted() throws {
+    private func waitUntilFeatureLevelsAreKnown() throws {
         for node in nodes {
-            let isAcquainted = eventually { () -> Bool? in
+            let areLevelsKnown = eventually { () -> Bool? in
                 guard let status = status(of: node.id) else { return nil }
                 return status.olderMembers == nil ? true : nil
             }
-            try #require(isAcquainted == true, "gw\(node.id) has heard of all others\n\(logs())")
+            try #require(areLevelsKnown == true, "gw\(node.id) has heard of all others\n\(logs())")
         }
     }
 
     /// Waits until all running nodes agree on a leader and have applied every entry that was committed at the time of
     /// the call. Later writes do not extend the wait.
-    func waitUntilLevel() throws {
+    func waitUntilCaughtUp() throws {
         let running = nodes.filter { $0.process != nil }.map(\.id)
         let committed = running.compactMap { status(of: $0) }.flatMap(\.nodes).compactMap(\.commitIndex).max() ?? 0
-        let level = eventually { () -> Bool? in
+        let isCaughtUp = eventually { () -> Bool? in
             let views = running.compactMap { status(of: $0) }
             guard views.count == running.count, Set(views.map(\.leader)).count == 1, views[0].leader != nil else {
                 return nil
@@ -164,7 +165,7 @@ final class TestCluster {
             let rows = views[0].nodes.filter { running.contains($0.id) }
             return rows.allSatisfy { $0.alive && ($0.appliedIndex ?? 0) >= committed } ? true : nil
         }
-        try #require(level == true, "all nodes are level\n\(logs())")
+        try #require(isCaughtUp == true, "all nodes are level\n\(logs())")
     }
 
     /// Waits for a status that a quorum confirms. During an election, a node reports its local state, which may be
@@ -186,55 +187,55 @@ final class TestCluster {
 
     /// Applies a gateway file and waits until all workers route by it. `config apply` alone returns as soon as the
     /// change is committed.
-    func putInForce(_ text: String) throws {
-        try waitUntilAcquainted()
-        mark = "mark-\(UInt64.random(in: 0...UInt64.max))"
-        let routes = "routes: [{ path: \"/in-force\", respond: { body: \"\(mark)\" } }, "
+    func applyAndWait(_ text: String) throws {
+        try waitUntilFeatureLevelsAreKnown()
+        marker = "mark-\(UInt64.random(in: 0...UInt64.max))"
+        let routes = "routes: [{ path: \"/in-force\", respond: { body: \"\(marker)\" } }, "
         let (status, output) = try apply(text: text.replacing("routes: [", with: routes))
         try #require(status == 0, "\(output)")
-        try waitUntilInForce()
+        try waitUntilConfigurationIsActive()
     }
 
     /// Waits until all workers use the configuration from the last `applyAndWait`. Call this after restarting a killed
     /// node too, because the node may start with an earlier configuration.
-    func waitUntilInForce() throws {
-        try waitUntilAllWorkersAnswer("/in-force") { $0.body == mark }
+    func waitUntilConfigurationIsActive() throws {
+        try waitUntilAllWorkersRespond("/in-force") { $0.body == marker }
     }
 
     /// Waits until each running node returns the expected response 24 times in a row. The kernel spreads connections
     /// over a node's two workers, so that many requests reach both.
-    func waitUntilAllWorkersAnswer(_ path: String, _ isWanted: (BlockingClient.Response) -> Bool) throws {
+    func waitUntilAllWorkersRespond(_ path: String, _ isExpected: (BlockingClient.Response) -> Bool) throws {
         for node in running {
-            let isAnswered = eventually { () -> Bool? in
+            let allMatch = eventually { () -> Bool? in
                 for _ in 0..<24 {
-                    guard let response = try? BlockingClient.get(node.proxy, path), isWanted(response) else {
+                    guard let response = try? BlockingClient.get(node.proxy, path), isExpected(response) else {
                         return nil
                     }
                 }
                 return true
             }
-            try #require(isAnswered == true, "all workers of gw\(node.id) answer \(path) as wanted\n\(logs())")
+            try #require(allMatch == true, "all workers of gw\(node.id) answer \(path) as wanted\n\(logs())")
         }
     }
 
     /// Runs a CLI command against this cluster and returns its exit status and output. `ids` selects the nodes to
     /// contact; the default is all.
     func run(
-        _ arguments: [String], asking ids: [Int]? = nil, program: String = TestCluster.binary
+        _ arguments: [String], via ids: [Int]? = nil, program: String = TestCluster.binary
     ) throws -> (status: Int32, output: String) {
         let path = "\(directory)/command-\(UInt64.random(in: 0...UInt64.max)).out"
         let output = FileDescriptor(owning: open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600))
         let admins = nodes.filter { ids?.contains($0.id) ?? true }.map { "\($0.admin)" }.joined(separator: ",")
         let process = try ChildProcess(
             program, arguments, output: output.raw, environment: ["GWNODE_ADMIN=\(admins)"])
-        let end = process.wait()
+        let termination = process.wait()
         let text = try String(decoding: Data(contentsOf: URL(filePath: path)), as: UTF8.self)
-        guard case .exited(let status) = end else { return (-1, text) }
+        guard case .exited(let status) = termination else { return (-1, text) }
         return (status, text)
     }
 
     /// Starts a CLI command against this cluster without waiting for it.
-    func begin(_ arguments: [String]) throws -> ChildProcess {
+    func spawn(_ arguments: [String]) throws -> ChildProcess {
         let output = FileDescriptor(owning: open("/dev/null", O_WRONLY | O_CLOEXEC))
         let admins = nodes.map { "\($0.admin)" }.joined(separator: ",")
         return try ChildProcess(
@@ -243,12 +244,12 @@ final class TestCluster {
 
     /// Kills this cluster's nodes, including those that another process started, and waits until none can write to the
     /// cluster's directory.
-    func killStrays() {
+    func killStrayNodes() {
         _ = eventually { () -> Bool? in
             var areGone = true
             for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
-                guard let pid = pid_t(name), let words = try? readFile("/proc/\(pid)/cmdline", limit: 65536),
-                    String(decoding: words, as: UTF8.self).contains("\(directory)/gw")
+                guard let pid = pid_t(name), let commandLine = try? readFile("/proc/\(pid)/cmdline", limit: 65536),
+                    String(decoding: commandLine, as: UTF8.self).contains("\(directory)/gw")
                 else { continue }
                 _ = Glibc.kill(pid, SIGKILL)
                 areGone = false
@@ -259,7 +260,7 @@ final class TestCluster {
 
     /// Runs a CLI command, and repeats it while it fails with "try again". Returns the exit status and output of the
     /// last run.
-    func runUntilTaken(_ arguments: [String]) throws -> (status: Int32, output: String) {
+    func runWithRetries(_ arguments: [String]) throws -> (status: Int32, output: String) {
         var last = try run(arguments)
         _ = eventually { () -> Bool? in
             guard last.status != 0, last.output.contains("try again"),
@@ -290,8 +291,8 @@ final class TestCluster {
         return template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
     }
 
-    private func writeConfiguration(_ more: String) throws {
-        for node in nodes { try writeNodeFile(node.id, peers: nodes.map(\.id), more: more) }
+    private func writeConfiguration(_ extraSettings: String) throws {
+        for node in nodes { try writeNodeFile(node.id, peers: nodes.map(\.id), extraSettings: extraSettings) }
         try gatewayFile().write(toFile: "\(directory)/gateway.json5", atomically: false, encoding: .utf8)
     }
 
@@ -299,7 +300,7 @@ final class TestCluster {
     /// inserted into its top-level object.
     func writeNodeFile(
         _ id: Int, peers: [Int], join: Bool = false, virtualAddress: String = "{ provider: \"loopback\" }",
-        more: String = ""
+        extraSettings: String = ""
     ) throws {
         let node = nodes[id - 1]
         let list = peers.map { nodes[$0 - 1] }.map {
@@ -319,7 +320,7 @@ final class TestCluster {
               workers: 2,
               engine: "\(id % 2 == 0 ? "epoll" : "auto")",
               gatewayFile: "gateway.json5",
-              \(more)
+              \(extraSettings)
             }
             """
         try text.write(toFile: "\(directory)/gw\(id).json5", atomically: false, encoding: .utf8)
@@ -327,13 +328,13 @@ final class TestCluster {
 
     /// Writes a node file that uses the certificate in `folder`, or no certificate if `folder` is nil.
     func writeNodeFile(_ id: Int, certifiedBy folder: String?) throws {
-        let more = folder.map {
+        let extraSettings = folder.map {
             """
             nodeCertificate: { authority: "secrets/ca.crt", certificate: "\($0)/node-\(id).crt",
               key: "\($0)/node-\(id).key" },
             """
         }
-        try writeNodeFile(id, peers: nodes.map(\.id), more: more ?? "")
+        try writeNodeFile(id, peers: nodes.map(\.id), extraSettings: extraSettings ?? "")
     }
 
     /// Returns a gateway file with one upstream per load-balancing algorithm, as in the demo. Use `comment` to make two

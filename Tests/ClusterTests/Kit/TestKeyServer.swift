@@ -22,8 +22,8 @@ final class TestKeyServer: Sendable {
 
     private struct State {
         var keys: [Key] = []
-        var made = 0
-        var requests: [Instant] = []
+        var keyCount = 0
+        var requestTimes: [Instant] = []
     }
 
     private let acceptor: Acceptor
@@ -33,7 +33,7 @@ final class TestKeyServer: Sendable {
         acceptor = try Acceptor()
         try rotate()
         try acceptor.serve { [self] connection in
-            answer(connection)
+            respond(connection)
             close(connection)
         }
     }
@@ -41,13 +41,13 @@ final class TestKeyServer: Sendable {
     var address: SocketAddress { acceptor.address }
 
     /// The times at which the JWKS was requested.
-    var requests: [Instant] { state.withLock { $0.requests } }
+    var requestTimes: [Instant] { state.withLock { $0.requestTimes } }
 
     /// Switches to a new signing key. The previous key stays valid.
     func rotate() throws {
         try state.withLock { state in
-            state.made += 1
-            state.keys = try state.keys.suffix(1) + [Key(id: "key-\(state.made)", key: .make())]
+            state.keyCount += 1
+            state.keys = try state.keys.suffix(1) + [Key(id: "key-\(state.keyCount)", key: .generate())]
         }
     }
 
@@ -58,12 +58,12 @@ final class TestKeyServer: Sendable {
 
     /// Returns a token with a key ID that the issuer does not have.
     static func forgedToken() throws -> String {
-        try token("forged-\(UInt32.random(in: 0 ... .max))", PrivateKey.make())
+        try token("forged-\(UInt32.random(in: 0 ... .max))", PrivateKey.generate())
     }
 
     private static func token(_ id: String, _ key: PrivateKey) throws -> String {
-        let end = WallTime.now().millisecondsSince1970 / 1000 + 1000
-        let parts = ["{\"alg\": \"ES256\", \"kid\": \"\(id)\"}", "{\"sub\": \"anna\", \"exp\": \(end)}"]
+        let expiry = WallTime.now().millisecondsSince1970 / 1000 + 1000
+        let parts = ["{\"alg\": \"ES256\", \"kid\": \"\(id)\"}", "{\"sub\": \"anna\", \"exp\": \(expiry)}"]
         let signed = parts.map { Base64.url.encode(Array($0.utf8)) }.joined(separator: ".")
         return "\(signed).\(Base64.url.encode(try key.signature(of: Array(signed.utf8))))"
     }
@@ -71,11 +71,11 @@ final class TestKeyServer: Sendable {
     /// Refuses connections from now on.
     func stop() { acceptor.stop() }
 
-    private func answer(_ connection: Int32) {
+    private func respond(_ connection: Int32) {
         var bytes = [UInt8](repeating: 0, count: 16_384)
         guard recv(connection, &bytes, bytes.count, 0) > 0 else { return }
         let keys = state.withLock { state in
-            state.requests.append(.now())
+            state.requestTimes.append(.now())
             return state.keys.map(\.jwk).joined(separator: ", ")
         }
         let body = "{\"keys\": [\(keys)]}"

@@ -43,7 +43,7 @@ final class WriteProbe: Sendable {
     }
 
     /// Sends all further writes to these admin addresses.
-    func use(_ admins: [SocketAddress]) { state.withLock { $0.admins = admins } }
+    func setTargets(_ admins: [SocketAddress]) { state.withLock { $0.admins = admins } }
 
     func waitForSuccesses(_ count: Int) -> Bool {
         let target = state.withLock { $0.outcome.succeeded } + count
@@ -58,24 +58,24 @@ final class WriteProbe: Sendable {
 
     private func write(to admin: SocketAddress, _ target: String, _ count: Int) {
         let mode = count.isMultiple(of: 2) ? "draining" : "enabled"
-        let note: (inout Outcome) -> Void
+        let record: (inout Outcome) -> Void
         do throws(BlockingClient.RequestError) {
             var client = try BlockingClient(admin, timeoutMilliseconds: 10_000)
             let response = try client.request("PUT", target, body: "{\"mode\": \"\(mode)\"}")
             let problem = try? JSONDecoder().decode(ProblemBody.self, from: Data(response.body.utf8))
             if response.status == 200 {
-                note = { $0.succeeded += 1 }
+                record = { $0.succeeded += 1 }
             } else if problem?.retryable == true {
-                note = { $0.retryable += 1 }
+                record = { $0.retryable += 1 }
             } else {
-                note = { $0.failures.append("\(admin): status \(response.status): \(problem?.detail ?? "")") }
+                record = { $0.failures.append("\(admin): status \(response.status): \(problem?.detail ?? "")") }
             }
         } catch {
             switch error {
-            case .connect: note = { $0.retryable += 1 }
-            case .send, .receive, .malformed: note = { $0.failures.append("\(admin): \(error)") }
+            case .connect: record = { $0.retryable += 1 }
+            case .send, .receive, .malformed: record = { $0.failures.append("\(admin): \(error)") }
             }
         }
-        state.withLock { note(&$0.outcome) }
+        state.withLock { record(&$0.outcome) }
     }
 }

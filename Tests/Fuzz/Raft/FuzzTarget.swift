@@ -48,8 +48,10 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
 
     private static func runLog(_ input: [UInt8]) {
         let newest = Array("gwnode log 1\nsegment 1\n".utf8)
-        let seal = Array("checksum \(String(Checksum.of(newest), radix: 16))\n".utf8)
-        let disk = ReadOnlyMemoryDisk(files: ["/wal/00000000000000000001.wal": input, "/wal/newest": newest + seal])
+        let checksumLine = Array("checksum \(String(Checksum.of(newest), radix: 16))\n".utf8)
+        let disk = ReadOnlyMemoryDisk(files: [
+            "/wal/00000000000000000001.wal": input, "/wal/newest": newest + checksumLine,
+        ])
         var replay = WALReplay()
         _ = try? WriteAheadLog.recover("/wal", disk: disk, incarnation: 1, into: &replay)
         var reader = BinaryReader(input)

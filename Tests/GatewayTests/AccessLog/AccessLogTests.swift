@@ -5,7 +5,7 @@ import Testing
 
 /// Tests the access log with a real worker.
 @Suite struct AccessLogTests {
-    @Test func combinedLineSaysWhoAskedForWhatAndWhatCameOfIt() throws {
+    @Test func combinedFormatLogsClientRequestAndResult() throws {
         let log = try TestLog(.combined)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
@@ -21,7 +21,7 @@ import Testing
         #expect(seconds.count == 2 && Int(seconds[0]) != nil && seconds[1].count == 6 && Int(seconds[1]) != nil)
     }
 
-    @Test func commonLineHasNoFields() throws {
+    @Test func commonFormatOmitsHeaderFields() throws {
         let log = try TestLog(.common)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
@@ -38,7 +38,7 @@ import Testing
         let gateway = try TestGateway([backend.address], options: log.options)
         let oldClient = try gateway.connect()
         try oldClient.send("GET /x HTTP/1.0\r\n\r\n")
-        _ = try oldClient.message()
+        _ = try oldClient.readMessage()
         _ = try gateway.connect().get("/\"\\", fields: "User-Agent: a\"b\\c\u{e9}\t\r\n")
         let client = try gateway.connect()
         _ = try client.get("/y", fields: "Referer: a\"b\\c\u{e9}\td\r\nUser-Agent: e\r\n")
@@ -70,15 +70,15 @@ import Testing
         var hostile = Array("GET /\" 200 9 \"\\".utf8)
         hostile += [0x1b, 0x5b, 0x32, 0x4a, 0x00, 0x7f, 0x80, 0xff]
         hostile += Array("\r\n127.0.0.1 - - forged\r\n\r\n".utf8)
-        let refused = try gateway.connect()
-        try refused.send(hostile)
-        #expect(try refused.message().status == 400)
+        let rejected = try gateway.connect()
+        try rejected.send(hostile)
+        #expect(try rejected.readMessage().status == 400)
         var agent = Array("GET /ok HTTP/1.1\r\nHost: a\r\nReferer: \"\\".utf8)
         agent += [0x80, 0xff, 0x09, 0x41]
         agent += Array("\r\nUser-Agent: \" \"\r\n\r\n".utf8)
         let accepted = try gateway.connect()
         try accepted.send(agent)
-        #expect(try accepted.message().status == 200)
+        #expect(try accepted.readMessage().status == 200)
         _ = try log.lines(2, gateway)
         let bytes = log.bytes
         #expect(bytes.allSatisfy { 0x20...0x7e ~= $0 || $0 == 0x0a })
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test func longTextsAreCut() throws {
+    @Test func truncatesLongValues() throws {
         let log = try TestLog(.combined)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
@@ -102,26 +102,26 @@ import Testing
         let method = String(repeating: "M", count: 6000)
         let client = try gateway.connect()
         try client.send("\(method) / HTTP/1.1\r\nHost: a\r\nReferer: \(wide)\r\nUser-Agent: \(wide)\r\n\r\n")
-        #expect(try client.message().status == 200)
+        #expect(try client.readMessage().status == 200)
         for line in try log.lines(3, gateway) {
             #expect(line.utf8.count < 2200 && line.contains("...") && line.contains("HTTP/1.1\" 200 "))
         }
     }
 
-    @Test func whatHasNoAnswerOfABackendIsLoggedToo() throws {
+    @Test func logsRequestsWithoutBackendResponse() throws {
         let log = try TestLog(.json)
-        let mute = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            _ = try wire.rest()
+        let silentBackend = try TestBackend { wire, backend in
+            backend.record(try wire.readMessage())
+            _ = try wire.readToEnd()
         }
-        var configuration = TestGateway.configuration([mute.address], path: "/mute")
+        var configuration = TestGateway.configuration([silentBackend.address], path: "/mute")
         let gateway = try TestGateway(configuration, options: log.options)
         let slow = try gateway.connect()
         #expect(try slow.get("/nowhere").status == 404)
         do {
             let lost = try gateway.connect()
             try lost.send("GET /mute HTTP/1.1\r\nHost: a\r\n\r\n")
-            #expect(gateway.wait { mute.requests.count == 1 })
+            #expect(gateway.wait { silentBackend.requests.count == 1 })
             lost.resetOnClose()
         }
         // On a keep-alive connection the head timeout starts with the first byte of the head, however late that
@@ -130,7 +130,7 @@ import Testing
         gateway.publish(configuration)
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         try slow.send("GET / HT")
-        #expect(try slow.message().status == 408)
+        #expect(try slow.readMessage().status == 408)
         let lines = try log.lines(3, gateway)
         #expect(
             lines.contains {
@@ -143,15 +143,16 @@ import Testing
             })
         let lost = try #require(lines.first { $0.contains("GET /mute ") })
         #expect(lost.contains("\"status\":499,\"bytes\":0,\"complete\":false"))
-        #expect(lost.contains("\"backend\":\"\(mute.address)\"") && lost.hasSuffix("\"reason\":\"client-gone\"}"))
+        #expect(
+            lost.contains("\"backend\":\"\(silentBackend.address)\"") && lost.hasSuffix("\"reason\":\"client-gone\"}"))
         // Closing an idle connection is not a request and logs no line.
         #expect(lines.count == 3)
     }
 
-    @Test func bytesAreThoseOfTheBody() throws {
+    @Test func byteCountCoversOnlyTheBody() throws {
         let log = try TestLog(.json)
         let body = String(repeating: "x", count: 3_000_000)
-        let backend = try TestBackend(answering: { request in
+        let backend = try TestBackend(responding: { request in
             if request.startLine.contains("/chunked") {
                 return "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n"
             }
@@ -166,34 +167,34 @@ import Testing
         #expect(try client.get("/long").body.count == body.utf8.count)
         #expect(try client.get("/chunked").text == "hello")
         try client.send("HEAD /head HTTP/1.1\r\nHost: a\r\n\r\n")
-        _ = try client.message(hasBody: false)
+        _ = try client.readMessage(hasBody: false)
         let lines = try log.lines(3, gateway)
         #expect(lines.contains { $0.contains("/long") && $0.contains("\"bytes\":3000000,\"complete\":true") })
         #expect(lines.contains { $0.contains("/chunked") && $0.contains("\"bytes\":5,\"complete\":true") })
         #expect(lines.contains { $0.contains("/head") && $0.contains("\"bytes\":0,\"complete\":true") })
     }
 
-    @Test func responseCutShortIsNotComplete() throws {
+    @Test func truncatedResponseIsLoggedAsIncomplete() throws {
         let log = try TestLog(.json)
         let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
+            _ = try wire.readMessage()
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 9000000\r\n\r\n")
             try wire.send([UInt8](repeating: 120, count: 1_000_000))
         }
         let gateway = try TestGateway([backend.address], options: log.options)
         let client = try gateway.connect()
         try client.send(TestSocket.get)
-        _ = try? client.rest()
+        _ = try? client.readToEnd()
         let line = try #require(log.lines(1, gateway).first)
         #expect(line.contains("\"status\":200") && line.contains("\"bytes\":1000000,\"complete\":false"))
         #expect(line.hasSuffix("\"reason\":\"response-cut-short\"}"))
     }
 
     /// The log shows whether a 502 came from the backend or from the gateway, and why.
-    @Test func answersOfTheGatewayHaveTheirReason() throws {
+    @Test func localResponsesAreLoggedWithReason() throws {
         let log = try TestLog(.json)
         let backend = try TestBackend { wire, _ in
-            let request = try wire.message()
+            let request = try wire.readMessage()
             if request.startLine.contains("/own") {
                 try wire.send("HTTP/1.1 502 Bad Gateway\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno")
             }
@@ -204,9 +205,9 @@ import Testing
         for path in ["/own", "/broken", "/odd"] {
             let client = try gateway.connect()
             try client.send("POST \(path) HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
-            let answer = try client.message()
-            #expect(answer.status == 502)
-            bytes.append(answer.body.count)
+            let response = try client.readMessage()
+            #expect(response.status == 502)
+            bytes.append(response.body.count)
         }
         let lines = try log.lines(3, gateway)
         let reasons = [
@@ -215,12 +216,12 @@ import Testing
         for (line, (reason, count)) in zip(lines, zip(reasons, bytes)) {
             #expect(line.contains("\"bytes\":\(count),\"complete\":true") && line.hasSuffix("\"reason\":\(reason)}"))
         }
-        let failures = gateway.measures.failures
+        let failures = gateway.stats.failures
         #expect(failures[FailureReason.closedWithoutResponse.rawValue] == 1)
         #expect(failures[FailureReason.invalidResponse.rawValue] == 1 && failures.reduce(0, +) == 2)
     }
 
-    @Test func clientBehindATrustedProxyIsNamed() throws {
+    @Test func logsClientAddressFromTrustedProxy() throws {
         let log = try TestLog(.common)
         let backend = try TestBackend(named: "one")
         let policy = ClientPolicy(trustedProxies: [IPNetwork(IPAddress("127.0.0.1")!, prefixLength: 32)!])
@@ -234,7 +235,7 @@ import Testing
     }
 
     @Test(arguments: [(AccessLogFormat.common, " - mobile ["), (.json, ",\"consumer\":\"mobile\",\"reason\":null}")])
-    func consumersAreNamed(format: AccessLogFormat, expected: String) throws {
+    func logsConsumerName(format: AccessLogFormat, expected: String) throws {
         let log = try TestLog(format)
         let backend = try TestBackend(named: "one")
         var configuration = TestGateway.configuration([backend.address])
@@ -251,7 +252,7 @@ import Testing
         #expect(lines[0].contains(expected) && !lines[1].contains("mobile"))
     }
 
-    @Test func renamedFileIsOpenedAgain() throws {
+    @Test func reopensFileAfterRotation() throws {
         let log = try TestLog(.common)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
@@ -266,7 +267,7 @@ import Testing
         #expect(lines.count == 1 && lines[0].contains("GET /after "))
     }
 
-    @Test func everyLineIsThereAfterTheEnd() throws {
+    @Test func flushesAllLinesOnShutdown() throws {
         let log = try TestLog(.combined)
         let backend = try TestBackend(named: "one")
         var options = log.options
@@ -287,7 +288,7 @@ import Testing
     }
 
     /// Clients are still served when nothing reads the log.
-    @Test func linesThatFindNoRoomAreDroppedAndCounted() throws {
+    @Test func dropsAndCountsLinesWhenQueueIsFull() throws {
         let log = try TestLog(.combined, queueBytes: 4096, isPipe: true)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
@@ -302,7 +303,7 @@ import Testing
 
     /// The pipe has no reader at first. The gateway does not block on it, and delivers the early lines once a reader
     /// opens it.
-    @Test func pipeWithoutAReaderHoldsUpNothing() throws {
+    @Test func pipeWithoutReaderDoesNotBlock() throws {
         let log = try TestLog(AccessLogContent(format: .common), isPipe: true, hasReader: false)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
@@ -319,10 +320,10 @@ import Testing
         gateway.pool.stop(drainingUntil: .now() + .seconds(20))
     }
 
-    @Test func ofSuccessfulRequestsAShareIsLoggedAndErrorsAlwaysAre() throws {
+    @Test func samplesSuccessesAndAlwaysLogsErrors() throws {
         let none = try TestLog(AccessLogContent(format: .json, successPercent: 0))
         let some = try TestLog(AccessLogContent(format: .common, successPercent: 25))
-        let backend = try TestBackend(answering: { request in
+        let backend = try TestBackend(responding: { request in
             let status = request.startLine.contains("/bad") ? "500 Bad" : "200 OK"
             return "HTTP/1.1 \(status)\r\nContent-Length: 0\r\n\r\n"
         })
@@ -331,9 +332,9 @@ import Testing
             let client = try gateway.connect()
             for _ in 0..<1000 { _ = try client.get("/good") }
             _ = try client.get("/bad")
-            let refused = try gateway.connect()
-            try refused.send("GET / HTTP/1.1\r\n\r\n")
-            #expect(try refused.message().status == 400)
+            let rejected = try gateway.connect()
+            try rejected.send("GET / HTTP/1.1\r\n\r\n")
+            #expect(try rejected.readMessage().status == 400)
             // The log is flushed once the workers have stopped.
             gateway.pool.stop(drainingUntil: .now() + .seconds(20))
             let lines = String(decoding: log.bytes, as: UTF8.self).split(separator: "\n")
@@ -345,7 +346,7 @@ import Testing
         }
     }
 
-    @Test func fileThatCanNotBeOpenedIsAnError() throws {
+    @Test func throwsIfFileCannotBeOpened() throws {
         let options = ProxyOptions(
             limits: TestGateway.limits,
             accessLog: AccessLogOptions(

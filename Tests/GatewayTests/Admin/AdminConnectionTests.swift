@@ -18,86 +18,86 @@ import Testing
 
     private func received() -> String? { pair.received().map { String(decoding: $0, as: UTF8.self) } }
 
-    private func waits(at now: Instant) -> Bool {
-        if case .waits = connection.advance(fields, at: now) { return true }
+    private func isWaiting(at now: Instant) -> Bool {
+        if case .wait = connection.advance(fields, at: now) { return true }
         return false
     }
 
-    private func closes(at now: Instant) -> Bool {
-        if case .closes = connection.advance(fields, at: now) { return true }
+    private func isClosing(at now: Instant) -> Bool {
+        if case .close = connection.advance(fields, at: now) { return true }
         return false
     }
 
-    private func asks(at now: Instant) -> Bool {
-        if case .asks = connection.advance(fields, at: now) { return true }
+    private func yieldsRequest(at now: Instant) -> Bool {
+        if case .request = connection.advance(fields, at: now) { return true }
         return false
     }
 
     @Test func silentClientIsDropped() {
-        #expect(waits(at: start))
-        #expect(connection.deadline == start + AdminLimits.headTime)
+        #expect(isWaiting(at: start))
+        #expect(connection.deadline == start + AdminLimits.headTimeout)
         connection.expire(at: connection.deadline)
-        #expect(closes(at: connection.deadline))
+        #expect(isClosing(at: connection.deadline))
     }
 
-    @Test func unfinishedRequestIsTold() {
+    @Test func incompleteRequestGets408() {
         send("GET /livez HTTP/1.1\r\n")
-        #expect(waits(at: start))
-        let end = connection.deadline
-        connection.expire(at: end)
-        #expect(waits(at: end))
+        #expect(isWaiting(at: start))
+        let deadline = connection.deadline
+        connection.expire(at: deadline)
+        #expect(isWaiting(at: deadline))
         #expect(received()?.hasPrefix("HTTP/1.1 408 Request Timeout\r\n") == true)
         #expect(received() == nil)
-        #expect(connection.deadline == end + AdminLimits.lingerTime)
+        #expect(connection.deadline == deadline + AdminLimits.lingerTimeout)
         connection.expire(at: connection.deadline)
-        #expect(closes(at: connection.deadline))
+        #expect(isClosing(at: connection.deadline))
     }
 
     /// Sending a head byte by byte does not extend its deadline.
-    @Test func aSlowHeadGetsNoMoreTime() {
+    @Test func slowHeadDoesNotExtendDeadline() {
         send("GET /livez")
-        #expect(waits(at: start))
-        let end = connection.deadline
+        #expect(isWaiting(at: start))
+        let deadline = connection.deadline
         send(" HTTP/1.1\r\n")
-        #expect(waits(at: start + .seconds(5)))
-        #expect(connection.deadline == end)
+        #expect(isWaiting(at: start + .seconds(5)))
+        #expect(connection.deadline == deadline)
     }
 
     @Test func bodyHasItsOwnDeadline() {
         send("PUT /v1/config HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4\r\n\r\nab")
         let now = start + .seconds(5)
-        #expect(waits(at: now))
-        #expect(connection.deadline == now + AdminLimits.bodyTime)
+        #expect(isWaiting(at: now))
+        #expect(connection.deadline == now + AdminLimits.bodyTimeout)
         send("cd")
-        #expect(asks(at: now))
-        #expect(connection.deadline == now + AdminLimits.answerTime)
+        #expect(yieldsRequest(at: now))
+        #expect(connection.deadline == now + AdminLimits.handlerTimeout)
     }
 
-    @Test func aNodeThatDoesNotAnswerIsTold() {
+    @Test func handlerTimeoutGives504() {
         send("GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
-        #expect(asks(at: start))
+        #expect(yieldsRequest(at: start))
         connection.expire(at: connection.deadline)
-        #expect(waits(at: connection.deadline))
+        #expect(isWaiting(at: connection.deadline))
         #expect(received()?.hasPrefix("HTTP/1.1 504 Gateway Timeout\r\n") == true)
-        connection.answer(.text("late"), at: connection.deadline)
+        connection.respond(.text("late"), at: connection.deadline)
         #expect(received() == nil)
     }
 
-    @Test func idleConnectionIsKeptForAWhile() {
+    @Test func idleConnectionStaysOpenUntilIdleTimeout() {
         send("GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
-        #expect(asks(at: start))
-        connection.answer(.text("live\n"), at: start)
-        #expect(waits(at: start))
-        #expect(connection.deadline == start + AdminLimits.idleTime)
+        #expect(yieldsRequest(at: start))
+        connection.respond(.text("live\n"), at: start)
+        #expect(isWaiting(at: start))
+        #expect(connection.deadline == start + AdminLimits.idleTimeout)
         send("GET ")
         let now = start + .seconds(50)
-        #expect(waits(at: now))
-        #expect(connection.deadline == now + AdminLimits.headTime)
+        #expect(isWaiting(at: now))
+        #expect(connection.deadline == now + AdminLimits.headTimeout)
     }
 
-    @Test func aClientThatLeavesIsForgotten() {
+    @Test func closesWhenClientDisconnects() {
         send("GET /li")
         shutdown(pair.client.raw, Int32(SHUT_WR))
-        #expect(closes(at: start))
+        #expect(isClosing(at: start))
     }
 }

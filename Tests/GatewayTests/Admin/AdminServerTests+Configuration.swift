@@ -5,7 +5,7 @@ import Testing
 
 /// Tests of the endpoints for the configuration, its history and edits.
 extension AdminServerTests {
-    @Test func configurationIsReplacedOnlyAtItsRevision() throws {
+    @Test func configurationUpdateHonorsIfMatch() throws {
         let first = try exchange(head("GET /v1/config"))
         #expect(first.contains("ETag: \"1\"\r\n") && first.hasSuffix("// first\n{}"))
         #expect(try put("/v1/config", "{second: 2}", "If-Match: \"1\"").contains("\"revision\" : 2"))
@@ -17,24 +17,24 @@ extension AdminServerTests {
         #expect(try put("/v1/config", "{fifth: 5}", "If-Match: \"9\", \"3\"").hasPrefix("HTTP/1.1 412 "))
     }
 
-    @Test func theTextInForceMakesNoRevision() throws {
+    @Test func unchangedConfigurationCreatesNoRevision() throws {
         let again = try put("/v1/config", "// first\n{}")
         #expect(again.contains("\"revision\" : 1") && again.contains("\"unchanged\" : true"))
         #expect(try put("/v1/config", "// first\n{}", "If-Match: \"2\"").hasPrefix("HTTP/1.1 412 "))
         #expect(!(try put("/v1/config", "{}")).contains("unchanged"))
     }
 
-    @Test func theReasonIsKeptBesideTheAuthor() throws {
+    @Test func historyRecordsMessageAndAuthor() throws {
         _ = try put("/v1/config?message=release%207%3A%20go", "{}")
         let history = try exchange(head("GET /v1/config/history"))
         #expect(history.contains("\"message\" : \"release 7: go\"") && history.contains("\"author\" : \"127.0.0.1\""))
     }
 
     /// Each rollback restores an older revision than the previous one, and skips the revisions that rollbacks created.
-    @Test func rollingBackGoesOnBackwards() throws {
+    @Test func repeatedRollbacksStepFurtherBack() throws {
         for number in 2...4 { _ = try put("/v1/config", "{a: \(number)}") }
-        let back = try post("/v1/config/rollback", "")
-        #expect(back.contains("\"restored\" : 3") && back.contains("\"revision\" : 5"))
+        let rollback = try post("/v1/config/rollback", "")
+        #expect(rollback.contains("\"restored\" : 3") && rollback.contains("\"revision\" : 5"))
         #expect(try post("/v1/config/rollback", "").contains("\"restored\" : 2"))
         #expect(try post("/v1/config/rollback", "").contains("\"restored\" : 1"))
         #expect(try post("/v1/config/rollback", "").hasPrefix("HTTP/1.1 404 "))
@@ -44,7 +44,7 @@ extension AdminServerTests {
         #expect(try post("/v1/config/rollback", "").contains("\"restored\" : 3"))
     }
 
-    @Test func earlierRevisionsAreListedComparedAndBroughtBack() throws {
+    @Test func listsDiffsAndRestoresEarlierRevisions() throws {
         #expect(try exchange(head("POST /v1/config/rollback", length: 0)).hasPrefix("HTTP/1.1 404 "))
         _ = try put("/v1/config", "// second\n{}")
         _ = try put("/v1/config", "// third\n{}")
@@ -54,8 +54,8 @@ extension AdminServerTests {
         #expect(try exchange(head("GET /v1/config/diff?from=1&to=2")).contains("\n-// first\n+// second\n"))
         #expect(try exchange(head("GET /v1/config/diff?from=x")).hasPrefix("HTTP/1.1 400 "))
 
-        let back = try post("/v1/config/rollback", "")
-        #expect(back.contains("\"restored\" : 2") && back.contains("\"revision\" : 4"))
+        let rollback = try post("/v1/config/rollback", "")
+        #expect(rollback.contains("\"restored\" : 2") && rollback.contains("\"revision\" : 4"))
         #expect(try exchange(head("GET /v1/config")).hasSuffix("// second\n{}"))
         #expect(try post("/v1/config/rollback", "{\"revision\": 1}").contains("\"revision\" : 5"))
         #expect(try post("/v1/config/rollback", "", "If-Match: \"3\"").hasPrefix("HTTP/1.1 412 "))
@@ -66,7 +66,7 @@ extension AdminServerTests {
     }
 
     /// Every edit reads the current configuration before any other edit has changed it.
-    @Test func editsAtTheSameTimeAreAllMade() throws {
+    @Test func appliesAllConcurrentEdits() throws {
         _ = try put("/v1/config", "{ upstreams: [{ name: \"app\", backends: [] }] }")
         let reads = Mutex<[@Sendable () -> Void]>([])
         var services = node.services
@@ -74,7 +74,7 @@ extension AdminServerTests {
         services.readState = { consistency, done in
             read(consistency) { result in reads.withLock { $0.append { done(result) } } }
         }
-        let handler = AdminHandler(services: services, names: [])
+        let handler = AdminHandler(services: services, allowedHosts: [])
         let statuses = Mutex<[UInt16]>([])
         for number in 1...100 {
             let request = AdminRequest(
@@ -83,18 +83,18 @@ extension AdminServerTests {
             handler.handle(request) { response in statuses.withLock { $0.append(response.status) } }
         }
         while true {
-            let turn = reads.withLock { reads in
+            let batch = reads.withLock { reads in
                 defer { reads = [] }
                 return reads
             }
-            if turn.isEmpty { break }
-            for answer in turn { answer() }
+            if batch.isEmpty { break }
+            for complete in batch { complete() }
         }
         #expect(statuses.withLock { $0 } == [UInt16](repeating: 200, count: 100))
-        #expect(node.held.withLock { $0.state.revision } == Revision(102))
+        #expect(node.storage.withLock { $0.state.revision } == Revision(102))
     }
 
-    @Test func whatIsKnownIsNotSentAgain() throws {
+    @Test func matchingIfNoneMatchGives304() throws {
         let first = try exchange(head("GET /v1/config", "If-None-Match: \"7\", W/\"1\""))
         #expect(first.hasPrefix("HTTP/1.1 304 ") && first.contains("ETag: \"1\"\r\n") && first.contains("\r\nDate: "))
         #expect(first.hasSuffix("\r\n\r\n") && !first.contains("Content-Length"))

@@ -14,7 +14,7 @@ import Testing
     init() throws {
         server = try AdminServer(
             .tcp(HostPort(freeAddress())),
-            handler: AdminHandler(services: node.services, names: ["gw1.example.org"]))
+            handler: AdminHandler(services: node.services, allowedHosts: ["gw1.example.org"]))
     }
 
     deinit { server.stop() }
@@ -22,7 +22,7 @@ import Testing
     func exchange(_ request: String) throws -> String {
         let client = try AdminClient(server.address)
         try client.send(request)
-        client.endSending()
+        client.shutdownWrite()
         return try client.receiveAll()
     }
 
@@ -52,38 +52,38 @@ import Testing
         "/v1/config",
         "/v1/config/history", "/v1/events", "/v1/keys", "/v1/snapshot", "/livez", "/readyz", "/metrics",
     ])
-    func resourcesAnswer(path: String) throws {
+    func resourcesSupportGetAndHead(path: String) throws {
         // The GET and HEAD responses may be sent in different seconds.
-        func undated(_ answer: String) -> String {
-            let start = answer.firstRange(of: "\r\nDate: ")!.lowerBound
-            let end = answer.index(start, offsetBy: "xDate: Sun, 06 Nov 1994 08:49:37 GMT".count)
-            return String(answer[..<start] + answer[end...])
+        func withoutDate(_ response: String) -> String {
+            let start = response.firstRange(of: "\r\nDate: ")!.lowerBound
+            let end = response.index(start, offsetBy: "xDate: Sun, 06 Nov 1994 08:49:37 GMT".count)
+            return String(response[..<start] + response[end...])
         }
-        let answer = undated(try exchange(head("GET \(path)")))
-        #expect(answer.hasPrefix("HTTP/1.1 200 OK\r\n"))
-        #expect(answer.contains("\r\nConnection: keep-alive\r\n"))
-        let withoutBody = undated(try exchange(head("HEAD \(path)")))
-        #expect(withoutBody == answer.prefix(withoutBody.count))
+        let response = withoutDate(try exchange(head("GET \(path)")))
+        #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
+        #expect(response.contains("\r\nConnection: keep-alive\r\n"))
+        let withoutBody = withoutDate(try exchange(head("HEAD \(path)")))
+        #expect(withoutBody == response.prefix(withoutBody.count))
         #expect(withoutBody.hasSuffix("\r\n\r\n"))
     }
 
-    @Test func connectionIsKeptAndRequestsMayBePipelined() throws {
-        let answers = try exchange(head("GET /livez") + head("GET /readyz") + head("GET /livez", "Connection: close"))
-        #expect(answers.components(of: "HTTP/1.1 200 OK") == 3)
-        #expect(answers.contains("Connection: close\r\n"))
+    @Test func supportsKeepAliveAndPipelining() throws {
+        let responses = try exchange(head("GET /livez") + head("GET /readyz") + head("GET /livez", "Connection: close"))
+        #expect(responses.occurrences(of: "HTTP/1.1 200 OK") == 3)
+        #expect(responses.contains("Connection: close\r\n"))
     }
 
     /// After an upgrade the old process may keep client connections for an hour, and the node must be able to restart
     /// meanwhile.
-    @Test func whoLeavesFreesTheAddressAndAnswersYet() throws {
+    @Test func oldProcessReleasesAddressAndKeepsServingConnections() throws {
         let client = try AdminClient(server.address)
         try client.send(head("GET /livez"))
         #expect(try client.receiveResponse().contains("200 OK"))
-        server.leaveToNewProcess()
+        server.releaseListener()
         var next: AdminServer?
-        let limit = Instant.now() + .seconds(10)
-        while next == nil, Instant.now() < limit {
-            next = try? AdminServer(server.endpoint, handler: AdminHandler(services: node.services, names: []))
+        let deadline = Instant.now() + .seconds(10)
+        while next == nil, Instant.now() < deadline {
+            next = try? AdminServer(server.endpoint, handler: AdminHandler(services: node.services, allowedHosts: []))
         }
         #expect(next != nil)
         next?.stop()
@@ -91,33 +91,33 @@ import Testing
         #expect(try client.receiveAll().contains("200 OK"))
     }
 
-    @Test func requestMayComeInDrips() throws {
+    @Test func acceptsRequestByteByByte() throws {
         let client = try AdminClient(server.address)
         for character in head("GET /livez", "Connection: close") { try client.send(String(character)) }
         #expect(try client.receiveAll().hasSuffix("live\n"))
     }
 
-    @Test func problemsSayWhatIsWrongWhatWouldBeRightAndWhere() throws {
-        let answer = try exchange(head("GET /v1/upstreams/aqp"))
-        #expect(answer.hasPrefix("HTTP/1.1 404 ") && answer.contains("Content-Type: application/problem+json\r\n"))
+    @Test func problemDetailsIncludeCauseHintAndInstance() throws {
+        let response = try exchange(head("GET /v1/upstreams/aqp"))
+        #expect(response.hasPrefix("HTTP/1.1 404 ") && response.contains("Content-Type: application/problem+json\r\n"))
         for part in [
             #""type" : "about:blank""#, #""title" : "Not Found""#, #""status" : 404"#,
             #""detail" : "there is no upstream aqp""#, #""right" : "did you mean app?""#,
             #""instance" : "/v1/upstreams/aqp""#,
         ] {
-            #expect(answer.contains(part), "\(part)")
+            #expect(response.contains(part), "\(part)")
         }
         let wrongMethod = try exchange(head("DELETE /v1/config"))
         #expect(wrongMethod.contains("\r\nAllow: GET, HEAD, PUT\r\n") && wrongMethod.contains("/v1/config"))
         #expect(try exchange(head("GET /v1/status?stale=perhaps")).hasPrefix("HTTP/1.1 400 "))
     }
 
-    @Test func notReadyIsSaid() throws {
-        node.unreadiness.withLock { $0 = "no leader is known" }
+    @Test func readinessReportsReason() throws {
+        node.notReadyReason.withLock { $0 = "no leader is known" }
         #expect(try exchange(head("GET /readyz")).contains("no leader is known"))
     }
 
-    @Test func eventsAreListedAfterANumber() throws {
+    @Test func listsEventsAfterSequenceNumber() throws {
         _ = try put("/v1/config", "{}")
         #expect(try exchange(head("GET /v1/events")).contains("\"kind\" : \"configuration-applied\""))
         let rest = try exchange(head("GET /v1/events?after=1"))
@@ -126,41 +126,41 @@ import Testing
         #expect(try exchange(head("GET /v1/events?after=now")).hasPrefix("HTTP/1.1 400 "))
     }
 
-    @Test func validatorsLinesComeBackAndNothingChanges() throws {
-        let answer = try put("/v1/config?name=my%20gateway.json5", "bad")
-        #expect(answer.hasPrefix("HTTP/1.1 422 "))
-        #expect(answer.contains("\"my gateway.json5:1:1: x: bad; good\""))
-        #expect(answer.contains("Content-Type: application/problem+json\r\n"))
+    @Test func returnsValidationErrorsWithoutApplying() throws {
+        let response = try put("/v1/config?name=my%20gateway.json5", "bad")
+        #expect(response.hasPrefix("HTTP/1.1 422 "))
+        #expect(response.contains("\"my gateway.json5:1:1: x: bad; good\""))
+        #expect(response.contains("Content-Type: application/problem+json\r\n"))
         #expect(try put("/v1/config?validate=only", "bad").hasPrefix("HTTP/1.1 422 "))
         #expect(try put("/v1/config?validate=only", "{}").contains("\"revision\" : null"))
         #expect(try put("/v1/config?validate=perhaps", "{}").hasPrefix("HTTP/1.1 400 "))
-        #expect(node.held.withLock { $0.state.revision.number } == 1)
+        #expect(node.storage.withLock { $0.state.revision.number } == 1)
     }
 
-    @Test func largestConfigurationFitsAndTheAnswerIsAwaited() throws {
-        let size = AdminLimits.bodyBytes
+    @Test func acceptsLargestConfigurationAndServesOthersWhileApplying() throws {
+        let size = AdminLimits.maxBodyBytes
         let client = try AdminClient(server.address)
         try client.send(head("PUT /v1/config", "Expect: 100-continue", length: size))
         #expect(try client.receiveResponse() == "HTTP/1.1 100 Continue\r\n\r\n")
-        node.withheld.withLock { $0 = [] }
+        node.deferredCompletions.withLock { $0 = [] }
         try client.send(String(repeating: " ", count: size))
         #expect(try exchange(head("GET /livez")).hasPrefix("HTTP/1.1 200 "))
-        while node.withheld.withLock({ $0?.isEmpty ?? false }) {
+        while node.deferredCompletions.withLock({ $0?.isEmpty ?? false }) {
             #expect(try exchange(head("GET /livez")).hasPrefix("HTTP/1.1 200 "))
         }
-        node.release()
+        node.runDeferredCompletions()
         #expect(try client.receiveResponse().contains("\"revision\" : 2"))
-        #expect(node.held.withLock { $0.lastUpload?.source.utf8.count } == size)
+        #expect(node.storage.withLock { $0.lastUpload?.source.utf8.count } == size)
     }
 
-    @Test func wishesAboutMembersArriveAsTheyWereMeant() throws {
+    @Test func passesMembershipRequestsToNode() throws {
         let added = #"{"name": "gw4", "raft": "10.0.0.4:1", "admin": "10.0.0.4:2", "votes": true}"#
         #expect(try put("/v1/members/4", added).hasPrefix("HTTP/1.1 202 "))
         #expect(try put("/v1/members/4/vote", "").hasPrefix("HTTP/1.1 202 "))
         #expect(try exchange(head("DELETE /v1/members/3")).hasPrefix("HTTP/1.1 202 "))
         let record = MemberRecord(id: NodeID(4), name: "gw4", raft: "10.0.0.4:1", admin: "10.0.0.4:2", version: "")
         #expect(
-            node.held.withLock { $0.wishes }
+            node.storage.withLock { $0.memberRequests }
                 == [.add(record, votes: true), .promote(NodeID(4)), .remove(NodeID(3))])
         let gone = try exchange(head("DELETE /v1/members/9"))
         #expect(gone.hasPrefix("HTTP/1.1 409 ") && !gone.contains("retryable"))
@@ -173,7 +173,7 @@ import Testing
         }
     }
 
-    @Test func transfersOfLeadershipNameTheNodeOrLeaveItOpen() throws {
+    @Test func leadershipTransferTargetIsOptional() throws {
         func transfer(_ body: String) throws -> String {
             try exchange(head("POST /v1/leader/transfer", length: body.utf8.count) + body)
         }
@@ -181,7 +181,7 @@ import Testing
         #expect(try transfer("{}").hasPrefix("HTTP/1.1 202 "))
         let unreachable = try transfer(#"{"to": 3}"#)
         #expect(unreachable.hasPrefix("HTTP/1.1 409 ") && unreachable.contains("\"retryable\" : true"))
-        #expect(node.held.withLock { $0.moves } == [NodeID(2), nil, NodeID(3)])
+        #expect(node.storage.withLock { $0.transferTargets } == [NodeID(2), nil, NodeID(3)])
         #expect(try transfer(#"{"to": 0}"#).hasPrefix("HTTP/1.1 400 "))
     }
 
@@ -189,8 +189,8 @@ import Testing
         let set = try put("/v1/keys/deploy/lock", "alice", "If-None-Match: *")
         #expect(set.hasPrefix("HTTP/1.1 200 ") && set.contains("ETag: \"1\"\r\n"))
         #expect(set.hasSuffix("{\"revision\": 1}\n"))
-        let taken = try put("/v1/keys/deploy/lock", "bob", "If-None-Match: *")
-        #expect(taken.hasPrefix("HTTP/1.1 412 ") && taken.contains("exists, at revision 1"))
+        let conflict = try put("/v1/keys/deploy/lock", "bob", "If-None-Match: *")
+        #expect(conflict.hasPrefix("HTTP/1.1 412 ") && conflict.contains("exists, at revision 1"))
         let read = try exchange(head("GET /v1/keys/deploy/lock"))
         #expect(read.hasSuffix("\r\n\r\nalice") && read.contains("ETag: \"1\"\r\n"))
         #expect(try put("/v1/keys/flag", "", "If-Match: *").hasPrefix("HTTP/1.1 412 "))
@@ -205,7 +205,7 @@ import Testing
         }
     }
 
-    @Test func keysAreBoundedBeforeAnythingIsProposed() throws {
+    @Test func validatesKeysBeforeProposing() throws {
         let large = String(repeating: "x", count: KeyValueStore.Limit.valueBytes)
         #expect(try put("/v1/keys/k", large).hasPrefix("HTTP/1.1 200 "))
         #expect(try put("/v1/keys/k", large + "x").hasPrefix("HTTP/1.1 413 "))
@@ -219,13 +219,13 @@ import Testing
         }
         #expect(try put("/v1/keys", "").hasPrefix("HTTP/1.1 405 "))
         #expect(try exchange(head("GET /v1/keys?prefix=%20")).hasPrefix("HTTP/1.1 400 "))
-        #expect(node.held.withLock { $0.keys.revision } == KeyRevision(1))
+        #expect(node.storage.withLock { $0.keys.revision } == KeyRevision(1))
     }
 
     @Test func backendModesAreSet() throws {
         let path = "/v1/backends/app/10.0.0.1%3A80"
         #expect(try put(path, #"{"mode": "draining"}"#).contains("\"mode\" : \"draining\""))
-        #expect(node.held.withLock { $0.modes[FakeNode.backend] } == .draining)
+        #expect(node.storage.withLock { $0.modes[FakeNode.backend] } == .draining)
         #expect(try put(path, #"{"mode": "sleeping"}"#).hasPrefix("HTTP/1.1 400 "))
         #expect(try put(path, "[[[[").hasPrefix("HTTP/1.1 400 "))
         #expect(try put("/v1/backends/app/10.0.0.9:80", #"{"mode": "enabled"}"#).hasPrefix("HTTP/1.1 404 "))
@@ -256,7 +256,7 @@ import Testing
         ("GET /livez HTTP/3.0\r\nHost: 127.0.0.1\r\n\r\n", 505),
         ("GET /livez HTTP/1.1\r\nHost : 127.0.0.1\r\n\r\n", 400),
         ("PUT /v1/config HTTP/1.1\r\nHost: 127.0.0.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 411),
-        ("PUT /v1/config HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: \(AdminLimits.bodyBytes + 1)\r\n\r\n", 413),
+        ("PUT /v1/config HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: \(AdminLimits.maxBodyBytes + 1)\r\n\r\n", 413),
         ("PUT /v1/config HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 99999999999999999999\r\n\r\n", 400),
         ("PUT /v1/config HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1\r\n\r\n\u{ff}", 400),
         ("\0\0\0\0\r\n\r\n", 400),
@@ -271,27 +271,27 @@ import Testing
         #expect(try exchange(request).hasPrefix("HTTP/1.1 431 "))
     }
 
-    @Test func whoOnlyHoldsConnectionsKeepsNobodyOut() throws {
-        let known = try AdminClient(server.address)
-        try known.send(head("GET /livez"))
-        #expect(try known.receiveResponse().hasSuffix("live\n"))
+    @Test func idleConnectionsDoNotLockOutOtherClients() throws {
+        let established = try AdminClient(server.address)
+        try established.send(head("GET /livez"))
+        #expect(try established.receiveResponse().hasSuffix("live\n"))
         var idle: [AdminClient] = []
-        for _ in 0..<(2 * AdminLimits.connections) { idle.append(try AdminClient(server.address)) }
+        for _ in 0..<(2 * AdminLimits.maxConnections) { idle.append(try AdminClient(server.address)) }
         #expect(try exchange(head("GET /livez", "Connection: close")).hasSuffix("live\n"))
-        try known.send(head("GET /livez"))
-        #expect(try known.receiveResponse().hasSuffix("live\n"))
+        try established.send(head("GET /livez"))
+        #expect(try established.receiveResponse().hasSuffix("live\n"))
     }
 
-    @Test func whoMayNotIsToldBeforeTheBodyComes() throws {
+    @Test func rejectsForbiddenRequestBeforeReadingBody() throws {
         let client = try AdminClient(server.address)
         try client.send("PUT /v1/config HTTP/1.1\r\nHost: evil.example\r\nContent-Length: 1000000\r\n\r\n")
-        let answer = try client.receiveAll()
-        #expect(answer.hasPrefix("HTTP/1.1 403 ") && answer.contains("Connection: close\r\n"))
-        #expect(answer.contains("/v1/config"))
+        let response = try client.receiveAll()
+        #expect(response.hasPrefix("HTTP/1.1 403 ") && response.contains("Connection: close\r\n"))
+        #expect(response.contains("/v1/config"))
     }
 
     @Test func remoteAddressesNeedAToken() {
-        let handler = AdminHandler(services: node.services, names: [])
+        let handler = AdminHandler(services: node.services, allowedHosts: [])
         #expect(throws: AdminServerError.reachableFromOutside(.tcp(HostPort(host: "0.0.0.0", port: 0)))) {
             try AdminServer(.tcp(HostPort(host: "0.0.0.0", port: 0)), handler: handler)
         }
@@ -299,5 +299,5 @@ import Testing
 }
 
 extension String {
-    fileprivate func components(of part: String) -> Int { ranges(of: part).count }
+    fileprivate func occurrences(of part: String) -> Int { ranges(of: part).count }
 }

@@ -19,57 +19,59 @@ import Testing
 
     deinit { try? FileManager.default.removeItem(atPath: directory) }
 
-    private func rights(_ path: String) -> UInt32? {
+    private func fileMode(_ path: String) -> UInt32? {
         var status = stat()
         return lstat(path, &status) == 0 ? status.st_mode & 0o777 : nil
     }
 
-    private func live() throws -> String {
+    private func fetchLiveness() throws -> String {
         let client = try AdminClient(socketAt: path)
         try client.send("GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         return String(try client.receiveAll().suffix(5))
     }
 
-    private func serve(_ rights: AdminSocketPermissions = .standard) throws(AdminServerError) -> AdminServer {
-        try AdminServer(.unix(path: path), rights: rights, handler: AdminHandler(services: node.services, names: []))
+    private func serve(_ permissions: AdminSocketPermissions = .standard) throws(AdminServerError) -> AdminServer {
+        try AdminServer(
+            .unix(path: path), permissions: permissions,
+            handler: AdminHandler(services: node.services, allowedHosts: []))
     }
 
-    @Test func servesWhoMayWriteAndLeavesNothingBehind() throws {
+    @Test func createsPrivateSocketAndRemovesItOnStop() throws {
         let server = try serve()
-        #expect(rights(path) == 0o600)
-        #expect(try live() == "live\n")
+        #expect(fileMode(path) == 0o600)
+        #expect(try fetchLiveness() == "live\n")
         server.stop()
-        #expect(rights(path) == nil)
-        #expect(throws: SystemError.self) { try self.live() }
+        #expect(fileMode(path) == nil)
+        #expect(throws: SystemError.self) { try self.fetchLiveness() }
     }
 
-    @Test func modeAndGroupAreTheConfigured() throws {
+    @Test func appliesConfiguredModeAndGroup() throws {
         let group = String(cString: getgrgid(getgid()).pointee.gr_name)
         let server = try serve(AdminSocketPermissions(mode: 0o660, group: group))
-        #expect(rights(path) == 0o660)
+        #expect(fileMode(path) == 0o660)
         server.stop()
-        #expect(throws: AdminServerError.unknown("user", "nobody-of-that-name")) {
+        #expect(throws: AdminServerError.unknownUserOrGroup("user", "nobody-of-that-name")) {
             try self.serve(AdminSocketPermissions(owner: "nobody-of-that-name"))
         }
-        #expect(rights(path) == nil)
+        #expect(fileMode(path) == nil)
     }
 
     /// A killed node leaves its socket file behind.
     @Test func staleSocketIsReplaced() throws {
-        do { _ = try UnixSocket.listen(on: path, rights: .init()) }
-        #expect(rights(path) != nil)
-        #expect(throws: SystemError.self) { try self.live() }
+        do { _ = try UnixSocket.listen(on: path, permissions: .init()) }
+        #expect(fileMode(path) != nil)
+        #expect(throws: SystemError.self) { try self.fetchLiveness() }
         let server = try serve()
-        #expect(try live() == "live\n")
+        #expect(try fetchLiveness() == "live\n")
         server.stop()
     }
 
-    @Test func whatSomebodyUsesIsLeftAlone() throws {
+    @Test func doesNotReplaceLiveSocketOrRegularFile() throws {
         let server = try serve()
         #expect { try self.serve() } throws: {
             "\($0)".contains("Address already in use; stop the program that uses it")
         }
-        #expect(try live() == "live\n")
+        #expect(try fetchLiveness() == "live\n")
         server.stop()
         try Data("keep me".utf8).write(to: URL(filePath: path))
         #expect { try self.serve() } throws: { "\($0)".contains("the file is not a socket: remove it") }

@@ -15,20 +15,20 @@ import Testing
     }
 
     @Test(arguments: ["\(text)", "\(text)\n", "  \(text) \r\n\n"])
-    func theFileHoldsTheTokenAndBlanks(content: String) throws {
+    func ignoresWhitespaceAroundToken(content: String) throws {
         let path = try Self.file(content, mode: 0o600)
         defer { unlink(path) }
         #expect(try AdminToken(file: path).text == Self.text)
     }
 
     @Test(arguments: [0o640, 0o604, 0o666, 0o610])
-    func aFileThatOthersCanUseIsRefused(mode: mode_t) throws {
+    func rejectsFileAccessibleToOthers(mode: mode_t) throws {
         let path = try Self.file(Self.text, mode: mode)
         defer { unlink(path) }
         #expect(throws: AdminTokenError.readableByOthers(path, mode)) { try AdminToken(file: path) }
     }
 
-    @Test(.enabled(if: geteuid() == 0)) func rootMayGiveItToAGroupThatReadsIt() throws {
+    @Test(.enabled(if: geteuid() == 0)) func rootOwnedFileMayBeGroupReadable() throws {
         let path = try Self.file(Self.text, mode: 0o640)
         defer { unlink(path) }
         #expect(chown(path, 0, 61000) == 0)
@@ -42,7 +42,7 @@ import Testing
     @Test(arguments: [
         "", "short", "0123456789abcdef 0123456789abcdef", "0123456789abcdéf", String(repeating: "x", count: 513),
     ])
-    func whatIsNoTokenIsRefused(content: String) throws {
+    func rejectsInvalidToken(content: String) throws {
         let path = try Self.file(content, mode: 0o600)
         defer { unlink(path) }
         #expect(throws: AdminTokenError.unusable(path)) { try AdminToken(file: path) }
@@ -53,19 +53,19 @@ import Testing
         ("Basic \(text)", false), (text, false), ("Bearer ", false), ("Bearer", false), ("Bearer \(text)x", false),
         ("Bearer \(text.dropLast())", false), ("Bearer \(text.lowercased())", false), ("", false),
     ])
-    func onlyTheWholeTokenIsOne(field: String, isShown: Bool) throws {
-        #expect(try #require(AdminToken(Self.text)).isShown(by: field) == isShown)
-        #expect(!(try #require(AdminToken(Self.text)).isShown(by: nil)))
+    func acceptsOnlyExactBearerToken(field: String, isAccepted: Bool) throws {
+        #expect(try #require(AdminToken(Self.text)).isPresented(by: field) == isAccepted)
+        #expect(!(try #require(AdminToken(Self.text)).isPresented(by: nil)))
     }
 
     @Test(arguments: AdminOperation.allCases)
-    func everyOperationButTheOpenOnesWantsIt(operation: AdminOperation) throws {
+    func allButPublicOperationsRequireToken(operation: AdminOperation) throws {
         func find(_ authorization: String?) throws -> AdminAction {
             let path = operation.endpoint.template.split(separator: "/").map { $0.hasPrefix("{") ? "1" : String($0) }
             let request = AdminRequest(
                 method: operation.endpoint.method, path: path,
                 fields: .init(host: "127.0.0.1", authorization: authorization), author: "127.0.0.1")
-            return try AdminAction.find(request, names: [], token: AdminToken(Self.text))
+            return try AdminAction.parse(request, allowedHosts: [], token: AdminToken(Self.text))
         }
         for authorization in [nil, "Bearer \(Self.text)x"] {
             do {

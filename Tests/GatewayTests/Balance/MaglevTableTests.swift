@@ -7,7 +7,7 @@ import Testing
 
     @Test func spreadsEvenly() {
         let table = MaglevTable.build(keys: keys, weights: [1, 1, 1, 1, 1])
-        #expect(table.count == MaglevTable.size(choices: 5))
+        #expect(table.count == MaglevTable.size(backendCount: 5))
         for choice in 0..<5 {
             let share = Double(table.filter { $0 == choice }.count) / Double(table.count)
             #expect(abs(share - 0.2) < 0.01)
@@ -28,19 +28,19 @@ import Testing
         #expect(zip(forward, backward).allSatisfy { $0 == 4 - $1 })
     }
 
-    @Test func oneChoiceLessMovesFewOthers() {
+    @Test func removingBackendRemapsFewOtherSlots() {
         let all = MaglevTable.build(keys: keys, weights: [1, 1, 1, 1, 1])
         let without = MaglevTable.build(keys: keys, weights: [1, 1, 0, 1, 1])
         let moved = zip(all, without).filter { $0 != 2 && $0 != $1 }.count
         #expect(Double(moved) / Double(all.count) < 0.1)
     }
 
-    @Test func nothingToChooseGivesAnEmptyTable() {
+    @Test func tableIsEmptyWithoutWeightedBackends() {
         #expect(MaglevTable.build(keys: [], weights: []).isEmpty)
         #expect(MaglevTable.build(keys: keys, weights: [0, 0, 0, 0, 0]).isEmpty)
     }
 
-    @Test func theLayoutStaysTheSameOverReleases() {
+    @Test func layoutIsStableAcrossReleases() {
         // An upgraded gateway must send a client to the same backend as a gateway that has not been upgraded yet.
         let table = MaglevTable.build(keys: keys, weights: [1, 1, 1, 1, 1])
         var digest: UInt64 = 0

@@ -5,7 +5,7 @@ import Testing
 @Suite struct PeakEWMATests {
     private func at(_ seconds: UInt64) -> Instant { Instant(nanoseconds: seconds * 1_000_000_000) }
 
-    @Test func aSlowAnswerCountsAtOnceAndFastOnesSlowly() {
+    @Test func risesImmediatelyAndFallsGradually() {
         var average = PeakEWMA()
         average.observe(.milliseconds(10), at: at(1))
         average.observe(.milliseconds(200), at: at(1))
@@ -16,7 +16,7 @@ import Testing
         #expect(average.nanoseconds < 12e6)
     }
 
-    @Test func whatIsNotRenewedLosesWeight() {
+    @Test func costDecaysWithoutObservations() {
         var average = PeakEWMA()
         average.observe(.milliseconds(100), at: at(1))
         #expect(average.cost(active: 0, at: at(1)) == 100e6)
@@ -24,7 +24,7 @@ import Testing
         #expect(average.cost(active: 0, at: at(11)) < 37e6)
     }
 
-    @Test func aBackendThatNeverAnsweredGetsOneRequest() {
+    @Test func backendWithoutObservationsGetsOneRequest() {
         let unknown = PeakEWMA()
         var slow = PeakEWMA()
         slow.observe(.seconds(60), at: at(1))
@@ -35,18 +35,18 @@ import Testing
     /// For any observations, the average lies between the smallest and the largest one, and is never below the latest
     /// one.
     @Test(arguments: (1...20).map { UInt64($0) * 6_700_417 })
-    func everyWalkStaysBetweenItsObservations(seed: UInt64) {
+    func averageStaysWithinObservedRange(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var average = PeakEWMA()
-        var (now, least, most) = (Instant(nanoseconds: 1), Double.infinity, 0.0)
+        var (now, lowest, highest) = (Instant(nanoseconds: 1), Double.infinity, 0.0)
         for _ in 0..<2_000 {
             now = now + .milliseconds(UInt64(random.below(3_000)))
             let latency = Nanoseconds.microseconds(UInt64(random.below(1_000_000)))
             average.observe(latency, at: now)
-            least = min(least, Double(latency.count))
-            most = max(most, Double(latency.count))
+            lowest = min(lowest, Double(latency.count))
+            highest = max(highest, Double(latency.count))
             #expect(average.nanoseconds >= Double(latency.count) * 0.999_999)
-            #expect(average.nanoseconds >= least * 0.999_999 && average.nanoseconds <= most)
+            #expect(average.nanoseconds >= lowest * 0.999_999 && average.nanoseconds <= highest)
         }
     }
 }

@@ -2,7 +2,7 @@ import Gateway
 import Testing
 
 @Suite struct SmoothWeightedRoundRobinTests {
-    @Test func visitsInProportionAndSpread() {
+    @Test func interleavesBackendsInProportionToWeight() {
         // nginx's own example: weights 5, 1, 1 give a a b a c a a.
         #expect(SmoothWeightedRoundRobin.period(weights: [5, 1, 1]) == [0, 0, 1, 0, 2, 0, 0])
         #expect(SmoothWeightedRoundRobin.period(weights: [1, 1, 1]) == [0, 1, 2])

@@ -4,25 +4,26 @@ import Testing
 
 /// Tests backends that the gateway file specifies by DNS name.
 @Suite struct BackendDNSNameTests {
-    private func reading(_ backends: String, _ more: String = "") throws -> LoadedConfiguration<GatewayConfiguration> {
+    private func load(_ backends: String, _ extraKeys: String = "") throws -> LoadedConfiguration<GatewayConfiguration>
+    {
         let text = """
             { listeners: [{ name: "web", port: 80 }], routes: [],
-              upstreams: [{ name: "app", backends: [\(backends)], \(more) }] }
+              upstreams: [{ name: "app", backends: [\(backends)], \(extraKeys) }] }
             """
-        return try GatewayConfiguration.reading(Array(text.utf8), file: "g", of: .new)
+        return try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
     }
 
-    private func problem(_ backends: String, _ more: String = "") -> String {
-        do { return try reading(backends, more).warnings.description } catch { return "\(error)" }
+    private func problem(_ backends: String, _ extraKeys: String = "") -> String {
+        do { return try load(backends, extraKeys).warnings.description } catch { return "\(error)" }
     }
 
-    @Test func theyStandBesideAddresses() throws {
-        let reading = try reading(
+    @Test func namesCanBeMixedWithAddresses() throws {
+        let loaded = try load(
             """
             "App.internal:8080", { address: "10.0.0.1:80" }, { address: "db", weight: 3, backup: true },
             { service: "_HTTP._tcp.app.internal" }, "[fd00::1]:80"
             """.replacing("\"db\"", with: "\"db:81\""))
-        let upstream = reading.value.upstreams[0]
+        let upstream = loaded.value.upstreams[0]
         #expect(upstream.backends.map(\.address.description) == ["10.0.0.1:80", "[fd00::1]:80"])
         #expect(
             upstream.names == [
@@ -31,7 +32,7 @@ import Testing
                 BackendDNSName(service: "_http._tcp.app.internal"),
             ])
         #expect(upstream.names.map(\.serverName) == ["app.internal", "db", "app.internal"])
-        #expect(reading.need?.level == .second)
+        #expect(loaded.levelRequirement?.level == .second)
     }
 
     @Test func aRouteCanNameItsOnlyBackend() throws {
@@ -50,7 +51,7 @@ import Testing
         ("{ service: \"app.internal\" }", "is not an SRV service name; use a service such as"),
         ("{ service: \"_http._tcp.app\", weight: 2 }", "weight: unknown key"),
         ("{ weight: 2 }", "address: missing; use an address and port such as"),
-    ]) func mistakesAreNamed(backends: String, expected: String) {
+    ]) func reportsInvalidNames(backends: String, expected: String) {
         #expect(problem(backends).contains(expected), "\(problem(backends))")
     }
 
@@ -60,7 +61,7 @@ import Testing
         #expect(problem("{ address: \"a:80\" }", weighted).contains("weight: missing"))
     }
 
-    @Test func editsOfOtherBackendsLeaveThemAlone() throws {
+    @Test func editingOtherBackendsPreservesNames() throws {
         let text = """
             { upstreams: [{ name: "a", backends: ["app:80", { service: "_http._tcp.app" }, "10.0.0.1:80"] }] }
             """
@@ -69,7 +70,7 @@ import Testing
         #expect(edited?.contains("[\"app:80\", { service: \"_http._tcp.app\" }, ]") == true, "\(edited as Any)")
     }
 
-    @Test func nameServersAreOfTheNode() throws {
+    @Test func parsesNameServersInNodeFile() throws {
         let text = """
             { cluster: "c", node: { id: 1, name: "gw1" }, dataDirectory: "d", nameServers: ["10.0.0.53", "127.0.0.1:5353"],
               peers: [{ id: 1, name: "gw1", raft: "a:1", admin: "a:2" }] }

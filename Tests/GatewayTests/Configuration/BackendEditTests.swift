@@ -75,18 +75,18 @@ import Testing
         ),
         (.put(key("10.0.0.1:80"), weight: 3), "['10.0.0.1:80']", "[{ address: \"10.0.0.1:80\", weight: 3 }]"),
     ])
-    func onlyTheOnePlaceChanges(edit: BackendEdit, before: String, after: String) throws {
+    func changesOnlyTheEditedBackend(edit: BackendEdit, before: String, after: String) throws {
         let edited = try #require(try edit.applied(to: Self.file(before)))
         #expect(edited == Self.file(after))
         _ = try GatewayConfiguration.read(Array(edited.utf8), file: "edited")
     }
 
-    @Test func whatIsSaidAlreadyChangesNothing() throws {
+    @Test func redundantEditChangesNothing() throws {
         #expect(try BackendEdit.put(Self.key("10.0.0.1:80"), weight: nil).applied(to: Self.file(Self.lines)) == nil)
         #expect(try BackendEdit.put(Self.key("10.0.0.2:80"), weight: 5).applied(to: Self.file(Self.lines)) == nil)
     }
 
-    @Test func whatDoesNotExistIsNamedWithWhatDoes() {
+    @Test func unknownNameErrorListsKnownNames() {
         let text = Self.file(Self.lines)
         #expect(throws: BackendEdit.EditError.unknownUpstream("aqp", known: ["other", "app"])) {
             try BackendEdit.remove(Self.key("10.0.0.1:80", upstream: "aqp")).applied(to: text)
@@ -100,7 +100,7 @@ import Testing
 
     /// After any sequence of additions and removals, the text is a valid file with exactly the expected backends.
     @Test(arguments: 1...20)
-    func anySequenceOfEditsKeepsAGoodFile(seed: UInt64) throws {
+    func anySequenceOfEditsKeepsFileValid(seed: UInt64) throws {
         var random = RandomSource(seed: seed)
         var text = Self.file(seed % 2 == 0 ? Self.lines : "[{address: '10.0.0.1:80'}, {address: '10.0.0.2:80'}]")
         var expected: [SocketAddress: Int] = [SocketAddress("10.0.0.1:80")!: 1]

@@ -38,7 +38,7 @@ import Testing
             "clients.forwardedField: \"forwarded-for\" is unknown; did you mean \"x-forwarded-for\"?"
         ),
     ])
-    func reportsWhatIsWrong(clients: String, problem: String) {
+    func reportsInvalidSettings(clients: String, problem: String) {
         let text = "{listeners: [{name: 'web', port: 80}], routes: [], upstreams: [], clients: {\(clients)}}"
         #expect(throws: ConfigurationProblems.self) {
             try GatewayConfiguration.read(Array(text.utf8), file: "g.json5")

@@ -3,10 +3,10 @@ import Posix
 import Testing
 
 @Suite struct ConfigurationLevelTests {
-    private static func text(_ more: String) -> [UInt8] {
+    private static func text(_ extraKeys: String) -> [UInt8] {
         Array(
             """
-            { listeners: [{ name: "web", port: 80 }], routes: [], upstreams: [], \(more) }
+            { listeners: [{ name: "web", port: 80 }], routes: [], upstreams: [], \(extraKeys) }
             """.utf8)
     }
 
@@ -17,9 +17,9 @@ import Testing
             ("clients: { limits: { headBytes: 65536 } }", "clients.limits.headBytes"),
             ("tracing: { via: true }", "tracing.via"),
         ])
-    func aLaterKeyNeedsItsLevel(text: String, key: String) throws {
-        let reading = try GatewayConfiguration.reading(Self.text(text), file: "g", of: .new)
-        #expect(reading.need == FeatureLevelRequirement(level: .second, what: key))
+    func newerKeyRequiresItsFeatureLevel(text: String, key: String) throws {
+        let loaded = try GatewayConfiguration.load(Self.text(text), file: "g", as: .new)
+        #expect(loaded.levelRequirement == FeatureLevelRequirement(level: .second, feature: key))
     }
 
     @Test(
@@ -30,15 +30,15 @@ import Testing
                 "upstreams[0].sticky.secret"
             ),
         ])
-    func leavingOutAKeyThatWasRequiredNeedsItsLevel(text: String, key: String) throws {
+    func omittingFormerlyRequiredKeyRequiresFeatureLevel(text: String, key: String) throws {
         let file = Array("{ listeners: [{ name: 'web', port: 80 }], routes: [], \(text) }".utf8)
-        let reading = try GatewayConfiguration.reading(file, file: "g", of: .new)
-        #expect(reading.need == FeatureLevelRequirement(level: .second, what: key))
+        let loaded = try GatewayConfiguration.load(file, file: "g", as: .new)
+        #expect(loaded.levelRequirement == FeatureLevelRequirement(level: .second, feature: key))
     }
 
-    @Test func whatReleasedProgramsReadNeedsNothing() throws {
-        let reading = try GatewayConfiguration.reading(
-            Self.text("clients: { limits: { headBytes: 16384 } }"), file: "g", of: .new)
-        #expect(reading.need == nil && reading.warnings.isEmpty)
+    @Test func releasedKeysRequireNoFeatureLevel() throws {
+        let loaded = try GatewayConfiguration.load(
+            Self.text("clients: { limits: { headBytes: 16384 } }"), file: "g", as: .new)
+        #expect(loaded.levelRequirement == nil && loaded.warnings.isEmpty)
     }
 }

@@ -3,7 +3,7 @@ import Gateway
 import Testing
 
 @Suite struct ConfigurationReferenceTests {
-    @Test func pageInTheDocumentationIsTheOneOfThisVersion() throws {
+    @Test func generatedPageIsUpToDate() throws {
         let page = URL(filePath: #filePath).deletingLastPathComponent().appending(
             path: "../../../docs/configuration.md")
         let text = try String(contentsOf: page.standardized, encoding: .utf8)
@@ -14,7 +14,7 @@ import Testing
         "| `dataDirectory` | ", "### `peers[]`", "### `upstreams[].backends[]` with `algorithm` `\"weighted\"`",
         "### `upstreams[].health` with `type` `\"http\"`", "| `retries` | a whole number from 0 to 10 | `2` | ",
     ])
-    func everyLevelIsThere(_ text: String) {
+    func coversEveryNestingLevel(_ text: String) {
         #expect(ConfigurationReference.markdown.contains(text))
     }
 }

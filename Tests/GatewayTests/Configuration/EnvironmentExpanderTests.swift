@@ -7,7 +7,7 @@ private let environment = [
     "ODD": "a\"b'c\\d\n$${HOST} //", "_x1": "y",
 ]
 
-private func resolved(_ text: String) throws(ConfigurationProblems) -> String {
+private func expanded(_ text: String) throws(ConfigurationProblems) -> String {
     String(
         decoding: try EnvironmentExpander.resolve(Array(text.utf8), file: "f.json5") { environment[$0] },
         as: UTF8.self)
@@ -15,7 +15,7 @@ private func resolved(_ text: String) throws(ConfigurationProblems) -> String {
 
 private func problems(_ text: String) -> [String] {
     do throws(ConfigurationProblems) {
-        _ = try resolved(text)
+        _ = try expanded(text)
         return []
     } catch {
         return error.problems.map(\.description)
@@ -33,13 +33,13 @@ private func problems(_ text: String) -> [String] {
         // Escaped references stand for the literal characters.
         ("{ a: \"$${PORT} \\${PORT}\" }", "{ a: \"\\${PORT} \\${PORT}\" }"),
     ])
-    func valuesComeInTheirPlaces(text: String, result: String) throws {
-        #expect(try resolved(text) == result)
+    func substitutesVariables(text: String, result: String) throws {
+        #expect(try expanded(text) == result)
     }
 
-    @Test func valuesStayWithinTheirStrings() throws {
+    @Test func valuesCannotEscapeTheirStrings() throws {
         for quote in ["\"", "'"] {
-            let text = try resolved("[\(quote)<${ODD}>\(quote)]")
+            let text = try expanded("[\(quote)<${ODD}>\(quote)]")
             let value = try JSON5Parser.parse(Array(text.utf8))
             guard case .array(let elements) = value.content else { throw SystemError("parse", text) }
             #expect(elements.map(\.content) == [.string("<\(environment["ODD"]!)>")])
@@ -48,12 +48,12 @@ private func problems(_ text: String) -> [String] {
 
     /// An expanded configuration can be read back from the cluster and applied again.
     @Test(arguments: ["[\"${ODD}\", '$${PORT}', ${PORT}, \"\\${X}\"] // ${X}", "[\"$${a\"]"])
-    func resolvingTwiceChangesNothingMore(text: String) throws {
-        let once = try resolved(text)
-        #expect(try resolved(once) == once)
+    func expansionIsIdempotent(text: String) throws {
+        let once = try expanded(text)
+        #expect(try expanded(once) == once)
     }
 
-    @Test func whatIsNotSetIsAnErrorWithItsPlace() {
+    @Test func reportsUnsetVariableWithPosition() {
         #expect(
             problems("{\n  a: \"${GONE}\", b: \"${PORT}\",\n  c: '${GONE2}'\n}") == [
                 "f.json5:2:7: environment: the environment variable GONE is not set; "
@@ -67,13 +67,13 @@ private func problems(_ text: String) -> [String] {
         "{ a: ${WORD} }", "{ port: ${SLY} }", "{ a: ${EMPTY} }", "{ a: \"${\" }", "{ a: \"${A-B}\" }",
         "{ a: \"${1}\" }",
     ])
-    func whatCanNotBeMeantIsRefused(text: String) {
+    func rejectsMalformedReferencesAndUnquotedText(text: String) {
         let found = problems(text)
         #expect(found.count == 1 && found[0].hasPrefix("f.json5:1:"))
         #expect(!found[0].contains("port: 2"), "a value may be a secret")
     }
 
-    @Test func valuesCanNotFillTheMemory() {
+    @Test func limitsExpandedSize() {
         let long = String(repeating: "x", count: 100_000)
         let text = "[\"" + String(repeating: "${LONG}", count: 100_000) + "\"]"
         #expect(throws: ConfigurationProblems.self) {

@@ -128,7 +128,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         #expect(try GatewayConfiguration.read(Array(text.utf8), file: "g.json5") == expected)
     }
 
-    @Test func leftOutKeysHaveTheDefaultsOfTheTypes() throws {
+    @Test func omittedKeysUseTypeDefaults() throws {
         let text = upstream("backends: [{address: '10.0.0.1:80'}]")
         let expected = GatewayConfiguration(
             listeners: [Listener(name: "web", port: 80)], routes: [],
@@ -200,7 +200,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
                 == RouteUpstreamOverrides(
                     timeouts: .init(response: .seconds(1), total: .seconds(2)), retries: 0,
                     retry: .init(statuses: [502], tryTimeout: .milliseconds(100))))
-        let mistakes = [
+        let invalidFiles = [
             (
                 text.replacing("statuses: [502]", with: "backoff: '1s'"),
                 "routes: a route's backoff is longer than maximumBackoff"
@@ -211,10 +211,10 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
                 "upstreams: hedgeDelay and sticky cannot be combined"
             ),
         ]
-        for (wrong, problem) in mistakes {
+        for (invalid, problem) in invalidFiles {
             do throws(ConfigurationProblems) {
-                _ = try GatewayConfiguration.read(Array(wrong.utf8), file: "g.json5")
-                Issue.record("accepted: \(wrong)")
+                _ = try GatewayConfiguration.read(Array(invalid.utf8), file: "g.json5")
+                Issue.record("accepted: \(invalid)")
             } catch {
                 #expect("\(error)".contains(problem))
             }
@@ -302,14 +302,14 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         ("/", true), ("/a", true), ("/a/b-_.~c", true), ("/a%2Fb", true), ("/caf%C3%A9", true), ("/a:b@c=d", true),
         ("", false), ("a", false), ("//", false), ("/a//b", false), ("/a/../b", false), ("/a?b", false),
         ("/a#b", false), ("/caf\u{e9}", false), ("/a%2fb", false), ("/%41", false), ("/%00", false), ("/%4", false),
-    ]) func routePathIsInNormalForm(path: String, isRight: Bool) {
+    ]) func routePathIsInNormalForm(path: String, isValid: Bool) {
         let text = file(
             routes: "[{path: '\(path)', upstream: 'a'}]",
             upstreams: "[{name: 'a', backends: [{address: '10.0.0.1:80'}]}]")
-        #expect(problems(in: text).isEmpty == isRight)
+        #expect(problems(in: text).isEmpty == isValid)
     }
 
-    @Test func routesOfTheSameHostAndPathAreRefused() {
+    @Test func rejectsRoutesWithSameHostAndPath() {
         let text = file(
             routes: "[{host: 'A.org', path: '/', upstream: 'a'}, {host: 'a.org', path: '/', upstream: 'a'}]",
             upstreams: "[{name: 'a', backends: [{address: '10.0.0.1:80'}]}]")
@@ -319,7 +319,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
             ])
     }
 
-    @Test func floodOfProblemsIsCutOff() {
+    @Test func limitsNumberOfReportedProblems() {
         let lines = problems(
             in: file(listeners: "[{name: 'web', port: 80}]", routes: "[\(String(repeating: "1,", count: 500))]"))
         #expect(lines.count == 101)

@@ -81,7 +81,7 @@ private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comm
         #expect((problem.line, problem.column) >= last, comment)
         last = (problem.line, problem.column)
         #expect(1...lines ~= problem.line && 1...(bytes.count + 1) ~= problem.column, comment)
-        #expect(!problem.wrong.isEmpty && !problem.right.isEmpty && !problem.path.isEmpty, comment)
+        #expect(!problem.message.isEmpty && !problem.hint.isEmpty && !problem.path.isEmpty, comment)
         let isPrintable = problem.description.unicodeScalars.allSatisfy { scalar in
             switch scalar.properties.generalCategory {
             case .control, .format, .lineSeparator, .paragraphSeparator: false
@@ -102,7 +102,7 @@ private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comm
         }
     }
 
-    @Test func everyBeginningOfAFileIsRefused() {
+    @Test func rejectsEveryTruncatedFile() {
         let bytes = Array(seedFile.utf8)
         for count in 0..<(bytes.count - 1) {
             let lists = problems(in: Array(bytes.prefix(count)))
@@ -123,7 +123,7 @@ private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comm
         for list in problems(in: bytes) { check(list, of: bytes, "\(piece)") }
     }
 
-    @Test(.timeLimit(.minutes(10))) func floodsOfUnknownWordsTakeBoundedTime() {
+    @Test(.timeLimit(.minutes(10))) func manyUnknownNamesTakeBoundedTime() {
         let keys = (0..<20_000).map { "weigh\($0):1" }.joined(separator: ",")
         let lists = problems(in: Array("{\(keys)}".utf8))
         #expect(lists.allSatisfy { $0.count == 101 })

@@ -7,7 +7,7 @@ private func parsed(_ text: String) -> String {
     do throws(JSON5SyntaxError) {
         return describe(try JSON5Parser.parse(Array(text.utf8)))
     } catch {
-        return "\(error.offset): \(error.wrong); \(error.right)"
+        return "\(error.offset): \(error.message); \(error.hint)"
     }
 }
 
@@ -32,7 +32,7 @@ private func describe(_ value: JSON5Value) -> String {
         ("// a\n/* b * / **/ 1 // c", "1"), ("\u{feff}\u{a0}\u{2028}\t\u{b}\u{c}1\u{2029}", "1"),
         ("{a:{b:[{c:1}]}}", "{\"a\":{\"b\":[{\"c\":1}]}}"),
     ])
-    func structure(text: String, expected: String) { #expect(parsed(text) == expected) }
+    func parsesStructure(text: String, expected: String) { #expect(parsed(text) == expected) }
 
     @Test(arguments: [
         ("0", "0"), ("-0", "0"), ("+1", "1"), ("42", "42"), ("-42", "-42"), (".5", "0.5"), ("5.", "5"),
@@ -42,7 +42,7 @@ private func describe(_ value: JSON5Value) -> String {
         ("-9223372036854775808", "-9223372036854775808"), ("1e400", "inf"),
         ("0xFFFFFFFFFFFFFFFF", "1.8446744073709552e+19"),
     ])
-    func numbers(text: String, expected: String) { #expect(parsed(text) == expected) }
+    func parsesNumbers(text: String, expected: String) { #expect(parsed(text) == expected) }
 
     @Test(arguments: [
         ("'it''s'", "4: `'` after the end of the value; expected nothing but comments here"),
@@ -59,7 +59,7 @@ private func describe(_ value: JSON5Value) -> String {
         (#"'\uD83D'"#, "1: unpaired surrogate; write both halves, as in \\uD83D\\uDE00"),
         (#"'\uDE00\uD83D'"#, "1: unpaired surrogate; write both halves, as in \\uD83D\\uDE00"),
     ])
-    func strings(text: String, expected: String) { #expect(parsed(text) == expected) }
+    func parsesStrings(text: String, expected: String) { #expect(parsed(text) == expected) }
 
     @Test(arguments: [
         ("", "0: the end of the file instead of a value; expected a string, number, true, false, null, `{` or `[`"),
@@ -86,9 +86,9 @@ private func describe(_ value: JSON5Value) -> String {
         ("{a\\x: 1}", "3: `x` after a backslash in a key; expected \\u and four hexadecimal digits"),
         ("{\\u0020a: 1}", "1: this character is not allowed in an unquoted key; put the key in quotes"),
     ])
-    func mistakes(text: String, expected: String) { #expect(parsed(text) == expected) }
+    func reportsSyntaxErrors(text: String, expected: String) { #expect(parsed(text) == expected) }
 
-    @Test func bytesThatAreNotUTF8AreFound() {
+    @Test func rejectsInvalidUTF8() {
         #expect(throws: JSON5SyntaxError.self) { try JSON5Parser.parse([0x22, 0x61, 0xc3, 0x22]) }
         #expect(throws: JSON5SyntaxError.self) { try JSON5Parser.parse([0x22, 0xed, 0xa0, 0x80, 0x22]) }
     }

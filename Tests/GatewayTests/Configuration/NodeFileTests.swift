@@ -26,7 +26,7 @@ private func problems(in text: String) -> [String] {
         _ = try read(text)
         return []
     } catch {
-        return error.problems.map { "\($0.path): \($0.wrong); \($0.right)" }
+        return error.problems.map { "\($0.path): \($0.message); \($0.hint)" }
     }
 }
 
@@ -53,7 +53,7 @@ private func problems(in text: String) -> [String] {
         #expect(configuration.peers.map(\.id) == [NodeID(1), NodeID(2), NodeID(3)])
         #expect(
             configuration.peers.map(\.raft.description) == ["10.0.0.1:8101", "gw2.example.org:8101", "[fd00::3]:8101"])
-        #expect(configuration.ownPeer?.name == "gw1")
+        #expect(configuration.localPeer?.name == "gw1")
         #expect(configuration.virtualAddress == .netlink(interface: "eth0.7"))
         #expect(configuration.timing == .cautious)
         #expect(configuration.gatewayFile == "/etc/gwnode/../gateway.json5")
@@ -68,7 +68,7 @@ private func problems(in text: String) -> [String] {
         #expect(configuration.logFormat == .json)
     }
 
-    @Test func aNodeThatJoinsNeedsSomebodyToFindTheClusterBy() throws {
+    @Test func joiningNodeNeedsAnotherPeer() throws {
         #expect(try read(file(rest: "join: true")).join)
         let alone = "[{id: 1, name: 'gw1', raft: '10.0.0.1:8101', admin: '10.0.0.1:8091'}]"
         #expect(
@@ -76,7 +76,7 @@ private func problems(in text: String) -> [String] {
                 == ["join: peers lists no other node to join; add the current voters to peers"])
     }
 
-    @Test func accessLogIsOffOrGoesSomewhere() throws {
+    @Test func parsesAccessLogDestinations() throws {
         #expect(try read(file(rest: "accessLog: {to: 'off'}")).accessLog == nil)
         #expect(
             try read(file(rest: "accessLog: {to: 'stdout'}")).accessLog
@@ -91,7 +91,7 @@ private func problems(in text: String) -> [String] {
         #expect(problems(in: file(rest: "accessLog: {to: 'stderr', path: 'x'}")).count == 1)
     }
 
-    @Test func leftOutKeysHaveSafeDefaults() throws {
+    @Test func omittedKeysHaveSafeDefaults() throws {
         let configuration = try read(file())
         #expect(configuration.listen == [:])
         #expect(configuration.admin.numericAddress == SocketAddress("127.0.0.1:8091"))
@@ -166,12 +166,12 @@ private func problems(in text: String) -> [String] {
         #expect(problems(in: "{").first?.hasPrefix("syntax: ") == true)
     }
 
-    @Test func evenNumberOfVotersIsAdvisedAgainst() throws {
+    @Test func warnsAboutEvenNumberOfVoters() throws {
         let two = "[{id: 1, name: 'gw1', raft: 'a:1', admin: 'a:2'}, {id: 2, name: 'gw2', raft: 'b:1', admin: 'b:2'}]"
         #expect(
-            try read(file(peers: two)).advice
+            try read(file(peers: two)).warnings
                 == ["peers: a cluster of 2 voters needs both of them, so no failover is possible; use 1, 3, 5 or 7"])
-        #expect(try read(file()).advice == [])
+        #expect(try read(file()).warnings == [])
     }
 
     @Test func conflictsWithTheGatewayFileAreFound() throws {

@@ -2,18 +2,18 @@ import Gateway
 import Testing
 
 @Suite struct NodeLimitsTests {
-    @Test func whatFitsStaysAsItIs() {
+    @Test func keepsLimitsThatFitDescriptorLimit() {
         #expect(NodeLimits.standard.fitting(1 << 20, workers: 8) == .standard)
     }
 
-    @Test func clientsGetWhatBackendsMayNotUse() {
+    @Test func clientsGetDescriptorsLeftByBackends() {
         let limits = NodeLimits(backendConnections: 1000).fitting(20_000, workers: 1)
         #expect(limits.connections == 17_960 && limits.backendConnections == 1000)
     }
 
     /// However low the descriptor limit is, some descriptors remain for operators, other nodes and backends.
     @Test(arguments: [64, 1024, 4096, 65_536])
-    func clientsLeaveRoomForTheRest(descriptors: Int) {
+    func reservesDescriptorsForNonClientUse(descriptors: Int) {
         let limits = NodeLimits.standard.fitting(descriptors, workers: 4)
         let reserve = descriptors - limits.connections - limits.backendConnections
         #expect(limits.connections > 0 && limits.backendConnections >= limits.connections)

@@ -2,47 +2,47 @@ import Gateway
 import Testing
 
 @Suite struct RoutePathAdviceTests {
-    private func advice(_ path: String) throws -> [String] {
+    private func warnings(_ path: String) throws -> [String] {
         let text = """
             { listeners: [{ name: "web", port: 80 }], upstreams: [{ name: "a", backends: [] }],
               routes: [{ path: "/", upstream: "a" }, { path: "\(path)", upstream: "a" }] }
             """
         let configuration = try GatewayConfiguration.read(Array(text.utf8), file: "g")
-        return configuration.misreadPaths(in: Array(text.utf8), file: "g").map(\.description)
+        return configuration.patternLikePathProblems(in: Array(text.utf8), file: "g").map(\.description)
     }
 
     @Test(arguments: [
         ("/api/*", "/api"), ("/*", "/"), ("/*.php", "/"), ("/users/:id", "/users"), ("/users/:id/orders", "/users"),
         ("/static/**/img", "/static"),
     ])
-    func patternsOfOthersAreNamedWithWhatIsRight(_ path: String, _ prefix: String) throws {
+    func warnsAboutPatternSyntaxOfOtherProxies(_ path: String, _ prefix: String) throws {
         let expected =
             "g:2:50: routes[1].path: \"\(path)\" is not a pattern here and would match almost nothing; "
             + "use \"\(prefix)\": a path also matches everything below it"
-        #expect(try advice(path) == [expected])
+        #expect(try warnings(path) == [expected])
     }
 
-    @Test func eachPathOfAListIsLookedAt() throws {
+    @Test func checksEveryPathInList() throws {
         let text = """
             { listeners: [{ name: "web", port: 80 }], routes: [{ path: ["/a", "/b/*"], upstream: "10.0.0.1:80" }] }
             """
         let configuration = try GatewayConfiguration.read(Array(text.utf8), file: "g")
-        #expect(configuration.misreadPaths(in: Array(text.utf8), file: "g").map(\.column) == [67])
+        #expect(configuration.patternLikePathProblems(in: Array(text.utf8), file: "g").map(\.column) == [67])
     }
 
     @Test(arguments: ["/v1/projects:batch", "/wiki/Foo_(bar)", "/a/:", "/odata/$metadata", "/rooms/!id:example.org"])
-    func unusualPathsAreFine(_ path: String) throws { #expect(try advice(path) == []) }
+    func unusualPathsAreFine(_ path: String) throws { #expect(try warnings(path) == []) }
 
     @Test(arguments: [
         ("proxy_pass", "set upstream on the route, and list the servers in the upstream's backends"),
         ("strip_path", "set rewrite on a route to change the path"),
         ("upstraem", "did you mean \"upstream\"?"),
     ])
-    func keysOfOthersAreAnsweredWithWhereItIs(_ key: String, _ answer: String) {
+    func hintsAtEquivalentOfOtherProxiesKeys(_ key: String, _ hint: String) {
         let text = "{ listeners: [{ name: \"web\", port: 80 }], upstreams: [], routes: [{ path: \"/\", \(key): 1 }] }"
         let problems = #expect(throws: ConfigurationProblems.self) {
             try GatewayConfiguration.read(Array(text.utf8), file: "g")
         }
-        #expect(problems?.problems.contains { $0.wrong == "unknown key" && $0.right == answer } == true)
+        #expect(problems?.problems.contains { $0.message == "unknown key" && $0.hint == hint } == true)
     }
 }

@@ -10,7 +10,7 @@ private func fields(of shape: SchemaShape, at path: String = "") -> [(path: Stri
     case .object(let list): list.flatMap { [("\(path).\($0.key)", $0)] + fields(of: $0.shape, at: "\(path).\($0.key)") }
     case .tagged(_, let alternatives):
         alternatives.sorted { $0.key < $1.key }.flatMap { fields(of: .object($0.value), at: "\(path)<\($0.key)>") }
-    case .short(let short, let whole): fields(of: short, at: path) + fields(of: whole, at: path)
+    case .shorthand(let short, let full): fields(of: short, at: path) + fields(of: full, at: path)
     }
 }
 

@@ -20,17 +20,17 @@ private func bytes(of path: String) -> [UInt8] {
         "three-node/gw1", "three-node/gw2", "three-node/gw3", "single-node/gw1", "production/gw1", "compose/gw1",
         "compose/gw2", "compose/gw3",
     ])
-    func nodeFileIsRightAndFitsItsGatewayFile(name: String) throws {
+    func nodeFileIsValidAndMatchesItsGatewayFile(name: String) throws {
         let path = "\(name).json5"
         let node = try NodeConfiguration.read(bytes(of: path), file: path)
         let gatewayFile = try #require(node.gatewayFile)
         #expect(gatewayFile == "\(name.split(separator: "/")[0])/gateway.json5")
         let gateway = try GatewayConfiguration.read(bytes(of: gatewayFile), file: gatewayFile)
         #expect(node.conflicts(with: gateway) == [])
-        #expect(node.advice == [])
+        #expect(node.warnings == [])
     }
 
-    @Test func threeNodesDifferOnlyInWhoTheyAre() throws {
+    @Test func threeNodeFilesDifferOnlyInIdentity() throws {
         let nodes = try (1...3).map { number in
             let path = "three-node/gw\(number).json5"
             return try NodeConfiguration.read(bytes(of: path), file: path)
@@ -40,11 +40,11 @@ private func bytes(of path: String) -> [UInt8] {
         #expect(nodes.map(\.dataDirectory) == (1...3).map { "three-node/data/gw\($0)" })
         #expect(nodes.map { $0.listen["web"] } == (1...3).map { SocketAddress("127.0.0.1:808\($0)") })
         #expect(nodes.map(\.admin) == (1...3).map { AdminAddress(parsing: "127.0.0.1:809\($0)") })
-        #expect(nodes.map { $0.ownPeer?.raft.port } == [8101, 8102, 8103])
+        #expect(nodes.map { $0.localPeer?.raft.port } == [8101, 8102, 8103])
         #expect(Set(nodes.map(\.peers)).count == 1)
     }
 
-    @Test func threeOfFiveNodesFoundAndTwoJoin() throws {
+    @Test func threeOfFiveNodesBootstrapAndTwoJoin() throws {
         let nodes = try (1...5).map { number in
             let path = "five-node/gw\(number).json5"
             return try NodeConfiguration.read(bytes(of: path), file: path)
@@ -54,7 +54,7 @@ private func bytes(of path: String) -> [UInt8] {
         #expect(nodes.map(\.join) == [false, false, false, true, true])
         for (index, node) in nodes.enumerated() {
             let id = NodeID(UInt64(index + 1))
-            #expect(node.node.id == id && node.conflicts(with: gateway) == [] && node.advice == [])
+            #expect(node.node.id == id && node.conflicts(with: gateway) == [] && node.warnings == [])
             #expect(node.peers.map(\.id) == (voters.contains(id) ? voters : voters + [id]))
         }
     }

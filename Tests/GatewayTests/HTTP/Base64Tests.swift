@@ -9,7 +9,7 @@ import Testing
         ("fooba", "Zm9vYmE=", "Zm9vYmE"), ("foobar", "Zm9vYmFy", "Zm9vYmFy"), ("??>>", "Pz8+Pg==", "Pz8-Pg"),
         ("???", "Pz8/", "Pz8_"),
     ])
-    func thereAndBack(plain: String, standard: String, url: String) {
+    func roundTrip(plain: String, standard: String, url: String) {
         let bytes = Array(plain.utf8)
         #expect(Base64.standard.encode(bytes) == standard && Base64.url.encode(bytes) == url)
         #expect(Base64.standard.decode(standard.utf8) == bytes && Base64.url.decode(url.utf8) == bytes)
@@ -17,8 +17,8 @@ import Testing
     }
 
     @Test(arguments: ["Z", "Zm9vY", "Zg=", "Zh==", "Zm9=", "Zg===", "=", "==", "Z===", "Zm 9v", "Zm9v\n", "Zm9-", "é"])
-    func whatIsNoBase64IsRefused(text: String) { #expect(Base64.standard.decode(text.utf8) == nil) }
+    func rejectsInvalidInput(text: String) { #expect(Base64.standard.decode(text.utf8) == nil) }
 
     @Test(arguments: ["Zg==", "Zh", "Zm9", "Pz8+", "Pz8/", "Pz8-Pg=="])
-    func theOtherAlphabetIsStricter(text: String) { #expect(Base64.url.decode(text.utf8) == nil) }
+    func urlAlphabetRejectsPaddingAndStandardCharacters(text: String) { #expect(Base64.url.decode(text.utf8) == nil) }
 }

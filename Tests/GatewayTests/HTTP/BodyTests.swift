@@ -6,13 +6,13 @@ import Testing
         (1, "1\r\n"), (15, "f\r\n"), (16, "10\r\n"), (262_144, "40000\r\n"), (Int.max, "7fffffffffffffff\r\n"),
     ])
     func chunkSizeIsWrittenInFrontOfItsData(count: Int, line: String) {
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: ChunkFraming.maximumSizeBytes, alignment: 1)
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: ChunkFraming.maxSizeLineBytes, alignment: 1)
         defer { buffer.deallocate() }
-        let start = ChunkFraming.writeSize(count, endingAt: buffer.count, of: buffer)
+        let start = ChunkFraming.writeSizeLine(count, endingAt: buffer.count, of: buffer)
         #expect(String(decoding: buffer[start...], as: UTF8.self) == line)
     }
 
-    @Test func countedBodySaysWhatIsMissing() throws {
+    @Test func fixedLengthBodyTracksRemainingBytes() throws {
         let message = Message("hello")
         var decoder = BodyDecoder(.length(8))
         #expect(try message.decode(with: &decoder) == BodyDecodeResult(consumed: 5, data: 0..<5, isComplete: false))
@@ -22,7 +22,7 @@ import Testing
         #expect(try message.decode(with: &decoder) == BodyDecodeResult(consumed: 1, data: 0..<1, isComplete: true))
     }
 
-    @Test func bodyOfNoLengthIsCompleteAtOnce() throws {
+    @Test func emptyBodyIsCompleteImmediately() throws {
         let message = Message("next")
         for framing in [BodyFraming.none, .length(0)] {
             var decoder = BodyDecoder(framing)
@@ -37,24 +37,25 @@ import Testing
         #expect(decoder.remaining == nil)
     }
 
-    @Test func decoderThatIsDoneTakesNothingMore() throws {
+    @Test func finishedDecoderConsumesNothing() throws {
         var decoder = BodyDecoder(.chunked)
         #expect(try Message("0\r\n\r\nnext").decode(with: &decoder).consumed == 5)
-        #expect(try Message("next").decode(with: &decoder) == BodyDecodeResult(consumed: 0, data: 0..<0, isComplete: true))
+        #expect(
+            try Message("next").decode(with: &decoder) == BodyDecodeResult(consumed: 0, data: 0..<0, isComplete: true))
     }
 
-    @Test func skippingMoreThanThereIsTraps() async {
+    @Test func skippingPastEndTraps() async {
         await #expect(processExitsWith: .failure) {
             var decoder = BodyDecoder(.length(1))
             decoder.skip(2)
         }
     }
 
-    @Test func everyFaultSaysWhatAndWhere() {
-        for fault in HTTPError.allCases {
-            #expect((400...505).contains(fault.status))
-            #expect(!"\(fault.reason)".isEmpty)
-            #expect("\(fault.section)".hasPrefix("RFC "))
+    @Test func everyErrorHasStatusReasonAndRFCSection() {
+        for error in HTTPError.allCases {
+            #expect((400...505).contains(error.status))
+            #expect(!"\(error.reason)".isEmpty)
+            #expect("\(error.rfcSection)".hasPrefix("RFC "))
         }
     }
 }

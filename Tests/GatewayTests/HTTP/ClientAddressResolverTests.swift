@@ -93,7 +93,7 @@ import Testing
         #expect(try find("Forwarded: for=\"\r\nForwarded: for=192.0.2.8\r\n", .forwarded) == "192.0.2.8")
     }
 
-    @Test func theOtherFieldSaysNothing() throws {
+    @Test func ignoresUnconfiguredField() throws {
         #expect(try find("Forwarded: for=192.0.2.7\r\n", .xForwardedFor) == "10.0.0.1")
         #expect(try find("X-Forwarded-For: 192.0.2.7\r\n", .forwarded) == "10.0.0.1")
     }
@@ -130,7 +130,7 @@ import Testing
             lines.filter { $0.hasPrefix("Forwarded") } == ["Forwarded: for=192.0.2.7;host=\"a.example\";proto=http"])
     }
 
-    @Test func whatATrustedPeerDoesNotSayIsSaid() throws {
+    @Test func addsFieldsThatTrustedPeerOmits() throws {
         let lines = try forwarded("X-Forwarded-Host:\r\n", .xForwardedFor)
         #expect(lines.contains("X-Forwarded-For: 10.0.0.1"))
         #expect(lines.contains("X-Forwarded-Proto: http"))
@@ -138,7 +138,7 @@ import Testing
         #expect(!lines.contains { $0.hasPrefix("Forwarded") })
     }
 
-    @Test func forwardedOfATrustedPeerIsAddedTo() throws {
+    @Test func appendsToForwardedOfTrustedPeer() throws {
         let lines = try forwarded(
             "Forwarded: for=192.0.2.7;proto=https\r\nX-Forwarded-For: 6.6.6.6\r\nX-Forwarded-Proto: forged\r\n",
             .forwarded)
@@ -149,13 +149,13 @@ import Testing
         #expect(lines.filter { $0.hasPrefix("X-Forwarded-Proto") } == ["X-Forwarded-Proto: https"])
     }
 
-    @Test func addressesOfIPv6AreQuoted() throws {
+    @Test func quotesIPv6Addresses() throws {
         let lines = try forwarded("Forwarded: for=x\r\n", nil, client: "2001:db8::7")
         #expect(lines.contains("Forwarded: for=\"[2001:db8::7]\";host=\"a.example\";proto=http"))
         #expect(lines.contains("X-Forwarded-For: 2001:db8::7"))
     }
 
-    @Test func fieldsThatConnectionNamesAreNotKept() throws {
+    @Test func dropsFieldsListedInConnection() throws {
         let lines = try forwarded(
             "Connection: x-forwarded-for, x-forwarded-proto\r\nX-Forwarded-For: 192.0.2.7\r\n"
                 + "X-Forwarded-Proto: https\r\n", .xForwardedFor)

@@ -7,7 +7,7 @@ import Testing
 /// through a real worker.
 @Suite struct DialogueTests {
     @Test(arguments: try Dialogue.load("exchanges.vectors"))
-    func comesOutAsWritten(dialogue: Dialogue) throws {
+    func proxyFollowsDialogue(dialogue: Dialogue) throws {
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         let gateway = try TestGateway(
             [Socket.localAddress(of: listener.raw)!], retries: 0, clients: ClientPolicy(halfClose: .allow))
@@ -16,10 +16,10 @@ import Testing
         for step in dialogue.steps {
             switch step.party {
             case .client:
-                try client.take(step)
+                try client.perform(step)
             case .backend:
                 if backend == nil || step.action == .accept { backend = try DialogueParty(acceptingFrom: listener.raw) }
-                if step.action != .accept { try backend!.take(step) }
+                if step.action != .accept { try backend!.perform(step) }
             }
         }
         #expect(!dialogue.steps.isEmpty)
@@ -76,36 +76,36 @@ private final class DialogueParty {
     init(_ wire: TestSocket) { self.wire = wire }
 
     init(acceptingFrom listener: Int32) throws {
-        var waiting = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
-        try #require(poll(&waiting, 1, 20_000) == 1, "the gateway connects")
+        var pollDescriptor = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
+        try #require(poll(&pollDescriptor, 1, 20_000) == 1, "the gateway connects")
         wire = TestSocket(accept(listener, nil, nil))
     }
 
-    func take(_ step: Dialogue.Step) throws {
+    func perform(_ step: Dialogue.Step) throws {
         switch step.action {
         case .send: try wire.send(try VectorFile.bytes(step.text[...]))
         case .head:
-            head = String(decoding: try wire.bytes(through: "\r\n\r\n"), as: UTF8.self)
+            head = String(decoding: try wire.readBytes(through: "\r\n\r\n"), as: UTF8.self)
             #expect(head.hasPrefix("\(step.text)\r\n"), "in \(head)")
         case .has: #expect(head.contains("\r\n\(step.text)\r\n"), "in \(head)")
         case .omits: #expect(!head.lowercased().contains("\r\n\(step.text.lowercased()):"), "in \(head)")
         case .body:
             let expected = try VectorFile.bytes(step.text[...])
-            let found = try wire.bytes(count: expected.count)
+            let found = try wire.readBytes(count: expected.count)
             #expect(found == expected, "\(String(decoding: found, as: UTF8.self))")
         case .chunks:
             let expected = try VectorFile.bytes(step.text[...])
             var found: [UInt8] = []
             // Compare only the data, regardless of how it was split into chunks.
             while found.count < expected.count {
-                let line = String(decoding: try wire.bytes(through: "\r\n").dropLast(2), as: UTF8.self)
+                let line = String(decoding: try wire.readBytes(through: "\r\n").dropLast(2), as: UTF8.self)
                 let size = try #require(Int(line, radix: 16))
                 try #require(size > 0, "a last chunk after \(found.count) bytes")
-                found += try wire.bytes(count: size + 2).dropLast(2)
+                found += try wire.readBytes(count: size + 2).dropLast(2)
             }
             #expect(found == expected, "\(String(decoding: found, as: UTF8.self))")
-        case .fin: wire.finish()
-        case .eof: #expect(try wire.rest() == [])
+        case .fin: wire.shutdownWrite()
+        case .eof: #expect(try wire.readToEnd() == [])
         case .accept: preconditionFailure("only a backend accepts")
         }
     }

@@ -3,46 +3,46 @@ import Testing
 
 /// Tests what happens to an exchange when the client or the backend disconnects.
 @Suite struct ExchangeLossTests {
-    @Test func bodyIsCutShort() {
+    @Test func backendCloseTruncatesFixedLengthBody() {
         var exchange = Exchange.awaiting(.get)
         _ = exchange.handle(.response(.ok(.length(10))))
-        #expect(exchange.handle(.upstreamEnd(.possible)) == [.discardUpstream, .cutShort])
+        #expect(exchange.handle(.backendEOF(.possiblyReceived)) == [.discardBackend, .truncate])
     }
 
-    @Test func resetOfAnUncountedBodyIsNoEnd() {
+    @Test func backendResetTruncatesCloseDelimitedBody() {
         var exchange = Exchange.awaiting(.get)
         _ = exchange.handle(.response(.ok(.untilClose)))
-        #expect(exchange.handle(.upstreamLost(.possible)) == [.discardUpstream, .cutShort])
+        #expect(exchange.handle(.backendLost(.possiblyReceived)) == [.discardBackend, .truncate])
     }
 
     @Test func lostClientFreesTheBackend() {
-        for prepare in [Exchange.awaiting(.get), Exchange.replying(.get, .length(5))] {
-            var exchange = prepare
-            #expect(exchange.handle(.clientLost) == [.discardUpstream, .abandon])
-            #expect(exchange.isOver)
+        for initial in [Exchange.awaiting(.get), Exchange.responding(.get, .length(5))] {
+            var exchange = initial
+            #expect(exchange.handle(.clientLost) == [.discardBackend, .abandon])
+            #expect(exchange.isFinished)
         }
     }
 
     @Test func clientThatDoesNotReadIsReset() {
-        var exchange = Exchange.replying(.get, .length(5))
-        #expect(exchange.handle(.timeout(.clientWrite)) == [.discardUpstream, .abandon])
+        var exchange = Exchange.responding(.get, .length(5))
+        #expect(exchange.handle(.timeout(.clientWrite)) == [.discardBackend, .abandon])
     }
 
     @Test func halfClosedClientGetsItsResponse() {
         var exchange = Exchange.awaiting(.get)
-        #expect(exchange.handle(.clientEnd) == [])
+        #expect(exchange.handle(.clientEOF) == [])
         _ = exchange.handle(.response(.ok(.length(0))))
-        #expect(exchange.handle(.responseEnd(isClean: true)) == [.keepUpstream, .endResponse, .end])
+        #expect(exchange.handle(.responseEnd(isClean: true)) == [.poolBackend, .endResponse, .end])
     }
 
-    @Test func clientThatEndsWithinItsBodyGets400() {
+    @Test func clientCloseWithinBodyGets400() {
         var exchange = Exchange.awaiting(.post(.length(5)))
-        #expect(exchange.handle(.clientEnd) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer == .incompleteRequest)
+        #expect(exchange.handle(.clientEOF) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse == .incompleteRequest)
     }
 
-    @Test func clientThatEndsWithinItsBodyDuringTheReply() {
-        var exchange = Exchange.replying(.post(.length(5)), .length(5))
-        #expect(exchange.handle(.clientEnd) == [.discardUpstream, .cutShort])
+    @Test func clientCloseWithinBodyTruncatesResponse() {
+        var exchange = Exchange.responding(.post(.length(5)), .length(5))
+        #expect(exchange.handle(.clientEOF) == [.discardBackend, .truncate])
     }
 }

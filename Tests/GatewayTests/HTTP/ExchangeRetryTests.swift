@@ -6,123 +6,123 @@ import Testing
     @Test(arguments: [HTTPMethod.get, .post])
     func refusedConnectionGoesToAnotherBackend(method: HTTPMethod) {
         var exchange = Exchange(.of(method, .none))
-        #expect(exchange.handle(.connectFailed) == [.discardUpstream, .retry])
+        #expect(exchange.handle(.connectFailed) == [.discardBackend, .retry])
         #expect(exchange.handle(.connected) == .forwardRequest)
     }
 
-    @Test func whatABackendMayHaveSeenIsNotRepeatedForEver() {
+    @Test func limitsRetriesOfPossiblyDeliveredRequest() {
         var exchange = Exchange.awaiting(.get)
-        for _ in 0..<Exchange.maximumRepetitions {
-            #expect(exchange.handle(.upstreamLost(.possible)) == [.discardUpstream, .retry])
+        for _ in 0..<Exchange.maxResends {
+            #expect(exchange.handle(.backendLost(.possiblyReceived)) == [.discardBackend, .retry])
             _ = exchange.handle(.connected)
         }
-        #expect(exchange.handle(.upstreamLost(.possible)) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer == .backendLost)
+        #expect(exchange.handle(.backendLost(.possiblyReceived)) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse == .backendLost)
     }
 
-    @Test func whatNobodyHasSeenGoesOnUntilTheWorkerEndsIt() {
+    @Test func retriesUndeliveredRequestUntilNoBackendIsLeft() {
         var exchange = Exchange(.post(.none))
-        for _ in 0..<1000 { #expect(exchange.handle(.connectFailed) == [.discardUpstream, .retry]) }
-        #expect(exchange.handle(.unavailable) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer == .backendUnreachable)
+        for _ in 0..<1000 { #expect(exchange.handle(.connectFailed) == [.discardBackend, .retry]) }
+        #expect(exchange.handle(.unavailable) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse == .backendUnreachable)
     }
 
-    @Test func noOtherBackendMeansTheLastFailureIsTold() {
+    @Test func reportsLastFailureWhenNoBackendIsLeft() {
         var exchange = Exchange(.get)
         _ = exchange.handle(.timeout(.connect))
-        #expect(exchange.handle(.unavailable) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer == .connectTimeout)
-        #expect(exchange.answer.status == 504)
+        #expect(exchange.handle(.unavailable) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse == .connectTimeout)
+        #expect(exchange.localResponse.status == 504)
     }
 
     @Test(arguments: HTTPMethod.allCases)
-    func silentDeathIsRetriedForIdempotentMethodsOnly(method: HTTPMethod) {
+    func lostConnectionIsRetriedForIdempotentMethodsOnly(method: HTTPMethod) {
         var exchange = Exchange.awaiting(.of(method, .none))
-        let actions = exchange.handle(.upstreamLost(.possible))
+        let actions = exchange.handle(.backendLost(.possiblyReceived))
         #expect(actions.contains(.retry) == method.isIdempotent)
-        if !method.isIdempotent { #expect(exchange.answer.status == 502) }
+        if !method.isIdempotent { #expect(exchange.localResponse.status == 502) }
     }
 
     @Test(arguments: HTTPMethod.allCases)
     func unsentRequestIsRetriedForEveryMethod(method: HTTPMethod) {
-        for event in [ExchangeEvent.upstreamEnd(.unsent), .upstreamLost(.unsent)] {
+        for event in [ExchangeEvent.backendEOF(.unsent), .backendLost(.unsent)] {
             var exchange = Exchange.awaiting(.of(method, .none))
-            #expect(exchange.handle(event) == [.discardUpstream, .retry])
+            #expect(exchange.handle(event) == [.discardBackend, .retry])
         }
     }
 
     @Test func unacknowledgedPostIsRetriedAfterAFIN() {
         var exchange = Exchange.awaiting(.post(.none))
-        #expect(exchange.handle(.upstreamEnd(.unacknowledged)) == [.discardUpstream, .retry])
+        #expect(exchange.handle(.backendEOF(.unacknowledged)) == [.discardBackend, .retry])
     }
 
     @Test func unacknowledgedPostIsNotRetriedAfterAReset() {
         var exchange = Exchange.awaiting(.post(.none))
-        #expect(exchange.handle(.upstreamLost(.unacknowledged)) == [.discardUpstream, .respond, .end])
+        #expect(exchange.handle(.backendLost(.unacknowledged)) == [.discardBackend, .respond, .end])
     }
 
-    @Test func nothingIsRetriedAfterAByteOfAReply() {
+    @Test func nothingIsRetriedAfterFirstResponseByte() {
         var exchange = Exchange.awaiting(.get)
         #expect(exchange.handle(.responseStarted) == [])
-        #expect(exchange.handle(.upstreamEnd(.possible)) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer.status == 502)
+        #expect(exchange.handle(.backendEOF(.possiblyReceived)) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse.status == 502)
     }
 
     @Test func nothingIsRetriedAfterAnInterimResponse() {
-        var exchange = Exchange.awaiting(.of(.put, .length(5)).expecting)
+        var exchange = Exchange.awaiting(.of(.put, .length(5)).expectingContinue)
         _ = exchange.handle(.response(.status(100, .none)))
-        #expect(!exchange.handle(.upstreamLost(.unsent)).contains(.retry))
+        #expect(!exchange.handle(.backendLost(.unsent)).contains(.retry))
     }
 
-    @Test func requestThatIsNotKeptIsNotRetried() {
+    @Test func requestWithoutReplayBufferIsNotRetried() {
         var exchange = Exchange.awaiting(.of(.put, .length(5)))
         _ = exchange.handle(.requestBody)
-        _ = exchange.handle(.requestNotKept)
-        #expect(exchange.handle(.upstreamLost(.possible)) == [.discardUpstream, .respond, .end])
+        _ = exchange.handle(.replayBufferDropped)
+        #expect(exchange.handle(.backendLost(.possiblyReceived)) == [.discardBackend, .respond, .end])
     }
 
     @Test(arguments: HTTPMethod.allCases)
-    func badAnswersAreTriedAgainForIdempotentMethodsOnly(method: HTTPMethod) {
+    func errorStatusIsRetriedForIdempotentMethodsOnly(method: HTTPMethod) {
         var exchange = Exchange.awaiting(.of(method, .none))
-        #expect(exchange.mayTryAgain == method.isIdempotent)
+        #expect(exchange.canRetrySafely == method.isIdempotent)
         guard method.isIdempotent else { return }
         _ = exchange.handle(.responseStarted)
-        #expect(exchange.mayTryAgain, "the client has been told nothing yet")
-        #expect(exchange.handle(.tryAgain(.backendRefused(503))) == [.discardUpstream, .retry])
-        #expect(exchange.handle(.unavailable) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer.status == 503)
+        #expect(exchange.canRetrySafely, "the client has been told nothing yet")
+        #expect(exchange.handle(.retry(.backendRefused(503))) == [.discardBackend, .retry])
+        #expect(exchange.handle(.unavailable) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse.status == 503)
     }
 
-    @Test func nothingIsTriedAgainThatTheClientHasHeardOf() {
-        var exchange = Exchange.awaiting(.of(.put, .length(5)).expecting)
+    @Test func noRetryAfterForwardedResponseOrWithoutReplayBuffer() {
+        var exchange = Exchange.awaiting(.of(.put, .length(5)).expectingContinue)
         _ = exchange.handle(.response(.status(100, .none)))
-        #expect(!exchange.mayTryAgain)
+        #expect(!exchange.canRetrySafely)
         exchange = Exchange.awaiting(.of(.put, .length(5)))
-        _ = exchange.handle(.requestNotKept)
-        #expect(!exchange.mayTryAgain)
-        #expect(!Exchange.replying(.get, .length(5)).mayTryAgain)
+        _ = exchange.handle(.replayBufferDropped)
+        #expect(!exchange.canRetrySafely)
+        #expect(!Exchange.responding(.get, .length(5)).canRetrySafely)
     }
 
-    @Test func aRequestThatTakesTooLongInAllEnds() {
+    @Test func totalTimeoutEndsRequestInEveryPhase() {
         var connecting = Exchange(.get)
-        #expect(connecting.handle(.timeout(.total)) == [.discardUpstream, .respond, .end])
-        #expect(connecting.answer.status == 504)
+        #expect(connecting.handle(.timeout(.total)) == [.discardBackend, .respond, .end])
+        #expect(connecting.localResponse.status == 504)
         var awaiting = Exchange.awaiting(.get)
-        #expect(awaiting.handle(.timeout(.total)) == [.discardUpstream, .respond, .end])
-        var replying = Exchange.replying(.get, .length(5))
-        #expect(replying.handle(.timeout(.total)) == [.discardUpstream, .cutShort])
+        #expect(awaiting.handle(.timeout(.total)) == [.discardBackend, .respond, .end])
+        var responding = Exchange.responding(.get, .length(5))
+        #expect(responding.handle(.timeout(.total)) == [.discardBackend, .truncate])
     }
 
     @Test func slowBackendIsNotRetried() {
         var exchange = Exchange.awaiting(.get)
-        #expect(exchange.handle(.timeout(.responseHead)) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer.status == 504)
+        #expect(exchange.handle(.timeout(.responseHead)) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse.status == 504)
     }
 
-    @Test func faultyResponseIsNotRetried() {
+    @Test func invalidResponseIsNotRetried() {
         var exchange = Exchange.awaiting(.get)
         #expect(
-            exchange.handle(.invalidResponse(.repeatedContentLength)) == [.discardUpstream, .respond, .end])
-        #expect(exchange.answer.status == 502)
+            exchange.handle(.invalidResponse(.repeatedContentLength)) == [.discardBackend, .respond, .end])
+        #expect(exchange.localResponse.status == 502)
     }
 }

@@ -9,7 +9,7 @@ extension Exchange {
     }
 
     /// Returns an exchange whose response head has been sent to the client.
-    static func replying(_ traits: RequestTraits, _ framing: BodyFraming) -> Exchange {
+    static func responding(_ traits: RequestTraits, _ framing: BodyFraming) -> Exchange {
         var exchange = awaiting(traits)
         _ = exchange.handle(.response(.ok(framing)))
         return exchange
@@ -21,48 +21,48 @@ struct SimulatedHTTP1Connection {
     private(set) var session = HTTP1Session()
     private(set) var exchange: Exchange
     /// The framing of the current response.
-    private(set) var reply = HTTP1Session.ResponseFraming()
+    private(set) var response = HTTP1Session.ResponseFraming()
     /// What happens to the connection after the request, or nil while the request is in flight.
     private(set) var next: HTTP1Session.ConnectionDisposition?
 
     init(_ exchange: Exchange) {
         self.exchange = exchange
-        session.begin(exchange.request)
+        session.startRequest(exchange.request)
     }
 
     init(_ request: RequestTraits) { self.init(Exchange(request)) }
 
     /// Returns a connection whose request has been sent to a backend.
     static func awaiting(_ request: RequestTraits) -> SimulatedHTTP1Connection {
-        var conversation = SimulatedHTTP1Connection(request)
-        conversation.handle(.connected)
-        return conversation
+        var connection = SimulatedHTTP1Connection(request)
+        connection.handle(.connected)
+        return connection
     }
 
     /// Starts the next request on the connection.
-    mutating func ask(_ exchange: Exchange) {
+    mutating func startRequest(_ exchange: Exchange) {
         self.exchange = exchange
-        (reply, next) = (HTTP1Session.ResponseFraming(), nil)
-        session.begin(exchange.request)
+        (response, next) = (HTTP1Session.ResponseFraming(), nil)
+        session.startRequest(exchange.request)
     }
 
     /// Makes the connection close after the next response.
-    mutating func drain() { session.endsAfterResponse = true }
+    mutating func drain() { session.closesAfterResponse = true }
 
     @discardableResult
     mutating func handle(_ event: ExchangeEvent) -> ExchangeActions {
-        if case .clientEnd = event { session.clientEnded = true }
+        if case .clientEOF = event { session.clientEnded = true }
         let actions = exchange.handle(event)
         if actions.contains(.startTunnel) {
-            reply = session.beginTunnel()
+            response = session.startTunnel()
         } else if actions.contains(.forwardResponse), case .response(let traits) = event {
-            reply = session.forward(traits.framing, to: exchange.request, isRequestRead: exchange.requestEnded)
+            response = session.forward(traits.framing, to: exchange.request, isRequestRead: exchange.requestEnded)
         }
         if actions.contains(.respond) {
-            reply = session.answer(
+            response = session.respondLocally(
                 isRequestRead: exchange.requestEnded, hasInterim: exchange.interimResponses > 0)
         }
-        if !actions.isDisjoint(with: .endings) { next = session.next(after: actions, reply.framing) }
+        if !actions.isDisjoint(with: .terminalActions) { next = session.disposition(after: actions, response.framing) }
         return actions
     }
 }
@@ -80,7 +80,7 @@ extension RequestTraits {
     }
 
     var closing: RequestTraits { with { $0.isPersistent = false } }
-    var expecting: RequestTraits { with { $0.expectsContinue = true } }
+    var expectingContinue: RequestTraits { with { $0.expectsContinue = true } }
     var upgrading: RequestTraits { with { $0.wantsUpgrade = true } }
 
     func http10(persistent: Bool) -> RequestTraits {

@@ -6,13 +6,13 @@ import Testing
 /// that the worker is given must preserve the invariants.
 @Suite struct ExchangeWalkTests {
     @Test(arguments: (1...20).map { UInt64($0) * 104_729 })
-    func everyWalkKeepsToTheRules(seed: UInt64) {
+    func randomWalksPreserveInvariants(seed: UInt64) {
         var random = MessageMutator(seed: seed)
         for _ in 0..<200 {
             var walk = ExchangeWalk()
             for _ in 0..<60 where !walk.isClosed {
-                if let broken = walk.step(&random) {
-                    Issue.record("seed \(seed): \(broken) after \(walk.trace)")
+                if let violation = walk.step(&random) {
+                    Issue.record("seed \(seed): \(violation) after \(walk.trace)")
                     return
                 }
             }
@@ -31,15 +31,15 @@ private struct ExchangeWalk {
     /// walk.
     var trace: [Any] = []
     private var upstream = BackendPhase.none
-    private var isUnread = false
+    private var isHeadUnparsed = false
     private var isDraining = false
     private var hasBody = false
     private var clientEnded = false
     private var upstreamEnded = false
-    private var replied = false
-    private var isReplying = false
-    private var isKept = true
-    private var repetitions = 0
+    private var responseStarted = false
+    private var isResponding = false
+    private var isReplayable = true
+    private var replays = 0
     private var announcedClose = false
 
     private var exchange: Exchange { client.exchange }
@@ -52,118 +52,119 @@ private struct ExchangeWalk {
             trace.append("drain")
         }
         if isIdle {
-            begin(random.below(6) == 0 ? nil : .random(&random))
+            startRequest(random.below(6) == 0 ? nil : .random(&random))
             return nil
         }
         let events = possibleEvents(&random)
         let event = events[random.below(events.count)]
         let actions = client.handle(event)
         trace.append(event)
-        note(event)
-        return brokenRule(event, actions)
+        record(event)
+        return violatedRule(event, actions)
     }
 
     /// - Parameter request: The request, or nil if its head cannot be parsed.
-    private mutating func begin(_ request: RequestTraits?) {
-        client.ask(request.map { Exchange($0) } ?? .ofUnreadHead)
+    private mutating func startRequest(_ request: RequestTraits?) {
+        client.startRequest(request.map { Exchange($0) } ?? .forUnparsedHead)
         if let request { trace.append(request) } else { trace.append("unread head") }
-        (isIdle, isUnread, upstream) = (false, request == nil, request == nil ? .none : .connecting)
+        (isIdle, isHeadUnparsed, upstream) = (false, request == nil, request == nil ? .none : .connecting)
         hasBody = request.map { !$0.framing.isEmpty } ?? true
-        (replied, isReplying, isKept, repetitions, announcedClose) = (false, false, true, 0, false)
+        (responseStarted, isResponding, isReplayable, replays, announcedClose) = (false, false, true, 0, false)
     }
 
     private func possibleEvents(_ random: inout MessageMutator) -> [ExchangeEvent] {
-        if isUnread { return [.invalidRequest(.bareLineFeed), .timeout(.request)] }
+        if isHeadUnparsed { return [.invalidRequest(.bareLineFeed), .timeout(.request)] }
         var events: [ExchangeEvent] = [.clientLost, .timeout(.clientWrite)]
-        if !clientEnded { events.append(.clientEnd) }
+        if !clientEnded { events.append(.clientEOF) }
         if exchange.isTunnel {
-            events += [.upstreamLost(.possible), .timeout(.tunnel)]
-            return upstreamEnded ? events : events + [.upstreamEnd(.possible)]
+            events += [.backendLost(.possiblyReceived), .timeout(.tunnel)]
+            return upstreamEnded ? events : events + [.backendEOF(.possiblyReceived)]
         }
         if hasBody && !clientEnded {
             events += [
                 .requestBody, .requestEnd, .requestEnd, .timeout(.request), .invalidRequest(.invalidChunkSize),
             ]
         }
-        if isKept { events.append(.requestNotKept) }
+        if isReplayable { events.append(.replayBufferDropped) }
         if upstream != .none { events.append(.timeout(.total)) }
-        if exchange.mayTryAgain { events.append(.tryAgain(.backendRefused(503))) }
-        if exchange.canTryAgain { events.append(.declined) }
+        if exchange.canRetrySafely { events.append(.retry(.backendRefused(503))) }
+        if exchange.canRetry { events.append(.declinedByBackend) }
         let delivery = RequestDelivery.allCases[random.below(RequestDelivery.allCases.count)]
         switch upstream {
         case .none: return events
         case .connecting:
             return events + [
                 .connected, .connected, .connected, .connectFailed, .timeout(.connect), .unavailable, .unroutable,
-                .answered(.tooManyConnections),
+                .respondedLocally(.tooManyConnections),
             ]
-        case .serving where isReplying:
+        case .serving where isResponding:
             return events + [
-                .responseBody, .responseEnd(isClean: true), .responseEnd(isClean: false), .upstreamEnd(delivery),
-                .upstreamLost(delivery), .invalidResponse(.invalidChunkSize), .timeout(.responseBody),
+                .responseBody, .responseEnd(isClean: true), .responseEnd(isClean: false), .backendEOF(delivery),
+                .backendLost(delivery), .invalidResponse(.invalidChunkSize), .timeout(.responseBody),
             ]
         case .serving:
             return events + [
                 .responseStarted, .response(.random(&random)), .response(.random(&random)),
-                .response(.random(&random)), .invalidResponse(.nulByte), .upstreamEnd(delivery),
-                .upstreamLost(delivery), .timeout(.responseHead),
+                .response(.random(&random)), .invalidResponse(.nulByte), .backendEOF(delivery),
+                .backendLost(delivery), .timeout(.responseHead),
             ]
         }
     }
 
-    private mutating func note(_ event: ExchangeEvent) {
+    private mutating func record(_ event: ExchangeEvent) {
         switch event {
         case .requestEnd: hasBody = false
-        case .requestNotKept: isKept = false
-        case .clientEnd: clientEnded = true
-        case .upstreamEnd: upstreamEnded = true
-        case .tryAgain, .declined: replied = false
-        case .responseStarted, .response: replied = true
+        case .replayBufferDropped: isReplayable = false
+        case .clientEOF: clientEnded = true
+        case .backendEOF: upstreamEnded = true
+        case .retry, .declinedByBackend: responseStarted = false
+        case .responseStarted, .response: responseStarted = true
         case .connected: upstream = .serving
-        case .invalidRequest, .requestBody, .clientLost, .unroutable, .answered, .stored, .unavailable, .connectFailed,
-            .invalidResponse, .responseBody, .responseEnd, .upstreamLost, .timeout:
+        case .invalidRequest, .requestBody, .clientLost, .unroutable, .respondedLocally, .servedFromCache, .unavailable,
+            .connectFailed,
+            .invalidResponse, .responseBody, .responseEnd, .backendLost, .timeout:
             break
         }
     }
 
-    private mutating func brokenRule(_ event: ExchangeEvent, _ actions: ExchangeActions) -> String? {
-        if let broken = exchange.brokenInvariant { return "\(broken)" }
-        if actions.contains(.keepUpstream), actions.contains(.discardUpstream) { return "kept and discarded" }
-        if actions.contains(.keepUpstream) {
+    private mutating func violatedRule(_ event: ExchangeEvent, _ actions: ExchangeActions) -> String? {
+        if let violation = exchange.brokenInvariant { return "\(violation)" }
+        if actions.contains(.poolBackend), actions.contains(.discardBackend) { return "kept and discarded" }
+        if actions.contains(.poolBackend) {
             guard case .responseEnd(isClean: true) = event, !hasBody else { return "kept an unclean connection" }
         }
-        if !actions.isDisjoint(with: [.keepUpstream, .discardUpstream]) { upstream = .none }
+        if !actions.isDisjoint(with: [.poolBackend, .discardBackend]) { upstream = .none }
         if actions.contains(.retry) {
-            if exchange.request.method.isIdempotent, event.mayHaveBeenSeen { repetitions += 1 }
-            if replied || !isKept || repetitions > Exchange.maximumRepetitions { return "a retry that must not be" }
+            if exchange.request.method.isIdempotent, event.mayHaveReachedBackend { replays += 1 }
+            if responseStarted || !isReplayable || replays > Exchange.maxResends { return "a retry that must not be" }
             switch event {
-            case .upstreamLost(let delivery) where delivery != .unsent && !exchange.request.method.isIdempotent:
+            case .backendLost(let delivery) where delivery != .unsent && !exchange.request.method.isIdempotent:
                 return "a request sent twice"
-            case .tryAgain where !exchange.request.method.isIdempotent: return "a request sent twice"
+            case .retry where !exchange.request.method.isIdempotent: return "a request sent twice"
             default: break
             }
             if upstream != .none { return "a second backend connection" }
             upstream = .connecting
         }
         if actions.contains(.forwardResponse) || actions.contains(.respond) {
-            if isReplying { return "a second response" }
-            isReplying = true
-            announcedClose = client.reply.announcesClose
+            if isResponding { return "a second response" }
+            isResponding = true
+            announcedClose = client.response.announcesClose
         }
-        return brokenEnding(actions)
+        return violatedEndingRule(actions)
     }
 
-    private mutating func brokenEnding(_ actions: ExchangeActions) -> String? {
-        let endings: [ExchangeActions] = [.end, .cutShort, .abandon]
+    private mutating func violatedEndingRule(_ actions: ExchangeActions) -> String? {
+        let endings: [ExchangeActions] = [.end, .truncate, .abandon]
         let count = endings.count(where: { !actions.isDisjoint(with: $0) })
         if count > 1 { return "two endings" }
-        if exchange.isOver != (count == 1) { return "over, or not" }
+        if exchange.isFinished != (count == 1) { return "over, or not" }
         guard let next = client.next else { return nil }
         if upstream != .none { return "a backend connection left behind" }
         isIdle = true
         switch next {
         case .close, .reset: isClosed = true
-        case .request:
+        case .keepAlive:
             if hasBody { return "a next request behind an unread body" }
             if announcedClose { return "a next request after an announced close" }
             if clientEnded { return "a next request from a client that ended" }
@@ -175,9 +176,10 @@ private struct ExchangeWalk {
 
 extension ExchangeEvent {
     /// Whether the backend may have received the request in the attempt that this event ended.
-    fileprivate var mayHaveBeenSeen: Bool {
+    fileprivate var mayHaveReachedBackend: Bool {
         switch self {
-        case .tryAgain, .declined, .upstreamEnd(.possible), .upstreamLost(.possible), .upstreamLost(.unacknowledged):
+        case .retry, .declinedByBackend, .backendEOF(.possiblyReceived), .backendLost(.possiblyReceived),
+            .backendLost(.unacknowledged):
             true
         default: false
         }

@@ -6,7 +6,7 @@ import Testing
 @Suite struct ForwardingTests {
     private let context = ForwardingContext.example
 
-    @Test func requestLosesTheFieldsOfItsHopAndGetsOurs() throws {
+    @Test func stripsHopByHopFieldsAndAddsForwardingFields() throws {
         let message = """
             GET /a/../b?x=1 HTTP/1.1\r
             Host: example.com\r
@@ -33,7 +33,7 @@ import Testing
                 """)
     }
 
-    @Test func requestOfHTTP10WithoutHostNamesTheBackend() throws {
+    @Test func http10RequestWithoutHostUsesBackendAddress() throws {
         #expect(
             try forwarded(request: "GET / HTTP/1.0\r\n\r\n", context) == """
                 GET / HTTP/1.1\r
@@ -61,12 +61,12 @@ import Testing
     }
 
     @Test(arguments: [0, 9, 10, 105, 4_294_967_296, 999_999_999_999_999_999, UInt64(Int64.max)])
-    func lengthsOfAllSizesGoOn(length: UInt64) throws {
+    func forwardsContentLengthOfAnySize(length: UInt64) throws {
         let message = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: \(length)\r\n\r\n"
         #expect(try forwarded(request: message, context).hasSuffix("\r\nContent-Length: \(length)\r\n\r\n"))
     }
 
-    @Test func upgradeIsAskedForOnTheNextHop() throws {
+    @Test func forwardsUpgradeToNextHop() throws {
         let message = "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-X: 1\r\n\r\n"
         #expect(
             try forwarded(request: message, context) == """
@@ -100,14 +100,14 @@ import Testing
     }
 
     @Test(arguments: ["::", "::1", "2001:db8::1", "2001:db8:0:1:1:1:1:1", "fe80::1:0:0:2", "1:2:3:4:5:6:7:8", "1::"])
-    func clientAddressIsWrittenAsRFC5952HasIt(text: String) throws {
+    func clientAddressFollowsRFC5952(text: String) throws {
         var context = context
         context.client = try #require(IPAddress(text))
         let result = try forwarded(request: "GET / HTTP/1.1\r\nHost: a\r\n\r\n", context)
         #expect(result.contains("X-Forwarded-For: \(text)\r\n"))
     }
 
-    @Test func tooSmallABufferIsSaid() throws {
+    @Test func returnsNilIfBufferIsTooSmall() throws {
         let message = Message("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
         let head = try message.requestHead()
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 40, alignment: 1)

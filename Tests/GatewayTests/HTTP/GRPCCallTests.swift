@@ -16,11 +16,11 @@ import Testing
     ]
 
     @Test(arguments: types)
-    func aCallIsKnownByItsType(type: String, isCall: Bool) throws {
+    func detectsCallByContentType(type: String, isCall: Bool) throws {
         #expect(try (call("TE: trailers\r\nContent-Type: \(type)\r\n") != nil) == isCall)
     }
 
-    @Test func othersTakeNoTrailers() throws {
+    @Test func callRequiresTETrailers() throws {
         #expect(try call("Content-Type: application/grpc\r\n") == nil)
     }
 
@@ -32,7 +32,7 @@ import Testing
     ]
 
     @Test(arguments: timeouts)
-    func theTimeoutHasAUnit(text: String, timeout: Nanoseconds?) throws {
+    func parsesTimeoutWithUnit(text: String, timeout: Nanoseconds?) throws {
         let call = try call("TE: trailers\r\nContent-Type: application/grpc\r\ngrpc-timeout: \(text)\r\n")
         #expect(call?.timeout == timeout && call != nil)
     }

@@ -9,12 +9,12 @@ import Testing
 struct HeadBenchmark {
     @Test func browserRequest() throws {
         let message = Message(Self.browserHead)
-        let parsed = Self.nanosecondsEach { _ = message.parseRequest() }
+        let parsed = Self.nanosecondsPerCall { _ = message.parseRequest() }
         let head = try message.requestHead()
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 8192, alignment: 1)
         defer { buffer.deallocate() }
         let source = UnsafeRawBufferPointer(message.bytes)
-        let written = Self.nanosecondsEach {
+        let written = Self.nanosecondsPerCall {
             _ = RequestHeadWriter.write(head, of: source, fields: message.fields, context: .example, into: buffer)
         }
         print("request head of \(message.bytes.count) bytes: parse \(parsed) ns, write \(written) ns")
@@ -22,32 +22,32 @@ struct HeadBenchmark {
 
     @Test func response() throws {
         let message = Message(Self.responseHead)
-        let parsed = Self.nanosecondsEach { _ = message.parseResponse(to: .get) }
+        let parsed = Self.nanosecondsPerCall { _ = message.parseResponse(to: .get) }
         let head = try message.responseHead(to: .get)
         let settings = ResponseWriteSettings(
             framing: .length(128), announcesClose: false, clientVersion: .http11, date: HTTPDate(.now()))
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 8192, alignment: 1)
         defer { buffer.deallocate() }
         let source = UnsafeRawBufferPointer(message.bytes)
-        let written = Self.nanosecondsEach {
+        let written = Self.nanosecondsPerCall {
             _ = ResponseHeadWriter.write(head, of: source, fields: message.fields, settings: settings, into: buffer)
         }
         print("response head of \(message.bytes.count) bytes: parse \(parsed) ns, write \(written) ns")
     }
 
     @Test func exchange() {
-        let each = Self.nanosecondsEach {
+        let elapsed = Self.nanosecondsPerCall {
             var exchange = Exchange(RequestTraits())
             _ = exchange.handle(.connected)
             _ = exchange.handle(.response(ResponseTraits()))
             _ = exchange.handle(.responseBody)
             _ = exchange.handle(.responseEnd(isClean: true))
         }
-        print("exchange of four events: \(each) ns")
+        print("exchange of four events: \(elapsed) ns")
     }
 
     /// Returns the best of many short rounds, to exclude interference from other processes.
-    private static func nanosecondsEach(_ work: () -> Void) -> Int {
+    private static func nanosecondsPerCall(_ work: () -> Void) -> Int {
         let repetitions = 500
         return (0..<1000).map { _ in
             let start = Instant.now()

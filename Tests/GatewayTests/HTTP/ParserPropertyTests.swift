@@ -8,7 +8,7 @@ import Testing
     private static let seeds: [UInt64] = (1...6).map { $0 * 7919 }
 
     @Test(arguments: seeds)
-    func cuttingARequestChangesNothing(seed: UInt64) throws {
+    func splittingRequestChangesNothing(seed: UInt64) throws {
         var random = MessageMutator(seed: seed)
         for vector in try VectorFile.load("requests.vectors") {
             let whole = Message(vector.message)
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(arguments: seeds)
-    func cuttingAResponseChangesNothing(seed: UInt64) throws {
+    func splittingResponseChangesNothing(seed: UInt64) throws {
         var random = MessageMutator(seed: seed)
         for vector in try VectorFile.load("responses.vectors") {
             let method = try #require(HTTPMethod(named: vector.method))
@@ -37,7 +37,7 @@ import Testing
     }
 
     @Test(arguments: seeds)
-    func cuttingABodyChangesNothing(seed: UInt64) throws {
+    func splittingBodyChangesNothing(seed: UInt64) throws {
         var random = MessageMutator(seed: seed)
         for vector in try VectorFile.load("requests.vectors") {
             let message = Message(vector.message)
@@ -52,7 +52,8 @@ import Testing
     }
 
     private func checkBody(
-        _ message: Message, _ framing: BodyFraming, of sender: BodySender, from start: Int, _ random: inout MessageMutator,
+        _ message: Message, _ framing: BodyFraming, of sender: BodySender, from start: Int,
+        _ random: inout MessageMutator,
         _ name: String
     ) {
         let expected = message.body(framing: framing, of: sender, from: start)
@@ -65,7 +66,7 @@ import Testing
     }
 
     @Test(arguments: seeds)
-    func noBytesTrap(seed: UInt64) throws {
+    func mutatedMessagesNeverTrap(seed: UInt64) throws {
         var random = MessageMutator(seed: seed)
         let requests = try VectorFile.load("requests.vectors").map(\.message)
         let responses = try VectorFile.load("responses.vectors").map(\.message)
@@ -89,24 +90,24 @@ import Testing
         guard case .complete(let head) = message.parseRequest() else { return }
         _ = message.body(framing: head.traits.framing, from: head.byteCount)
         guard let forwarded = message.rewrittenBytes(head, .example) else { return }
-        let again = Message(forwarded)
-        switch again.parseRequest() {
+        let reparsed = Message(forwarded)
+        switch reparsed.parseRequest() {
         case .complete(let second):
-            #expect(second.byteCount == forwarded.count, "seed \(seed): \(again.description)")
-            #expect(again.text(second.path) == message.text(head.path), "seed \(seed): \(again.description)")
+            #expect(second.byteCount == forwarded.count, "seed \(seed): \(reparsed.description)")
+            #expect(reparsed.text(second.path) == message.text(head.path), "seed \(seed): \(reparsed.description)")
             #expect(
-                again.property("route", of: second) == message.property("route", of: head),
-                "seed \(seed): \(again.description)")
-            #expect(second.traits.framing == head.traits.framing, "seed \(seed): \(again.description)")
-            #expect(second.traits.method == head.traits.method, "seed \(seed): \(again.description)")
-            #expect(second.traits.wantsUpgrade == head.traits.wantsUpgrade, "seed \(seed): \(again.description)")
+                reparsed.property("route", of: second) == message.property("route", of: head),
+                "seed \(seed): \(reparsed.description)")
+            #expect(second.traits.framing == head.traits.framing, "seed \(seed): \(reparsed.description)")
+            #expect(second.traits.method == head.traits.method, "seed \(seed): \(reparsed.description)")
+            #expect(second.traits.wantsUpgrade == head.traits.wantsUpgrade, "seed \(seed): \(reparsed.description)")
             if !head.authority.isEmpty {
-                #expect(again.text(second.authority) == message.text(head.authority), "seed \(seed)")
+                #expect(reparsed.text(second.authority) == message.text(head.authority), "seed \(seed)")
             }
         case .invalid(.headTooLarge), .invalid(.tooManyFields), .invalid(.targetTooLong):
             break
         case .invalid, .incomplete:
-            Issue.record("seed \(seed): what is forwarded does not parse: \(again.description)")
+            Issue.record("seed \(seed): what is forwarded does not parse: \(reparsed.description)")
         }
     }
 
@@ -119,10 +120,10 @@ import Testing
             framing: framing, announcesClose: false, clientVersion: .http11,
             date: HTTPDate(WallTime(millisecondsSince1970: 0)))
         guard let forwarded = message.rewritten(head, settings) else { return }
-        let again = Message(forwarded)
-        switch again.parseResponse(to: .get) {
+        let reparsed = Message(forwarded)
+        switch reparsed.parseResponse(to: .get) {
         case .complete(let second):
-            #expect(!second.isMended && second.byteCount == forwarded.utf8.count, "\(forwarded)")
+            #expect(!second.isRepaired && second.byteCount == forwarded.utf8.count, "\(forwarded)")
             #expect(second.traits.status == head.traits.status && second.traits.framing == framing, "\(forwarded)")
         case .invalid(.headTooLarge), .invalid(.tooManyFields): break
         case .invalid, .incomplete: Issue.record("what is forwarded does not parse: \(forwarded)")
@@ -142,10 +143,11 @@ struct MessageMutator {
 
     /// Changes, inserts, removes or repeats some bytes, preferring byte values that affect framing.
     mutating func mutate(_ bytes: inout [UInt8]) {
-        let favourites: [UInt8] = Array("\r\n :,;\t\0/%.?#[]0159afHC".utf8) + [0x7f, 0x80, 0xff]
+        let interestingBytes: [UInt8] = Array("\r\n :,;\t\0/%.?#[]0159afHC".utf8) + [0x7f, 0x80, 0xff]
         for _ in 0...below(4) where !bytes.isEmpty {
             let index = below(bytes.count)
-            let byte = below(3) == 0 ? UInt8(truncatingIfNeeded: next()) : favourites[below(favourites.count)]
+            let byte =
+                below(3) == 0 ? UInt8(truncatingIfNeeded: next()) : interestingBytes[below(interestingBytes.count)]
             switch below(4) {
             case 0: bytes[index] = byte
             case 1: bytes.insert(byte, at: index)

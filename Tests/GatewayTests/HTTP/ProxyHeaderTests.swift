@@ -34,7 +34,7 @@ import Testing
         ("PROXY UNKNOWN", nil),
         ("PROXY UNKNOWN ffff:f...f:ffff anything 1 2", nil),
     ])
-    func linesAreRead(line: String, client: String?) {
+    func parsesV1Headers(line: String, client: String?) {
         let header = Array("\(line)\r\n".utf8)
         #expect(Self.parse(header) == Self.complete(header, client))
         #expect(Self.parse(header + Array("GET / HTTP/1.1\r\n".utf8)) == Self.complete(header, client))
@@ -51,18 +51,18 @@ import Testing
         "PROXY TCP4 192.0.2.7 203.0.113.1 1 2\n\r\n", "PROXY TCP4 192.0.2.7 203.0.113.1 1 2\rX\r\n",
         "PROXY UDP4 192.0.2.7 203.0.113.1 1 2\r\n", "PROXY tcp4 192.0.2.7 203.0.113.1 1 2\r\n", "PROXY \r\n",
     ])
-    func brokenLinesAreRefused(line: String) {
+    func rejectsMalformedV1Headers(line: String) {
         #expect(Self.parse(Array(line.utf8)) == .invalid(.malformed))
     }
 
-    @Test func aLineHasItsLongest() {
+    @Test func limitsV1HeaderLength() {
         let fits = Array(("PROXY UNKNOWN" + String(repeating: " ", count: 92) + "\r\n").utf8)
         #expect(fits.count == 107 && Self.parse(fits) == Self.complete(fits, nil))
         let endless = [UInt8]("PROXY UNKNOWN".utf8) + [UInt8](repeating: 32, count: 93)
         #expect(Self.parse(endless) == .invalid(.tooLong))
     }
 
-    @Test func binaryHeadersAreRead() {
+    @Test func parsesV2Headers() {
         let ports: [UInt8] = [0xc0, 0x00, 0x01, 0xbb]
         let extensions: [UInt8] = [0x04, 0, 2, 1, 2]
         let headers: [([UInt8], String?)] = [
@@ -82,7 +82,7 @@ import Testing
         }
     }
 
-    @Test func brokenBinaryHeadersAreRefused() {
+    @Test func rejectsMalformedV2Headers() {
         let headers: [([UInt8], ProxyHeaderError)] = [
             (Self.binary(0x11, 0x11, Self.v4), .malformed), (Self.binary(0x31, 0x11, Self.v4), .malformed),
             (Self.binary(0x22, 0x11, Self.v4), .malformed), (Self.binary(0x21, 0x41, Self.v4), .malformed),
@@ -91,23 +91,23 @@ import Testing
             (Self.binary(0x21, 0x11, [], length: 4081), .tooLong),
             (Self.binary(0x20, 0x00, [], length: 65535), .tooLong),
         ]
-        for (header, fault) in headers { #expect(Self.parse(header) == .invalid(fault)) }
+        for (header, error) in headers { #expect(Self.parse(header) == .invalid(error)) }
     }
 
     @Test(arguments: ["GET / HTTP/1.1\r\n", "P", "PROX", "PROXY\t", "\r\n\r\n\0\r\nQUIZ", "\r\nG", "\u{16}\u{3}\u{1}"])
-    func anythingElseIsNone(beginning: String) {
-        let isPrefix = "PROXY ".hasPrefix(beginning)
-        #expect(Self.parse(Array(beginning.utf8)) == (isPrefix ? .incomplete : .invalid(.missing)))
+    func detectsMissingHeader(prefix: String) {
+        let isPrefix = "PROXY ".hasPrefix(prefix)
+        #expect(Self.parse(Array(prefix.utf8)) == (isPrefix ? .incomplete : .invalid(.missing)))
     }
 
     @Test(arguments: ProxyHeaderVersion.allCases)
-    func whatIsWrittenIsRead(version: ProxyHeaderVersion) {
-        let ends = ["192.0.2.7:49152", "[2001:db8::7]:443", "255.255.255.255:65535", "[::]:0"].map {
+    func roundTrip(version: ProxyHeaderVersion) {
+        let endpoints = ["192.0.2.7:49152", "[2001:db8::7]:443", "255.255.255.255:65535", "[::]:0"].map {
             SocketAddress($0)!
         }
-        for client in ends {
-            for server in ends {
-                var buffer = [UInt8](repeating: 0, count: ProxyHeaderWriter.longest)
+        for client in endpoints {
+            for server in endpoints {
+                var buffer = [UInt8](repeating: 0, count: ProxyHeaderWriter.maxBytes)
                 let count = buffer.withUnsafeMutableBytes {
                     ProxyHeaderWriter.write(version, client: client, server: server, into: $0)
                 }
@@ -115,12 +115,12 @@ import Testing
                 #expect(read == .complete(ProxyHeader(byteCount: count, client: client)))
             }
         }
-        let own = ProxyHeaderWriter.own(version)
-        #expect(Self.parse(own) == Self.complete(own, nil))
+        let localHeader = ProxyHeaderWriter.localHeader(version)
+        #expect(Self.parse(localHeader) == Self.complete(localHeader, nil))
     }
 
-    @Test func aWrittenLineReadsAsTheProtocolSays() {
-        var buffer = [UInt8](repeating: 0, count: ProxyHeaderWriter.longest)
+    @Test func writesV1HeaderAsSpecified() {
+        var buffer = [UInt8](repeating: 0, count: ProxyHeaderWriter.maxBytes)
         let count = buffer.withUnsafeMutableBytes {
             ProxyHeaderWriter.write(
                 .v1, client: SocketAddress("192.0.2.7:49152")!, server: SocketAddress("[2001:db8::1]:443")!, into: $0)

@@ -35,7 +35,7 @@ enum VectorFile {
 
     /// Loads a file from `Tests/Corpus/http` and caches it for all tests.
     static func load(_ name: String) throws -> [MessageVector] {
-        if let known = loaded.withLock({ $0[name] }) { return known }
+        if let cached = loaded.withLock({ $0[name] }) { return cached }
         let vectors = try parse(try lines(of: name))
         loaded.withLock { $0[name] = vectors }
         return vectors
@@ -44,7 +44,7 @@ enum VectorFile {
     static func lines(of name: String) throws -> [String] {
         let tests = #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
         let path = "/\(tests)/Corpus/http/\(name)"
-        guard let file = fopen(path, "r") else { throw Malformed(description: "\(path) can not be opened") }
+        guard let file = fopen(path, "r") else { throw Malformed(description: "\(path) cannot be opened") }
         defer { fclose(file) }
         var content: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 65536)

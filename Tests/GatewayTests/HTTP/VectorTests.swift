@@ -10,8 +10,8 @@ import Testing
         let outcome = message.parseRequest()
         for expectation in vector.expectations {
             switch (expectation, outcome) {
-            case (.accept(let wanted), .complete(let head)):
-                for (key, value) in wanted { #expect(message.property(key, of: head) == value, "\(key)") }
+            case (.accept(let expected), .complete(let head)):
+                for (key, value) in expected { #expect(message.property(key, of: head) == value, "\(key)") }
             case (.refuse(let status, let fault), .invalid(let found)):
                 #expect("\(found)" == fault)
                 #expect(found.status == status)
@@ -38,8 +38,8 @@ import Testing
         let outcome = message.parseResponse(to: try #require(HTTPMethod(named: vector.method)))
         for expectation in vector.expectations {
             switch (expectation, outcome) {
-            case (.accept(let wanted), .complete(let head)):
-                for (key, value) in wanted { #expect(message.property(key, of: head) == value, "\(key)") }
+            case (.accept(let expected), .complete(let head)):
+                for (key, value) in expected { #expect(message.property(key, of: head) == value, "\(key)") }
             case (.refuse(_, let fault), .invalid(let found)):
                 #expect("\(found)" == fault)
             case (.incomplete, .incomplete):
@@ -127,7 +127,7 @@ extension Message {
         case "method": text(head.methodName)
         case "path": text(head.path)
         case "route":
-            String(decoding: head.normalPath(of: UnsafeRawBufferPointer(bytes), fields), as: UTF8.self)
+            String(decoding: head.normalizedPath(of: UnsafeRawBufferPointer(bytes), fields), as: UTF8.self)
         case "query": head.hasQuery ? text(head.query) : "none"
         case "host": text(head.host)
         case "authority": text(head.authority)

@@ -22,100 +22,103 @@ import Testing
     private func records(
         _ reports: [(HealthVerdict, HealthVerdict)], first mode: BackendMode = .enabled
     ) -> [BackendKey: BackendRecord] {
-        let stamp = WallTime(millisecondsSince1970: 0)
+        let timestamp = WallTime(millisecondsSince1970: 0)
         var state = ClusterState()
         _ = state.apply(
             .applyConfiguration(
                 ConfigurationChange(
                     source: "{}", backends: [first, second], virtualAddresses: [], expectedRevision: nil,
-                    author: "test", at: stamp)))
-        _ = state.apply(.setBackendMode(BackendModeChange(backend: first, mode: mode, author: "test", at: stamp)))
+                    author: "test", at: timestamp)))
+        _ = state.apply(.setBackendMode(BackendModeChange(backend: first, mode: mode, author: "test", at: timestamp)))
         for (node, report) in zip(UInt64(1)..., reports) {
             let changes = [HealthReportChange.Change(first, report.0), .init(second, report.1)]
-            _ = state.apply(.reportHealth(HealthReportChange(node: NodeID(node), changes: changes, at: stamp)))
+            _ = state.apply(.reportHealth(HealthReportChange(node: NodeID(node), changes: changes, at: timestamp)))
         }
         return state.backends
     }
 
     private func availability(
-        _ records: [BackendKey: BackendRecord], own: (HealthVerdict, HealthVerdict) = (up, up), hasQuorum: Bool = true
+        _ records: [BackendKey: BackendRecord], local: (HealthVerdict, HealthVerdict) = (up, up), hasQuorum: Bool = true
     ) -> BackendAvailability {
         BackendAvailability(
-            Self.configuration, records, own: [first: own.0, second: own.1], hasQuorum: hasQuorum)
+            Self.configuration, records, local: [first: local.0, second: local.1], hasQuorum: hasQuorum)
     }
 
-    @Test func nothingSpeaksAgainstWhatNobodyKnows() {
-        let availability = BackendAvailability(Self.configuration, [:], own: [:], hasQuorum: true)
+    @Test func backendsWithoutVerdictAreUsable() {
+        let availability = BackendAvailability(Self.configuration, [:], local: [:], hasQuorum: true)
         #expect(availability.usable == [first, second])
     }
 
-    @Test(arguments: [BackendMode.draining, .disabled]) func theOperatorComesFirst(mode: BackendMode) {
-        let availability = availability(records([], first: mode), own: (Self.down, Self.down))
-        #expect(availability.standing(of: first) == .takesNone(.mode(mode)))
+    @Test(arguments: [BackendMode.draining, .disabled]) func operatorModeTakesPrecedence(mode: BackendMode) {
+        let availability = availability(records([], first: mode), local: (Self.down, Self.down))
+        #expect(availability.usability(of: first) == .unavailable(.mode(mode)))
     }
 
-    @Test func whatThisNodeCanNotReachItAvoids() {
-        let availability = availability(records([(Self.up, Self.up), (Self.up, Self.up)]), own: (Self.down, Self.up))
+    @Test func avoidsLocallyUnreachableBackend() {
+        let availability = availability(records([(Self.up, Self.up), (Self.up, Self.up)]), local: (Self.down, Self.up))
         #expect(availability.usable == [second])
-        #expect(availability.standing(of: first) == .takesNone(.ownVerdict(Self.down)))
+        #expect(availability.usability(of: first) == .unavailable(.localVerdict(Self.down)))
     }
 
-    @Test func whatMostCanNotReachIsAskedOnlyWithAQuorum() {
+    @Test func majorityVerdictAppliesOnlyWithQuorum() {
         let records = records([(Self.up, Self.up), (Self.down, Self.up), (Self.down, Self.up)])
-        let objection = AvoidanceReason.agreedVerdict(Self.down, nodes: 2, of: 3)
-        #expect(availability(records).standing(of: first) == .takesNone(objection))
-        #expect("\(objection)" == "down for 2 of 3 nodes: connect refused")
+        let reason = AvoidanceReason.clusterVerdict(Self.down, nodes: 2, of: 3)
+        #expect(availability(records).usability(of: first) == .unavailable(reason))
+        #expect("\(reason)" == "down for 2 of 3 nodes: connect refused")
         #expect(availability(records, hasQuorum: false).usable == [first, second])
     }
 
     /// If this node reaches no backend, it tries those that other nodes reach, or else all that fail to respond.
-    @Test func theOthersAreBelievedBeforeAllIsRefused() {
+    @Test func trustsOtherNodesWhenNoBackendIsLocallyReachable() {
         let records = records([(Self.down, Self.down), (Self.up, Self.down), (Self.up, Self.down)])
-        let cut = availability(records, own: (Self.down, Self.down))
-        #expect(cut.usable == [first])
-        #expect(cut.standing(of: first) == .lastResort(.ownVerdict(Self.down)))
-        #expect(cut.standing(of: second) == .takesNone(.ownVerdict(Self.down)))
-        #expect(availability(records, own: (Self.down, Self.down), hasQuorum: false).usable == [first, second])
-        #expect(availability(records, own: (Self.down, Self.up)).usable.isEmpty == false)
+        let partitioned = availability(records, local: (Self.down, Self.down))
+        #expect(partitioned.usable == [first])
+        #expect(partitioned.usability(of: first) == .lastResort(.localVerdict(Self.down)))
+        #expect(partitioned.usability(of: second) == .unavailable(.localVerdict(Self.down)))
+        #expect(availability(records, local: (Self.down, Self.down), hasQuorum: false).usable == [first, second])
+        #expect(availability(records, local: (Self.down, Self.up)).usable.isEmpty == false)
     }
 
-    private static let refused = HealthVerdict(
+    private static let errorStatus = HealthVerdict(
         .down, reason: "\(ProbeResult.status(503, isExpected: false))")
 
-    @Test func whenAllAreDownRequestsFindOutWhetherOneIsBack() {
+    @Test func triesAllBackendsWhenAllAreDown() {
         let records = records([(Self.down, Self.down)])
-        let all = availability(records, own: (Self.down, Self.down))
-        #expect(all.usable == [first, second] && all.doubted == [first, second])
-        #expect(all.standing(of: first) == .lastResort(.ownVerdict(Self.down)))
-        #expect(availability(records, own: (Self.down, Self.up), hasQuorum: false).doubted.isEmpty)
-        #expect(availability(records, own: (Self.up, Self.up)).doubted == [first, second], "down for most nodes")
+        let all = availability(records, local: (Self.down, Self.down))
+        #expect(all.usable == [first, second] && all.lastResortBackends == [first, second])
+        #expect(all.usability(of: first) == .lastResort(.localVerdict(Self.down)))
+        #expect(availability(records, local: (Self.down, Self.up), hasQuorum: false).lastResortBackends.isEmpty)
+        #expect(
+            availability(records, local: (Self.up, Self.up)).lastResortBackends == [first, second],
+            "down for most nodes")
     }
 
-    @Test(arguments: [BackendMode.draining, .disabled]) func whomTheOperatorTookOutIsNotTried(mode: BackendMode) {
+    @Test(arguments: [BackendMode.draining, .disabled]) func drainingOrDisabledBackendIsNoLastResort(mode: BackendMode)
+    {
         let records = records([(Self.down, Self.down)], first: mode)
-        #expect(availability(records, own: (Self.down, Self.down)).usable == [second])
+        #expect(availability(records, local: (Self.down, Self.down)).usable == [second])
     }
 
-    @Test func whoAnswersChecksWithARefusalIsNotTried() {
-        let own = availability(records([(Self.down, Self.down)]), own: (Self.refused, Self.down))
-        #expect(own.usable == [second])
-        #expect(own.standing(of: first) == .takesNone(.ownVerdict(Self.refused)))
-        let seenByOthers = records([(Self.refused, Self.refused)])
-        #expect(availability(seenByOthers, own: (Self.down, Self.up)).usable.isEmpty)
-        #expect(availability(seenByOthers, own: (Self.up, Self.refused)).usable.isEmpty)
+    @Test func backendWithErrorStatusIsNoLastResort() {
+        let local = availability(records([(Self.down, Self.down)]), local: (Self.errorStatus, Self.down))
+        #expect(local.usable == [second])
+        #expect(local.usability(of: first) == .unavailable(.localVerdict(Self.errorStatus)))
+        let seenByOthers = records([(Self.errorStatus, Self.errorStatus)])
+        #expect(availability(seenByOthers, local: (Self.down, Self.up)).usable.isEmpty)
+        #expect(availability(seenByOthers, local: (Self.up, Self.errorStatus)).usable.isEmpty)
     }
 
-    @Test func changesAreToldOnce() {
+    @Test func reportsEachChangeOnce() {
         let records = records([(Self.up, Self.up), (Self.up, Self.up)])
-        let (well, cut) = (availability(records), availability(records, own: (Self.down, Self.up)))
-        #expect(well.changes(since: BackendAvailability()).isEmpty)
-        #expect(cut.changes(since: well).map(\.backend) == [first])
-        #expect(cut.changes(since: cut).isEmpty)
-        let other = availability(records, own: (HealthVerdict(.down, reason: "timed out"), Self.up))
-        #expect(other.changes(since: cut).isEmpty, "only the reason is another")
-        #expect(well.changes(since: other).map(\.standing) == [.takesRequests])
-        let all = availability(records, own: (Self.down, Self.down))
-        #expect(all.changes(since: cut).map(\.backend) == [first, second], "the first is tried again")
+        let (healthy, partitioned) = (availability(records), availability(records, local: (Self.down, Self.up)))
+        #expect(healthy.changes(since: BackendAvailability()).isEmpty)
+        #expect(partitioned.changes(since: healthy).map(\.backend) == [first])
+        #expect(partitioned.changes(since: partitioned).isEmpty)
+        let other = availability(records, local: (HealthVerdict(.down, reason: "timed out"), Self.up))
+        #expect(other.changes(since: partitioned).isEmpty, "only the reason is another")
+        #expect(healthy.changes(since: other).map(\.standing) == [.available])
+        let all = availability(records, local: (Self.down, Self.down))
+        #expect(all.changes(since: partitioned).map(\.backend) == [first, second], "the first is tried again")
         #expect(BackendAvailability().changes(since: all).isEmpty, "they are not configured any more")
     }
 }

@@ -7,11 +7,11 @@ import Testing
 
 /// Returns a backend that sends `response` to one request per connection. If it is nil, the backend accepts connections
 /// and sends nothing.
-private func makeBackend(answer: String?) throws -> TestBackend {
+private func makeBackend(response: String?) throws -> TestBackend {
     try TestBackend { wire, _ in
-        guard let answer else { return _ = try wire.rest() }
-        _ = try wire.message()
-        try wire.send(answer)
+        guard let response else { return _ = try wire.readToEnd() }
+        _ = try wire.readMessage()
+        try wire.send(response)
     }
 }
 
@@ -58,8 +58,8 @@ private func target(
         ("SSH-2.0-OpenSSH_9.2\r\n", .down, "no HTTP response"),
         ("", .down, "closed without a response"),
     ])
-    func httpBackendIsJudgedByItsStatus(answer: String, status: HealthStatus, reason: String) throws {
-        let backend = try makeBackend(answer: answer)
+    func httpVerdictFollowsStatus(response: String, status: HealthStatus, reason: String) throws {
+        let backend = try makeBackend(response: response)
         defer { backend.stop() }
         let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
@@ -70,13 +70,13 @@ private func target(
     }
 
     @Test(arguments: ProxyHeaderVersion.allCases, [HealthCheck.Probe.tcp, http])
-    func checksSayThatTheyAreTheGatewaysOwn(version: ProxyHeaderVersion, probe: HealthCheck.Probe) throws {
-        let expected = ProxyHeaderWriter.own(version)
+    func probesSendLocalProxyHeader(version: ProxyHeaderVersion, probe: HealthCheck.Probe) throws {
+        let expected = ProxyHeaderWriter.localHeader(version)
         let backend = try TestBackend { wire, backend in
-            guard try wire.bytes(count: expected.count) == expected else { return }
-            backend.go()
+            guard try wire.readBytes(count: expected.count) == expected else { return }
+            backend.release()
             if case .tcp = probe { return }
-            _ = try wire.message()
+            _ = try wire.readMessage()
             try wire.send("HTTP/1.1 204 No Content\r\n\r\n")
         }
         defer { backend.stop() }
@@ -84,33 +84,33 @@ private func target(
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         var target = target(backend.address, probe)
-        target.introduces = version
+        target.proxyProtocol = version
         prober.setTargets([target])
         #expect(observations.first { $0.isChange }?.verdict?.status == .up)
-        #expect(backend.waitForGo(), "the header came")
+        #expect(backend.waitForRelease(), "the header came")
     }
 
-    @Test func silentBackendTimesOutAndOthersAreNotHeldUp() throws {
-        let silent = try makeBackend(answer: nil)
-        let lively = try makeBackend(answer: "HTTP/1.1 204 No Content\r\n\r\n")
+    @Test func silentBackendTimesOutWithoutDelayingOthers() throws {
+        let silent = try makeBackend(response: nil)
+        let responsive = try makeBackend(response: "HTTP/1.1 204 No Content\r\n\r\n")
         defer {
             silent.stop()
-            lively.stop()
+            responsive.stop()
         }
         let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         prober.setTargets([
-            target(silent.address, Self.http, timeout: .milliseconds(40)), target(lively.address, Self.http),
+            target(silent.address, Self.http, timeout: .milliseconds(40)), target(responsive.address, Self.http),
         ])
         let slow = observations.first { $0.backend.address == silent.address && $0.isChange }
         #expect(slow?.verdict == HealthVerdict(.down, reason: "timed out after 40 ms"))
-        let quick = observations.first { $0.backend.address == lively.address && $0.isChange }
+        let quick = observations.first { $0.backend.address == responsive.address && $0.isChange }
         #expect(quick?.verdict == HealthVerdict(.up, reason: "status 204"))
     }
 
     @Test func backendThatDiesIsDownAndTCPNeedsOnlyAConnection() throws {
-        let backend = try makeBackend(answer: nil)
+        let backend = try makeBackend(response: nil)
         let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
@@ -123,8 +123,8 @@ private func target(
     }
 
     @Test func targetsAreReplacedWhileRunning() throws {
-        let first = try makeBackend(answer: nil)
-        let second = try makeBackend(answer: nil)
+        let first = try makeBackend(response: nil)
+        let second = try makeBackend(response: nil)
         defer {
             first.stop()
             second.stop()
@@ -143,9 +143,9 @@ private func target(
     @Test func fullAcceptQueueTimesOut() throws {
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: 0)
         let address = Socket.localAddress(of: listener.raw)!
-        var waiting: [Int32] = []
-        defer { for descriptor in waiting { close(descriptor) } }
-        for _ in 0..<4 { waiting.append(try Socket.startConnecting(to: address).take()) }
+        var queued: [Int32] = []
+        defer { for descriptor in queued { close(descriptor) } }
+        for _ in 0..<4 { queued.append(try Socket.startConnecting(to: address).take()) }
         let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }

@@ -18,19 +18,19 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
 }
 
 @Suite struct ProbeScheduleTests {
-    private let begin = Instant(nanoseconds: 1_000_000_000_000)
+    private let epoch = Instant(nanoseconds: 1_000_000_000_000)
 
     @Test func firstProbesAreSpread() {
         var schedule = ProbeSchedule(seed: 1)
-        _ = schedule.replaceTargets((1...100).map { target($0) }, at: begin)
-        let early = started(schedule.turn(at: begin + .milliseconds(500))).count
+        _ = schedule.replaceTargets((1...100).map { target($0) }, at: epoch)
+        let early = started(schedule.turn(at: epoch + .milliseconds(500))).count
         #expect(30...70 ~= early)
-        #expect(early + started(schedule.turn(at: begin + .seconds(1))).count == 100)
+        #expect(early + started(schedule.turn(at: epoch + .seconds(1))).count == 100)
     }
 
     @Test func probesStartEachInterval() {
         var schedule = ProbeSchedule(seed: 1)
-        _ = schedule.replaceTargets([target(1)], at: begin)
+        _ = schedule.replaceTargets([target(1)], at: epoch)
         let first = schedule.nextDeadline
         for round in 0..<5 {
             let due = first + .seconds(1) * UInt64(round)
@@ -42,19 +42,19 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
         }
     }
 
-    @Test func lateProbesAreNotCaughtUpWith() {
+    @Test func skipsMissedProbes() {
         var schedule = ProbeSchedule(seed: 1)
-        _ = schedule.replaceTargets([target(1)], at: begin)
-        let late = begin + .seconds(60)
+        _ = schedule.replaceTargets([target(1)], at: epoch)
+        let late = epoch + .seconds(60)
         let probes = started(schedule.turn(at: late))
         _ = schedule.finish(probes[0].id, .connected, at: late)
         #expect(schedule.nextDeadline == late + .seconds(1))
     }
 
-    @Test func silentProbeIsGivenUpAndCountsAsFailure() {
+    @Test func timedOutProbeIsAbandonedAndCountsAsFailure() {
         var schedule = ProbeSchedule(seed: 1)
-        _ = schedule.replaceTargets([target(1)], at: begin)
-        let start = begin + .seconds(1)
+        _ = schedule.replaceTargets([target(1)], at: epoch)
+        let start = epoch + .seconds(1)
         let id = started(schedule.turn(at: start))[0].id
         #expect(schedule.nextDeadline == start + .milliseconds(500))
         let verdict = HealthVerdict(.down, reason: "timed out after 500 ms")
@@ -66,51 +66,51 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
 
     @Test func unchangedTargetsKeepTheirVerdictAndOthersDoNot() {
         var schedule = ProbeSchedule(seed: 1)
-        _ = schedule.replaceTargets([target(1), target(2), target(3)], at: begin)
-        for probe in started(schedule.turn(at: begin + .seconds(1))) {
-            _ = schedule.finish(probe.id, .connected, at: begin + .seconds(1))
+        _ = schedule.replaceTargets([target(1), target(2), target(3)], at: epoch)
+        for probe in started(schedule.turn(at: epoch + .seconds(1))) {
+            _ = schedule.finish(probe.id, .connected, at: epoch + .seconds(1))
         }
         let changed = target(2, HealthCheck(interval: .seconds(5)))
-        #expect(schedule.replaceTargets([target(1), changed], at: begin + .seconds(1)).isEmpty)
+        #expect(schedule.replaceTargets([target(1), changed], at: epoch + .seconds(1)).isEmpty)
         #expect(schedule.verdict(on: target(1).backend)?.status == .up)
         #expect(schedule.verdict(on: target(2).backend) == nil)
         #expect(schedule.verdict(on: target(3).backend) == nil)
     }
 
-    @Test func probesOfRemovedTargetsAreGivenUp() {
+    @Test func abandonsProbesOfRemovedTargets() {
         var schedule = ProbeSchedule(seed: 1)
-        _ = schedule.replaceTargets([target(1), target(2)], at: begin)
-        let probes = started(schedule.turn(at: begin + .seconds(1)))
+        _ = schedule.replaceTargets([target(1), target(2)], at: epoch)
+        let probes = started(schedule.turn(at: epoch + .seconds(1)))
         let removed = probes.first { $0.target == target(2) }!
-        #expect(schedule.replaceTargets([target(1)], at: begin + .seconds(1)) == [.abandon(removed.id)])
-        #expect(schedule.finish(removed.id, .connected, at: begin + .seconds(1)).isEmpty)
+        #expect(schedule.replaceTargets([target(1)], at: epoch + .seconds(1)) == [.abandon(removed.id)])
+        #expect(schedule.finish(removed.id, .connected, at: epoch + .seconds(1)).isEmpty)
     }
 
-    @Test func upstreamsShareTheProbesOfAnAddressThatTheyCheckAlike() {
+    @Test func upstreamsShareProbesWithSameAddressAndCheck() {
         var schedule = ProbeSchedule(seed: 1)
         let other = target(1, HealthCheck(interval: .seconds(5)), of: "c")
-        _ = schedule.replaceTargets([target(1), target(1, of: "b"), other], at: begin)
-        let first = started(schedule.turn(at: begin + .seconds(1)))
+        _ = schedule.replaceTargets([target(1), target(1, of: "b"), other], at: epoch)
+        let first = started(schedule.turn(at: epoch + .seconds(1)))
         #expect(first.count == 2)
         let shared = first.first { $0.target.check == target(1).check }!.id
-        let observations = schedule.finish(shared, .connected, at: begin + .seconds(1))
+        let observations = schedule.finish(shared, .connected, at: epoch + .seconds(1))
         #expect(observations.map(\.backend.upstream) == ["a", "b"])
         #expect(observations.allSatisfy { $0.isChange && $0.verdict?.status == .up })
         // A newly added upstream gets the verdict with the next result, and the existing ones keep theirs.
-        _ = schedule.replaceTargets([target(1, of: "d"), target(1, of: "b")], at: begin + .seconds(1))
-        let second = started(schedule.turn(at: begin + .seconds(2)))
+        _ = schedule.replaceTargets([target(1, of: "d"), target(1, of: "b")], at: epoch + .seconds(1))
+        let second = started(schedule.turn(at: epoch + .seconds(2)))
         #expect(second.count == 1)
-        let later = schedule.finish(second[0].id, .failed(ECONNREFUSED), at: begin + .seconds(2))
+        let later = schedule.finish(second[0].id, .failed(ECONNREFUSED), at: epoch + .seconds(2))
         #expect(later.map(\.backend.upstream) == ["d", "b"])
         #expect(later.map(\.isChange) == [true, false])
         #expect(later.allSatisfy { $0.verdict?.status == .up })
     }
 
-    @Test func onlySoManyRunAtATime() {
+    @Test func limitsConcurrentProbes() {
         var schedule = ProbeSchedule(seed: 1)
         let count = ProbeSchedule.maximumRunning + 10
-        _ = schedule.replaceTargets((1...count).map { target($0) }, at: begin)
-        let now = begin + .seconds(1)
+        _ = schedule.replaceTargets((1...count).map { target($0) }, at: epoch)
+        let now = epoch + .seconds(1)
         let probes = started(schedule.turn(at: now))
         #expect(probes.count == ProbeSchedule.maximumRunning)
         #expect(schedule.nextDeadline == now + .milliseconds(500))
@@ -125,7 +125,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
         let targets = (1...20).map {
             target($0, HealthCheck(interval: .milliseconds(UInt64(50 * $0)), timeout: .milliseconds(40)))
         }
-        var now = begin
+        var now = epoch
         _ = schedule.replaceTargets(targets, at: now)
         var running: [ProbeID: BackendKey] = [:]
         var lastStart = Dictionary(uniqueKeysWithValues: targets.map { ($0.backend, now) })

@@ -30,9 +30,9 @@ import Waiting
     }
 
     @Test(arguments: [HealthCheck.Probe.tcp, .http(HealthCheck.HTTPProbe())])
-    func impostorsAreDownAndOthersUp(probe: HealthCheck.Probe) throws {
+    func onlyVerifiedBackendsAreUp(probe: HealthCheck.Probe) throws {
         let secrets = try TestPKI([Self.name])
-        let good = try TestBackend(named: "good", secured: try secrets.server())
+        let good = try TestBackend(named: "good", tls: try secrets.server())
         let impostors = try BadTLSBackend.allCases.map { ($0, try $0.backend(secrets, for: Self.name)) }
         let settings = TLSClientSettings(authority: secrets.authorityFile, serverName: Self.name)
         var configuration = upstream([good] + impostors.map(\.1), settings)
@@ -48,7 +48,7 @@ import Waiting
         for (impostor, backend) in impostors {
             let verdict = verdicts[backend.address]
             #expect(verdict?.status == .down, "\(impostor): \(verdicts)")
-            let reason = impostor == .silent ? "timed out after 300 ms" : impostor.reason
+            let reason = impostor == .silent ? "timed out after 300 ms" : impostor.expectedReason
             #expect(verdict?.reason.contains(reason) == true, "\(impostor): \(verdicts)")
         }
         // A check without a configured host sends the TLS server name as Host.
@@ -56,13 +56,13 @@ import Waiting
         #expect(good.requests.isEmpty == (probe == .tcp))
     }
 
-    @Test func aBackendIsAskedForByTheNameThatLedToIt() throws {
+    @Test func probeUsesBackendDNSNameAsServerName() throws {
         let secrets = try TestPKI([Self.name])
-        let backend = try TestBackend(named: "good", secured: try secrets.server())
+        let backend = try TestBackend(named: "good", tls: try secrets.server())
         let settings = TLSClientSettings(authority: secrets.authorityFile)
         let client = try TLSClientContext(settings)
         let named = [Self.name, "other.test"].map { name in
-            (settings.naming(name), BackendSecurity.tls(TLSClientContext(client, naming: name)))
+            (settings.withDefaultServerName(name), BackendSecurity.tls(TLSClientContext(client, serverName: name)))
         }
         let securities = BackendSecurityTable(Dictionary(uniqueKeysWithValues: named))
         var configuration = upstream([backend], settings)

@@ -3,9 +3,9 @@ import Posix
 import Raft
 import Testing
 
-private let stamp = WallTime(millisecondsSince1970: 1_000)
-private let here = NodeID(1)
-private let there = NodeID(2)
+private let timestamp = WallTime(millisecondsSince1970: 1_000)
+private let localNode = NodeID(1)
+private let otherNode = NodeID(2)
 
 private func key(_ number: Int) -> BackendKey {
     BackendKey(upstream: "app", address: SocketAddress("10.0.0.\(number):80")!)
@@ -19,48 +19,50 @@ private func key(_ number: Int) -> BackendKey {
             .applyConfiguration(
                 ConfigurationChange(
                     source: "{}", backends: [key(1), key(2)], virtualAddresses: [], expectedRevision: nil,
-                    author: "eva", at: stamp)))
+                    author: "eva", at: timestamp)))
     }
 
     private mutating func report(_ node: NodeID, _ number: Int, _ status: HealthStatus) {
         let change = HealthReportChange.Change(key(number), HealthVerdict(status, reason: ""))
-        _ = state.apply(.reportHealth(HealthReportChange(node: node, changes: [change], at: stamp)))
+        _ = state.apply(.reportHealth(HealthReportChange(node: node, changes: [change], at: timestamp)))
     }
 
-    private var lost: [String] { UpstreamReachability(state.backends).lost(by: here) }
+    private var lost: [String] { UpstreamReachability(state.backends).unreachableUpstreams(from: localNode) }
 
-    @Test mutating func oneBackendThatIsReachedIsEnough() {
-        report(there, 1, .up)
-        report(here, 1, .down)
-        report(here, 2, .up)
+    @Test mutating func oneReachableBackendIsEnough() {
+        report(otherNode, 1, .up)
+        report(localNode, 1, .down)
+        report(localNode, 2, .up)
         #expect(lost == [])
-        report(here, 2, .down)
+        report(localNode, 2, .down)
         #expect(lost == ["app"])
-        #expect(UpstreamReachability(state.backends).lost(by: there) == [])
+        #expect(UpstreamReachability(state.backends).unreachableUpstreams(from: otherNode) == [])
     }
 
-    @Test mutating func whoHasYetToCheckHasLostNothing() {
-        #expect(!UpstreamReachability(state.backends).isUnknown(to: here))
-        report(there, 1, .up)
-        #expect(lost == [] && UpstreamReachability(state.backends).isUnknown(to: here))
-        report(here, 2, .down)
-        #expect(lost == ["app"] && !UpstreamReachability(state.backends).isUnknown(to: here))
+    @Test mutating func nodeWithoutReportsHasLostNoUpstream() {
+        #expect(!UpstreamReachability(state.backends).hasPendingChecks(on: localNode))
+        report(otherNode, 1, .up)
+        #expect(lost == [] && UpstreamReachability(state.backends).hasPendingChecks(on: localNode))
+        report(localNode, 2, .down)
+        #expect(lost == ["app"] && !UpstreamReachability(state.backends).hasPendingChecks(on: localNode))
     }
 
-    @Test mutating func whatNobodyReachesIsNobodysFault() {
+    @Test mutating func upstreamDownForAllNodesIsNotLost() {
         #expect(lost == [])
-        report(here, 1, .down)
-        report(there, 1, .down)
+        report(localNode, 1, .down)
+        report(otherNode, 1, .down)
         #expect(lost == [])
     }
 
-    @Test mutating func aBackendThatIsSwitchedOffDoesNotCount() {
-        report(there, 1, .up)
-        report(here, 1, .down)
-        report(here, 2, .up)
-        _ = state.apply(.setBackendMode(BackendModeChange(backend: key(2), mode: .disabled, author: "eva", at: stamp)))
+    @Test mutating func ignoresDisabledBackends() {
+        report(otherNode, 1, .up)
+        report(localNode, 1, .down)
+        report(localNode, 2, .up)
+        _ = state.apply(
+            .setBackendMode(BackendModeChange(backend: key(2), mode: .disabled, author: "eva", at: timestamp)))
         #expect(lost == ["app"])
-        _ = state.apply(.setBackendMode(BackendModeChange(backend: key(1), mode: .disabled, author: "eva", at: stamp)))
+        _ = state.apply(
+            .setBackendMode(BackendModeChange(backend: key(1), mode: .disabled, author: "eva", at: timestamp)))
         #expect(lost == [])
     }
 }

@@ -4,7 +4,9 @@ import Raft
 import Testing
 
 @Suite struct EventStreamFeedTests {
-    private static func topics(_ messages: [EventStreamFeed.Message]) -> [EventStreamSubscription.Topic] { messages.map(\.topic) }
+    private static func topics(_ messages: [EventStreamFeed.Message]) -> [EventStreamSubscription.Topic] {
+        messages.map(\.topic)
+    }
 
     private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 
@@ -23,18 +25,18 @@ import Testing
             .leaderElected(LeaderRecord(node: NodeID(2), term: Term(9), at: WallTime(millisecondsSince1970: 0))))
     }
 
-    @Test func onlyWhatIsNewIsTold() {
+    @Test func publishesOnlyChanges() {
         var feed = EventStreamFeed()
         #expect(Self.topics(feed.messages(on: Self.view())) == [.status, .sample])
         #expect(feed.messages(on: Self.view()).isEmpty)
         #expect(Self.topics(feed.messages(on: Self.view(at: 1000))) == [.status, .sample])
-        var counting = Self.view(at: 1000)
-        counting.status.nodes[0].commitIndex = 999
-        counting.status.upstreams[0].backends[0].activeRequests = 7
-        #expect(feed.messages(on: counting).isEmpty, "figures wait for the next sample")
+        var withNewCounters = Self.view(at: 1000)
+        withNewCounters.status.nodes[0].commitIndex = 999
+        withNewCounters.status.upstreams[0].backends[0].activeRequests = 7
+        #expect(feed.messages(on: withNewCounters).isEmpty, "figures wait for the next sample")
     }
 
-    @Test func aChangeIsToldWithoutASample() {
+    @Test func publishesStatusChangeWithoutSample() {
         var feed = EventStreamFeed()
         _ = feed.messages(on: Self.view())
         var changed = Self.view()
@@ -42,7 +44,7 @@ import Testing
         #expect(Self.topics(feed.messages(on: changed)) == [.status])
     }
 
-    @Test func eventsAreToldOnceWithTheirNumber() throws {
+    @Test func publishesEachEventOnceWithItsID() throws {
         var feed = EventStreamFeed()
         _ = feed.messages(on: Self.view())
         let messages = feed.messages(on: Self.view(Self.elect))
@@ -55,24 +57,25 @@ import Testing
         #expect(feed.messages(on: Self.view(Self.elect)).allSatisfy { $0.topic != .event })
     }
 
-    @Test func aNewWatcherGetsAllItAskedFor() {
+    @Test func newSubscriberGetsAllSubscribedTopics() {
         let view = Self.view(Self.elect)
-        let all = Self.text(EventStreamFeed.greeting(EventStreamSubscription(), view))
+        let all = Self.text(EventStreamFeed.initialMessages(EventStreamSubscription(), view))
         #expect(all.hasPrefix("retry: "))
         for topic in EventStreamSubscription.Topic.allCases { #expect(all.contains("\nevent: \(topic.rawValue)\n")) }
         let count = all.components(separatedBy: "event: event\n").count - 1
         #expect(count == view.journal.entries.count)
         let later = EventStreamSubscription(topics: [.event], after: view.journal.nextSequence - 2)
-        let few = Self.text(EventStreamFeed.greeting(later, view))
+        let few = Self.text(EventStreamFeed.initialMessages(later, view))
         #expect(few.components(separatedBy: "event: ").count == 2, "one event and nothing else: \(few)")
     }
 
     /// An unescaped line break in the data would end the server-sent event.
-    @Test func aMessageIsOneLineWhateverItSays() throws {
+    @Test func escapesLineBreaksInMessages() throws {
         var view = Self.view()
         view.status.cluster = "a\nb\r\n\nevent: event\ndata: {}"
-        for message in Self.text(EventStreamFeed.greeting(EventStreamSubscription(), view)).components(separatedBy: "\n\n").dropLast()
-        {
+        for message in Self.text(EventStreamFeed.initialMessages(EventStreamSubscription(), view)).components(
+            separatedBy: "\n\n"
+        ).dropLast() {
             let lines = message.split(separator: "\n", omittingEmptySubsequences: false)
             #expect(
                 lines.allSatisfy {

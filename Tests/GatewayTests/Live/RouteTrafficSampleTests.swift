@@ -4,12 +4,12 @@ import Raft
 import Testing
 
 @Suite struct RouteTrafficSampleTests {
-    private static func measures(_ requests: UInt64, errors: UInt64 = 0) -> RouteStats {
-        var measures = RouteStats()
-        measures.responses = [0, requests - errors, 0, 0, errors]
-        measures.durations[1] = requests
-        measures.duration = .milliseconds(3 * requests)
-        return measures
+    private static func routeStats(_ requests: UInt64, errors: UInt64 = 0) -> RouteStats {
+        var routeStats = RouteStats()
+        routeStats.responses = [0, requests - errors, 0, 0, errors]
+        routeStats.durationBuckets[1] = requests
+        routeStats.totalDuration = .milliseconds(3 * requests)
+        return routeStats
     }
 
     private static func statistics(requests: UInt64, active: Int = 0) -> ProxyStatistics {
@@ -19,13 +19,13 @@ import Testing
         return statistics
     }
 
-    @Test func theBusiestRoutesComeFirstAndTheIdleNotAtAll() {
+    @Test func sortsByTrafficAndOmitsIdleRoutes() {
         var sampler = RouteTrafficSampler()
-        let before = [("a", Self.measures(5)), ("b", Self.measures(7)), ("idle", Self.measures(9))]
+        let before = [("a", Self.routeStats(5)), ("b", Self.routeStats(7)), ("idle", Self.routeStats(9))]
         let first = sampler.sample(Self.statistics(requests: 21), { before }, at: .zero + .seconds(1))
         #expect(first == RouteTrafficSample())
         // Route "b" was removed and added again, so its counters restarted.
-        let after = [("a", Self.measures(25, errors: 2)), ("b", Self.measures(6)), ("idle", Self.measures(9))]
+        let after = [("a", Self.routeStats(25, errors: 2)), ("b", Self.routeStats(6)), ("idle", Self.routeStats(9))]
         let traffic = sampler.sample(Self.statistics(requests: 50), { after }, at: .zero + .seconds(3))
         #expect(
             traffic
@@ -37,7 +37,7 @@ import Testing
                     ]))
     }
 
-    @Test func countersAreReadOnlyWhereThereWasTraffic() {
+    @Test func readsCountersOnlyAfterTraffic() {
         var sampler = RouteTrafficSampler()
         var reads = 0
         func sample(_ requests: UInt64, active: Int, at second: UInt64) -> RouteTrafficSample? {
@@ -45,7 +45,7 @@ import Testing
                 Self.statistics(requests: requests, active: active),
                 {
                     reads += 1
-                    return [("a", Self.measures(requests))]
+                    return [("a", Self.routeStats(requests))]
                 }, at: .zero + .seconds(second))
         }
         _ = sample(4, active: 1, at: 1)
@@ -57,18 +57,18 @@ import Testing
         #expect(sample(5, active: 0, at: 4)?.routes.map(\.requests) == [1])
     }
 
-    @Test func manyRoutesAreLookedAtLessOften() {
+    @Test func samplesLessOftenWithManyRoutes() {
         var sampler = RouteTrafficSampler()
-        let routes = (0..<5000).map { ("\($0)", Self.measures(1)) }
+        let routes = (0..<5000).map { ("\($0)", Self.routeStats(1)) }
         let samples = [0, 4, 5].map { second in
             sampler.sample(Self.statistics(requests: second), { routes }, at: .zero + .seconds(second))
         }
         #expect(samples.map { $0 != nil } == [true, false, true])
     }
 
-    @Test func theDocumentAddsTheNodesUp() throws {
+    @Test func documentAggregatesAllNodes() throws {
         var sources = Sample.sources()
-        sources.ownSupplement.routes = RouteTrafficSample(
+        sources.localExtension.routes = RouteTrafficSample(
             span: .seconds(2), routes: [.init(label: "a", requests: 20, errors: 4, duration: .milliseconds(40))])
         var other = ReportExtension(pid: 101)
         other.routes = RouteTrafficSample(
@@ -77,7 +77,7 @@ import Testing
                 .init(label: "a", requests: 30, errors: 0, duration: .milliseconds(180)),
             ])
         #expect(try ReportExtension(decoding: other.encoded()) == other)
-        sources.sightings[NodeID(1)]?.supplement = other
+        sources.lastReports[NodeID(1)]?.reportExtension = other
         let routes = try #require(sources.liveDocument(at: .now()).routes)
         #expect(routes.map(\.name) == ["b", "a"])
         #expect(routes.map(\.requestsPerSecond) == [50, 40])

@@ -5,11 +5,11 @@ import Testing
 
 @Suite struct TrafficSampleTests {
     private static func counts(_ requests: UInt64, errors: UInt64, milliseconds: [UInt64] = []) -> UpstreamStats {
-        var measures = UpstreamStats()
-        measures.responses[1] = requests - errors
-        measures.responses[4] = errors
-        for duration in milliseconds { measures.durations.record(.milliseconds(duration)) }
-        return measures
+        var stats = UpstreamStats()
+        stats.responses[1] = requests - errors
+        stats.responses[4] = errors
+        for duration in milliseconds { stats.durations.record(.milliseconds(duration)) }
+        return stats
     }
 
     private static func statistics(requests: UInt64, active: Int = 0) -> ProxyStatistics {
@@ -19,7 +19,7 @@ import Testing
         return statistics
     }
 
-    @Test func samplesAreWhatCameSinceTheOneBefore() throws {
+    @Test func sampleIsDeltaSincePreviousSample() throws {
         var sampler = TrafficSampler()
         let start = Instant.zero + .seconds(10)
         let first = sampler.sample(
@@ -39,7 +39,7 @@ import Testing
     }
 
     /// The counters of a re-added upstream restart at zero, which must not look like a huge delta.
-    @Test func anUpstreamThatCameBackCountsFromItsNewBeginning() throws {
+    @Test func readdedUpstreamCountsFromZero() throws {
         var sampler = TrafficSampler()
         _ = sampler.sample(Self.statistics(requests: 1), [("app", Self.counts(50, errors: 5))], at: .zero)
         let second = sampler.sample(
@@ -59,13 +59,13 @@ import Testing
             ])
     }
 
-    @Test func aReportBringsItsSampleUnchanged() throws {
+    @Test func sampleSurvivesReportEncoding() throws {
         var report = Sample.report(.leader, pid: 1, applied: 1)
         report.sample = Self.sample(requests: 10, milliseconds: 3)
         #expect(try NodeReport(decoding: report.encoded()) == report)
     }
 
-    @Test func aSampleWithoutASpanIsRefused() throws {
+    @Test func rejectsSampleWithZeroSpan() throws {
         var report = Sample.report(.leader, pid: 1, applied: 1)
         report.sample = Self.sample(requests: 10, milliseconds: 3)
         report.sample?.span = .zero
@@ -74,12 +74,12 @@ import Testing
     }
 
     /// Rates are summed. Latency percentiles are computed over all requests, not averaged over nodes.
-    @Test func theDocumentAddsTheNodesUp() throws {
+    @Test func documentAggregatesAllNodes() throws {
         var sources = Sample.sources()
-        sources.ownSample = Self.sample(requests: 90, milliseconds: 1)
+        sources.localSample = Self.sample(requests: 90, milliseconds: 1)
         var report = Sample.report(.leader, pid: 1, applied: 17)
         report.sample = Self.sample(requests: 10, milliseconds: 100)
-        sources.sightings[NodeID(1)] = .init(report: report, at: sources.now)
+        sources.lastReports[NodeID(1)] = .init(report: report, at: sources.now)
         let document = sources.liveDocument(at: WallTime(millisecondsSince1970: 0))
         #expect(document.total.requestsPerSecond == 52)
         #expect(document.total.errorsPerSecond == 4)
@@ -92,17 +92,17 @@ import Testing
     }
 
     /// Only some reports carry a sample. A report without one keeps the previous sample until that expires.
-    @Test func aSampleIsKeptUntilItIsOld() {
+    @Test func keepsSampleUntilItExpires() {
         var sources = Sample.sources()
         var report = Sample.report(.leader, pid: 1, applied: 17)
         report.sample = Self.sample(requests: 10, milliseconds: 100)
         let sampled = StatusSources.LastReport(report: report, at: sources.now)
         report.sample = nil
         sources.now = sources.now + .seconds(2)
-        sources.sightings[NodeID(1)] = .init(report: report, at: sources.now, after: sampled)
+        sources.lastReports[NodeID(1)] = .init(report: report, at: sources.now, after: sampled)
         #expect(sources.liveDocument(at: .now()).nodes[0].known)
         sources.now = sources.now + .seconds(2)
-        sources.sightings[NodeID(1)] = .init(report: report, at: sources.now, after: sources.sightings[NodeID(1)])
+        sources.lastReports[NodeID(1)] = .init(report: report, at: sources.now, after: sources.lastReports[NodeID(1)])
         #expect(!sources.liveDocument(at: .now()).nodes[0].known)
     }
 }

@@ -27,28 +27,28 @@ import Testing
     func hasTheSample(_ line: String) { #expect(lines.contains(line)) }
 
     /// Each metric family is declared once, and all of its samples directly follow the declaration.
-    @Test func familiesAreWhole() {
-        var announced: [String] = []
+    @Test func familiesAreContiguous() {
+        var declared: [String] = []
         for line in lines where !line.hasPrefix("# HELP") {
             if line.hasPrefix("# TYPE") {
-                announced.append(String(line.split(separator: " ")[2]))
+                declared.append(String(line.split(separator: " ")[2]))
             } else {
                 let name = line.prefix { $0 != "{" && $0 != " " }
-                let family = announced.last ?? ""
+                let family = declared.last ?? ""
                 #expect(["", "_bucket", "_sum", "_count"].contains { name == family + $0 }, "\(line)")
             }
         }
-        #expect(Set(announced).count == announced.count)
+        #expect(Set(declared).count == declared.count)
     }
 
-    @Test func countersAreNamedAsSuch() {
+    @Test func onlyCountersEndInTotal() {
         for line in lines where line.hasPrefix("# TYPE") {
             let words = line.split(separator: " ")
             #expect(words[2].hasSuffix("_total") == (words[3] == "counter"), "\(line)")
         }
     }
 
-    @Test func valuesOfLabelsAndNumbersAreWrittenAsPrometheusReadsThem() {
+    @Test func formatsLabelsAndNumbersForPrometheus() {
         var page = PrometheusTextWriter()
         page.family("a", .gauge, "b\nc", [.init(.infinity, ("l", "x\\y\n\"z")), .init(0.25), .init(1e15)])
         page.family("empty", .gauge, "nothing", [])

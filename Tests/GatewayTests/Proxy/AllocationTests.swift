@@ -16,7 +16,7 @@ import Testing
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: [AccessLogFormat?.none, .json], EngineHarness.engines)
-    func keptConnectionsServeRequestsWithoutAllocating(format: AccessLogFormat?, engine: EngineKind) throws {
+    func keepAliveRequestsDoNotAllocate(format: AccessLogFormat?, engine: EngineKind) throws {
         let backend = try TestBackend(named: "one")
         let log = try TestLog(format ?? .combined)
         var options = log.options
@@ -30,7 +30,7 @@ import Testing
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: EngineHarness.engines)
-    func neitherDoRoutesWithSteps(engine: EngineKind) throws {
+    func routesWithPoliciesDoNotAllocate(engine: EngineKind) throws {
         let backend = try TestBackend(named: "one")
         var options = ProxyOptions(limits: TestGateway.limits)
         options.threadName = "counted"
@@ -44,7 +44,7 @@ import Testing
             requestHeaders: HeaderEdits(set: [.line("X-From", "{host}{path}{query}")], remove: ["X-Debug"]),
             responseHeaders: HeaderEdits(set: [.line("X-Id", "{requestId}")]), securityHeaders: true,
             allow: [try #require(IPNetwork(IPAddress(v4: 0x7f00_0000), prefixLength: 8))], cors: CORSPolicy(),
-            errors: [ErrorPage(statuses: 500...599, body: Template("no"), ofBackends: true)])
+            errors: [ErrorPage(statuses: 500...599, body: Template("no"), replacesBackendErrors: true)])
         try expectNoAllocation(TestGateway(configuration, options: options))
         #expect(backend.requests.last?.startLine == "GET /inner/ HTTP/1.1")
     }
@@ -52,7 +52,7 @@ import Testing
     /// The capital letter in the protected path forces the router to check a second interpretation of every request
     /// path.
     @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
-    func neitherDoOtherReadings() throws {
+    func alternativePathInterpretationsDoNotAllocate() throws {
         let backend = try TestBackend(named: "one")
         var options = ProxyOptions(limits: TestGateway.limits)
         options.threadName = "counted"
@@ -73,38 +73,38 @@ import Testing
     }
 
     @Test(.enabled(if: allocation_counter_works() != 0, "needs an unsanitised build"), arguments: EngineHarness.engines)
-    func buffersOfAPeakGoBackWhenNobodyNeededThemSince(_ engine: EngineKind) throws {
-        let bench = try EngineHarness.make(engine)
+    func trimFreesBuffersUnusedSinceTheLastTrim(_ engine: EngineKind) throws {
+        let harness = try EngineHarness.make(engine)
         let slots = (0..<4).map { ConnectionSlot($0) }
-        let far = try slots.map { try bench.adoptPair(as: $0) }
+        let peer = try slots.map { try harness.adoptPair(as: $0) }
         func allocations(unreading text: String) -> UInt64 {
             allocation_counter_watch_self()
-            for slot in slots { bench.unread(text, slot) }
+            for slot in slots { harness.unread(text, slot) }
             defer { allocation_counter_watch(0) }
             return allocation_counter_value()
         }
         /// Makes all slots hold a buffer at once and returns the number of allocations that the engine made, excluding
         /// those of the test itself.
-        func peak() throws -> UInt64 {
-            for (slot, far) in zip(slots, far) {
-                far.write("held")
-                bench.receive(slot, limit: ScratchBuffer.headCapacity)
-                #expect(try bench.await() == .received(slot, "held"))
+        func allocationsAtPeak() throws -> UInt64 {
+            for (slot, peer) in zip(slots, peer) {
+                peer.write("held")
+                harness.receive(slot, limit: ScratchBuffer.headCapacity)
+                #expect(try harness.waitForEvent() == .received(slot, "held"))
             }
-            let own = allocations(unreading: "")
-            let count = allocations(unreading: "held") - own
+            let baseline = allocations(unreading: "")
+            let count = allocations(unreading: "held") - baseline
             for slot in slots {
-                bench.receive(slot, limit: ScratchBuffer.headCapacity)
-                #expect(try bench.await() == .received(slot, "held"))
+                harness.receive(slot, limit: ScratchBuffer.headCapacity)
+                #expect(try harness.waitForEvent() == .received(slot, "held"))
             }
             return count
         }
-        #expect(try peak() == 4)
-        bench.tidy()
-        #expect(try peak() == 0)
-        bench.tidy()
-        bench.tidy()
-        #expect(try peak() == 4)
+        #expect(try allocationsAtPeak() == 4)
+        harness.trim()
+        #expect(try allocationsAtPeak() == 0)
+        harness.trim()
+        harness.trim()
+        #expect(try allocationsAtPeak() == 4)
     }
 
     private static func thread(named name: String) -> Int32? {

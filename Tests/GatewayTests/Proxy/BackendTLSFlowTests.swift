@@ -19,9 +19,9 @@ import Testing
         }
 
         /// Trusts the CA of `pki` and expects the test's server name.
-        init(_ secrets: TestPKI, _ change: (inout TLSClientSettings) -> Void = { _ in }) throws {
+        init(_ pki: TestPKI, _ change: (inout TLSClientSettings) -> Void = { _ in }) throws {
             var settings = TLSClientSettings(
-                authority: secrets.authorityFile, serverName: BackendTLSFlowTests.name)
+                authority: pki.authorityFile, serverName: BackendTLSFlowTests.name)
             change(&settings)
             try self.init(settings)
         }
@@ -44,29 +44,29 @@ import Testing
         }
     }
 
-    private static func echo(_ secrets: TestPKI) throws -> TestBackend {
+    private static func echoBackend(_ pki: TestPKI) throws -> TestBackend {
         try TestBackend(
-            secured: try secrets.server(),
-            answering: { request in
+            tls: try pki.server(),
+            responding: { request in
                 "HTTP/1.1 200 OK\r\nContent-Length: \(request.body.count)\r\n\r\n\(request.text)"
             })
     }
 
     @Test(arguments: EngineHarness.engines)
-    func bodiesOfAllSizesPassBothWays(engine: EngineKind) throws {
-        let secrets = try TestPKI([Self.name])
-        let backend = try Self.echo(secrets)
-        let gateway = try TLSSetup(secrets).gateway([backend.address], engine)
+    func forwardsBodiesOfAllSizesInBothDirections(engine: EngineKind) throws {
+        let pki = try TestPKI([Self.name])
+        let backend = try Self.echoBackend(pki)
+        let gateway = try TLSSetup(pki).gateway([backend.address], engine)
         let client = try gateway.connect()
         for size in [0, 1, 16_384, 70_000, 300_000, 1_500_000] {
             let body = String(repeating: "x", count: size)
             try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: \(size)\r\n\r\n\(body)")
-            let answer = try client.message()
-            #expect(answer.status == 200 && answer.body.count == size, "\(size)")
+            let response = try client.readMessage()
+            #expect(response.status == 200 && response.body.count == size, "\(size)")
             try client.send(
                 "POST / HTTP/1.1\r\nHost: test\r\nTransfer-Encoding: chunked\r\n\r\n"
                     + (size == 0 ? "" : "\(String(size, radix: 16))\r\n\(body)\r\n") + "0\r\n\r\n")
-            #expect(try client.message().body.count == size, "\(size) in a chunk")
+            #expect(try client.readMessage().body.count == size, "\(size) in a chunk")
         }
         // A single TLS connection served all requests.
         #expect(backend.connectionCount == 1)
@@ -78,14 +78,14 @@ import Testing
     /// The backend closes each connection, so every request needs a new one.
     @Test(arguments: EngineHarness.engines)
     func secondConnectionResumesTheSession(engine: EngineKind) throws {
-        let secrets = try TestPKI([Self.name])
-        let backend = try TestBackend(secured: try secrets.server()) { wire, backend in
-            backend.record(try wire.message())
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
-            wire.finish()
-            _ = try wire.rest()
+        let pki = try TestPKI([Self.name])
+        let backend = try TestBackend(tls: try pki.server()) { socket, backend in
+            backend.record(try socket.readMessage())
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
+            socket.shutdownWrite()
+            _ = try socket.readToEnd()
         }
-        let gateway = try TLSSetup(secrets).gateway([backend.address], engine)
+        let gateway = try TLSSetup(pki).gateway([backend.address], engine)
         let client = try gateway.connect()
         for _ in 0..<4 { #expect(try client.get().text == "ok") }
         #expect(backend.connectionCount == 4)
@@ -93,76 +93,76 @@ import Testing
         #expect(gateway.pool.statistics.backendHandshakes == 1)
         #expect(gateway.pool.statistics.resumedBackendHandshakes == 3)
         // Reloading the certificate files discards idle connections and cached sessions.
-        let plan = try TLSSetup(secrets)
-        gateway.publish(plan.configuration([backend.address]), securities: plan.securities)
+        let setup = try TLSSetup(pki)
+        gateway.publish(setup.configuration([backend.address]), securities: setup.securities)
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         #expect(try client.get().text == "ok")
         #expect(backend.resumedCount == 3)
     }
 
     @Test(arguments: EngineHarness.engines)
-    func upgradedConnectionsPassBothWays(engine: EngineKind) throws {
-        let secrets = try TestPKI([Self.name])
-        let backend = try TestBackend(secured: try secrets.server()) { wire, _ in
-            _ = try wire.message(hasBody: false)
-            try wire.send(
+    func tunnelsUpgradedConnectionsInBothDirections(engine: EngineKind) throws {
+        let pki = try TestPKI([Self.name])
+        let backend = try TestBackend(tls: try pki.server()) { socket, _ in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send(
                 "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nearly")
-            while true { try wire.send(try wire.bytes(count: 4)) }
+            while true { try socket.send(try socket.readBytes(count: 4)) }
         }
-        let gateway = try TLSSetup(secrets).gateway([backend.address], engine)
+        let gateway = try TLSSetup(pki).gateway([backend.address], engine)
         let client = try gateway.connect()
         try client.send("GET / HTTP/1.1\r\nHost: test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
-        #expect(try client.message(hasBody: false).status == 101)
-        #expect(try client.bytes(count: 5) == Array("early".utf8))
+        #expect(try client.readMessage(hasBody: false).status == 101)
+        #expect(try client.readBytes(count: 5) == Array("early".utf8))
         for text in ["ping", "pong", "\r\n\r\n"] {
             try client.send(text)
-            #expect(try client.bytes(count: 4) == Array(text.utf8))
+            #expect(try client.readBytes(count: 4) == Array(text.utf8))
         }
-        client.finish()
+        client.shutdownWrite()
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
     /// These connections are never pooled, but they still resume TLS sessions.
     @Test(arguments: EngineHarness.engines)
-    func introducedConnectionsAreSecuredBehindTheirHeader(engine: EngineKind) throws {
-        let secrets = try TestPKI([Self.name])
-        let server = try secrets.server()
-        let backend = try TestBackend { wire, backend in
-            let header = String(decoding: try wire.bytes(through: "\r\n"), as: UTF8.self)
-            let end = try TLSTestPeer(serving: server)
-            try wire.secure(end)
-            backend.record(try wire.message())
-            let text = "\(header.hasPrefix("PROXY TCP4 127.0.0.1 ")) \(end.isResumed)"
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)")
-            _ = try wire.rest()
+    func sendsProxyHeaderBeforeTheTLSHandshake(engine: EngineKind) throws {
+        let pki = try TestPKI([Self.name])
+        let server = try pki.server()
+        let backend = try TestBackend { socket, backend in
+            let header = String(decoding: try socket.readBytes(through: "\r\n"), as: UTF8.self)
+            let tls = try TLSTestPeer(serving: server)
+            try socket.startTLS(tls)
+            backend.record(try socket.readMessage())
+            let text = "\(header.hasPrefix("PROXY TCP4 127.0.0.1 ")) \(tls.isResumed)"
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)")
+            _ = try socket.readToEnd()
         }
-        let plan = try TLSSetup(secrets)
-        var configuration = plan.configuration([backend.address])
+        let setup = try TLSSetup(pki)
+        var configuration = setup.configuration([backend.address])
         configuration.upstreams[0].proxyProtocol = .v1
         var options = ProxyOptions(limits: TestGateway.limits)
         options.workers = 1
         options.engine = engine
-        let gateway = try TestGateway(configuration, options: options, securities: plan.securities)
+        let gateway = try TestGateway(configuration, options: options, securities: setup.securities)
         let client = try gateway.connect()
         #expect(try client.get().text == "true false")
         #expect(try client.get().text == "true true")
     }
 
     @Test(arguments: EngineHarness.engines)
-    func backendsAskForThisNodesCertificate(engine: EngineKind) throws {
-        let secrets = try TestPKI([Self.name])
-        try secrets.issue("client", for: [])
-        let server = try secrets.server {
-            $0.clientCertificates = .init(authority: secrets.authorityFile, mode: .required)
+    func presentsClientCertificateToBackend(engine: EngineKind) throws {
+        let pki = try TestPKI([Self.name])
+        try pki.issue("client", for: [])
+        let server = try pki.server {
+            $0.clientCertificates = .init(authority: pki.authorityFile, mode: .required)
         }
-        let backend = try TestBackend(named: "one", secured: server)
-        let gateway = try TLSSetup(secrets, { $0.certificate = secrets.pair("client") })
+        let backend = try TestBackend(named: "one", tls: server)
+        let gateway = try TLSSetup(pki, { $0.certificate = pki.pair("client") })
             .gateway([backend.address], engine)
         #expect(try gateway.connect().get().text == "one")
         #expect(backend.subjects == ["CN=test node 1"])
         // Without a client certificate the backend rejects the node. In TLS 1.3 the node learns this only after its
         // side of the handshake has completed.
-        let bare = try TLSSetup(secrets).gateway([backend.address], engine)
+        let bare = try TLSSetup(pki).gateway([backend.address], engine)
         #expect(try bare.connect().get().status >= 500)
         let reason = "it refuses this node's certificate: unknown"
         #expect(bare.wait { "\(bare.avoidance(backend.address)?.description ?? "")".contains(reason) })
@@ -170,66 +170,70 @@ import Testing
 
     /// A close-delimited response must end with the backend's close_notify, because anyone on the path can forge a FIN.
     @Test(arguments: EngineHarness.engines)
-    func bodyThatIsCutOffIsNotPassedOffAsWhole(engine: EngineKind) throws {
-        let secrets = try TestPKI([Self.name])
-        let backend = try TestBackend(secured: try secrets.server()) { wire, _ in
-            let request = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\n\r\nhalf")
-            if request.startLine.contains("/whole") { wire.finish() } else { wire.finishPastTLS() }
-            _ = try? wire.rest()
+    func bodyWithoutCloseNotifyIsTreatedAsTruncated(engine: EngineKind) throws {
+        let pki = try TestPKI([Self.name])
+        let backend = try TestBackend(tls: try pki.server()) { socket, _ in
+            let request = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\n\r\nhalf")
+            if request.startLine.contains("/whole") {
+                socket.shutdownWrite()
+            } else {
+                socket.shutdownWriteWithoutCloseNotify()
+            }
+            _ = try? socket.readToEnd()
         }
-        let gateway = try TLSSetup(secrets).gateway([backend.address], engine)
-        let whole = try gateway.connect()
-        #expect(try whole.get("/whole").text == "half")
-        let cut = try gateway.connect()
-        #expect(throws: (any Error).self) { try cut.get("/cut") }
-        #expect(gateway.wait { gateway.pool.statistics.cutShort == 1 })
+        let gateway = try TLSSetup(pki).gateway([backend.address], engine)
+        let complete = try gateway.connect()
+        #expect(try complete.get("/whole").text == "half")
+        let truncated = try gateway.connect()
+        #expect(throws: (any Error).self) { try truncated.get("/cut") }
+        #expect(gateway.wait { gateway.pool.statistics.truncatedResponses == 1 })
         #expect(gateway.pool.statistics.responses[1] == 2)
     }
 
     // Certificate verification.
 
     @Test(arguments: EngineHarness.engines, BadTLSBackend.allCases)
-    func impostorIsRefusedAndTheNextOneServes(engine: EngineKind, impostor: BadTLSBackend) throws {
-        let secrets = try TestPKI([Self.name])
-        let good = try TestBackend(named: "good", secured: try secrets.server())
-        let bad = try impostor.backend(secrets, for: Self.name)
-        let gateway = try TLSSetup(secrets).gateway(
-            [bad.address, good.address], engine, connect: impostor == .silent ? .milliseconds(300) : .seconds(10))
+    func failsOverAfterFailedBackendHandshake(engine: EngineKind, badBackend: BadTLSBackend) throws {
+        let pki = try TestPKI([Self.name])
+        let good = try TestBackend(named: "good", tls: try pki.server())
+        let bad = try badBackend.backend(pki, for: Self.name)
+        let gateway = try TLSSetup(pki).gateway(
+            [bad.address, good.address], engine, connect: badBackend == .silent ? .milliseconds(300) : .seconds(10))
         let client = try gateway.connect()
         for _ in 0..<3 { #expect(try client.get().text == "good") }
         #expect(bad.requests.isEmpty)
         #expect(gateway.pool.statistics.failedBackendHandshakes >= 1)
-        let said = gateway.avoidance(bad.address)?.description ?? "it is not avoided"
-        #expect(said.contains(impostor.reason), "\(said)")
+        let description = gateway.avoidance(bad.address)?.description ?? "it is not avoided"
+        #expect(description.contains(badBackend.expectedReason), "\(description)")
     }
 
-    @Test func unverifiedBackendIsTaken() throws {
-        let secrets = try TestPKI([Self.name])
-        try secrets.signItself("server", for: "other.test")
-        let backend = try TestBackend(named: "any", secured: try secrets.server())
-        let plan = try TLSSetup(TLSClientSettings(isVerified: false))
-        let gateway = try plan.gateway([backend.address], .epoll)
+    @Test func acceptsAnyCertificateWhenVerificationIsOff() throws {
+        let pki = try TestPKI([Self.name])
+        try pki.issueSelfSigned("server", for: "other.test")
+        let backend = try TestBackend(named: "any", tls: try pki.server())
+        let setup = try TLSSetup(TLSClientSettings(verifiesCertificate: false))
+        let gateway = try setup.gateway([backend.address], .epoll)
         #expect(try gateway.connect().get().text == "any")
     }
 
     /// Without a server name, the certificate must contain the backend's IP address.
-    @Test func addressIsVerifiedWhereThereIsNoName() throws {
-        let secrets = try TestPKI([Self.name])
-        let backend = try TestBackend(named: "one", secured: try secrets.server())
-        let gateway = try TLSSetup(secrets, { $0.serverName = nil }).gateway([backend.address], .epoll)
+    @Test func verifiesIPAddressWhenNoServerNameIsSet() throws {
+        let pki = try TestPKI([Self.name])
+        let backend = try TestBackend(named: "one", tls: try pki.server())
+        let gateway = try TLSSetup(pki, { $0.serverName = nil }).gateway([backend.address], .epoll)
         #expect(try gateway.connect().get().text == "one")
         let bare = try TestPKI([Self.name])
         try bare.issue("server", for: [Self.name], hasAddress: false)
-        let other = try TestBackend(named: "other", secured: try bare.server())
+        let other = try TestBackend(named: "other", tls: try bare.server())
         let second = try TLSSetup(bare, { $0.serverName = nil }).gateway([other.address], .epoll)
         #expect(try second.connect().get().status >= 500)
-        let said = second.avoidance(other.address)?.description ?? ""
-        #expect(said.contains("not for its address, but for api.test; set tls.serverName"), "\(said)")
+        let description = second.avoidance(other.address)?.description ?? ""
+        #expect(description.contains("not for its address, but for api.test; set tls.serverName"), "\(description)")
     }
 
     /// Unusable certificate files must never cause a fallback to plain text.
-    @Test func withoutUsableFilesNothingIsSent() throws {
+    @Test func sendsNothingWhenCertificateFilesAreUnusable() throws {
         let backend = try TestBackend(named: "plain")
         let settings = TLSClientSettings(authority: "/nowhere/ca.crt")
         var configuration = TestGateway.configuration([backend.address])
@@ -240,8 +244,8 @@ import Testing
             #expect(try gateway.connect().get().status == 503)
         }
         #expect(backend.connectionCount == 0)
-        #expect(configuration.certificateFindings().problems.count == 1)
-        #expect(configuration.certificateFindings().problems[0].hasPrefix("upstreams[0].tls: "))
-        #expect(configuration.certificateFindings().problems[0].contains("/nowhere/ca.crt"))
+        #expect(configuration.certificateDiagnostics().problems.count == 1)
+        #expect(configuration.certificateDiagnostics().problems[0].hasPrefix("upstreams[0].tls: "))
+        #expect(configuration.certificateDiagnostics().problems[0].contains("/nowhere/ca.crt"))
     }
 }

@@ -10,11 +10,11 @@ import Testing
 
     /// A backend that sends only `first`, waits for the gateway to close the connection, and then unblocks the test.
     private static func silentBackend(first: String = "") throws -> TestBackend {
-        try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            try wire.send(first)
-            _ = try? wire.rest()
-            backend.go()
+        try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            try socket.send(first)
+            _ = try? socket.readToEnd()
+            backend.release()
         }
     }
 
@@ -35,40 +35,40 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines, ClientInput.allCases)
-    func theBackendIsTold(engine: EngineKind, request: ClientInput) throws {
+    func closesBackendConnectionWhenClientDisconnects(engine: EngineKind, request: ClientInput) throws {
         let options = Self.options(engine)
         let backend = try Self.silentBackend()
         let gateway = try TestGateway([backend.address], options: options)
         let client = try gateway.connect()
         try client.send(request.bytes)
         #expect(gateway.wait { backend.requests.count == 1 })
-        client.finish()
-        #expect(backend.waitForGo())
+        client.shutdownWrite()
+        #expect(backend.waitForRelease())
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
-        #expect(gateway.wait { gateway.measures.abandoned == 1 })
-        #expect(throws: TestSocket.TransferError.reset) { try client.message() }
+        #expect(gateway.wait { gateway.stats.abandoned == 1 })
+        #expect(throws: TestSocket.TransferError.reset) { try client.readMessage() }
     }
 
-    @Test(arguments: EngineHarness.engines) func aSilentStreamEndsWithItsReader(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func abortsStalledResponseWhenClientDisconnects(engine: EngineKind) throws {
         let options = Self.options(engine)
         let backend = try Self.silentBackend(
             first: "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
         let gateway = try TestGateway([backend.address], options: options)
         let client = try gateway.connect()
         try client.send(TestSocket.get)
-        _ = try client.bytes(through: "hello\r\n")
-        client.finish()
-        #expect(backend.waitForGo())
+        _ = try client.readBytes(through: "hello\r\n")
+        client.shutdownWrite()
+        #expect(backend.waitForRelease())
     }
 
-    @Test func itsPlaceIsFreeAndTheLogSaysSo() throws {
+    @Test func disconnectFreesCapacityAndLogs499() throws {
         let log = try TestLog(.json)
-        let backend = try TestBackend { wire, backend in
+        let backend = try TestBackend { socket, backend in
             while true {
-                let request = try wire.message()
+                let request = try socket.readMessage()
                 backend.record(request)
-                if request.startLine.contains("/wait") { _ = try wire.rest() }
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+                if request.startLine.contains("/wait") { _ = try socket.readToEnd() }
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
             }
         }
         var configuration = TestGateway.configuration([backend.address])
@@ -78,13 +78,13 @@ import Testing
         try first.send("GET /wait HTTP/1.1\r\nHost: test\r\n\r\n")
         #expect(gateway.wait { backend.requests.count == 1 })
         try second.send("GET /queued HTTP/1.1\r\nHost: test\r\n\r\n")
-        #expect(gateway.wait { gateway.measures.waiting == 1 })
-        second.finish()
-        #expect(gateway.wait { gateway.measures.waiting == 0 })
+        #expect(gateway.wait { gateway.stats.queued == 1 })
+        second.shutdownWrite()
+        #expect(gateway.wait { gateway.stats.queued == 0 })
         try third.send("GET /served HTTP/1.1\r\nHost: test\r\n\r\n")
-        #expect(gateway.wait { gateway.measures.waiting == 1 })
-        first.finish()
-        #expect(try third.message().text == "ok")
+        #expect(gateway.wait { gateway.stats.queued == 1 })
+        first.shutdownWrite()
+        #expect(try third.readMessage().text == "ok")
         let lines = try log.lines(3, gateway)
         for path in ["/wait", "/queued"] {
             let line = lines.first { $0.contains("GET \(path) ") }
@@ -93,22 +93,22 @@ import Testing
         #expect(backend.requests.count == 2)
     }
 
-    @Test(arguments: EngineHarness.engines) func whoMayHalfCloseIsAnswered(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func respondsToHalfClosedClientWhenAllowed(engine: EngineKind) throws {
         let options = Self.options(engine)
-        let backend = try TestBackend { wire, backend in
+        let backend = try TestBackend { socket, backend in
             while true {
-                backend.record(try wire.message())
-                guard backend.waitForGo() else { return }
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+                backend.record(try socket.readMessage())
+                guard backend.waitForRelease() else { return }
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
             }
         }
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(halfClose: .allow), options: options)
         let client = try gateway.connect()
         try client.send(TestSocket.get + TestSocket.get)
-        client.finish()
+        client.shutdownWrite()
         #expect(gateway.wait { backend.requests.count == 1 })
-        backend.go()
-        for _ in 0..<2 { #expect(try client.message().text == "ok") }
-        #expect(try client.rest().isEmpty)
+        backend.release()
+        for _ in 0..<2 { #expect(try client.readMessage().text == "ok") }
+        #expect(try client.readToEnd().isEmpty)
     }
 }

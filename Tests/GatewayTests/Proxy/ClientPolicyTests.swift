@@ -6,7 +6,7 @@ import Testing
 @Suite struct ClientPolicyTests {
     private static let loopback = IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!
 
-    @Test func headLimitsAreTheConfigured() throws {
+    @Test func enforcesConfiguredHeadLimits() throws {
         let backend = try TestBackend(named: "one")
         let limits = ClientLimits(head: HeadLimits(bytes: 2048, requestLineBytes: 256, fields: 16))
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(limits: limits))
@@ -23,18 +23,18 @@ import Testing
         #expect(try status("/", "A: \(String(repeating: "b", count: 2048))\r\n") == 431)
     }
 
-    @Test func bodiesBeyondTheLimitAre413() throws {
+    @Test func bodyOverTheLimitGets413() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(limits: ClientLimits(bodyBytes: 5)))
         let fits = try gateway.connect()
         try fits.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello")
-        #expect(try fits.message().status == 200)
+        #expect(try fits.readMessage().status == 200)
         try fits.send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n")
-        #expect(try fits.message().status == 200)
+        #expect(try fits.readMessage().status == 200)
         for body in ["Content-Length: 6\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n3\r\nhel\r\n3\r\nlo!\r\n"] {
             let client = try gateway.connect()
             try client.send("POST / HTTP/1.1\r\nHost: a\r\n\(body)")
-            let response = try client.message()
+            let response = try client.readMessage()
             #expect(response.status == 413)
             #expect(response["Connection"] == "close")
         }
@@ -42,19 +42,19 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func longChunkedBodyBeyondTheLimitEndsItsRequest() throws {
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+    @Test func longChunkedBodyOverTheLimitAbortsTheRequest() throws {
+        let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let limits = ClientLimits(bodyBytes: 200_000)
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(limits: limits))
         let client = try gateway.connect()
         try client.send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n")
         let chunk = "10000\r\n\(String(repeating: "x", count: 0x10000))\r\n"
         for _ in 0..<4 { try client.send(chunk) }
-        #expect(try client.message().status == 413)
+        #expect(try client.readMessage().status == 413)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func newLimitsHoldForTheNextRequest() throws {
+    @Test func newLimitsApplyToTheNextRequest() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -68,24 +68,26 @@ import Testing
         #expect(try client.get(target).status == 414)
     }
 
-    @Test func optionsAtItsLastHopIsAnsweredHere() throws {
+    @Test func respondsLocallyToOptionsWithZeroMaxForwards() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         for _ in 0..<2 {
             try client.send("OPTIONS / HTTP/1.1\r\nHost: a\r\nMax-Forwards: 0\r\n\r\n")
-            let response = try client.message()
+            let response = try client.readMessage()
             #expect(response.status == 200)
             #expect(response.text.contains("Max-Forwards"))
         }
         #expect(backend.requests.isEmpty)
         try client.send("OPTIONS / HTTP/1.1\r\nHost: a\r\nMax-Forwards: 1\r\n\r\n")
-        #expect(try client.message().text == "one")
+        #expect(try client.readMessage().text == "one")
         #expect(backend.requests.first?["Max-Forwards"] == "0")
     }
 
-    @Test func asManyBackendsAreTriedAsTheUpstreamSays() throws {
-        let dead = try (0..<8).map { _ in try TestBackend { wire, backend in backend.record(try wire.message()) } }
+    @Test func retriesAsOftenAsConfigured() throws {
+        let dead = try (0..<8).map { _ in
+            try TestBackend { socket, backend in backend.record(try socket.readMessage()) }
+        }
         for retries in [0, 1, 7] {
             let gateway = try TestGateway(dead.map(\.address), retries: retries)
             let before = dead.reduce(0) { $0 + $1.requests.count }
@@ -95,7 +97,7 @@ import Testing
         }
     }
 
-    @Test func trustedProxyNamesItsClient() throws {
+    @Test func keepsForwardingHeadersOfTrustedProxy() throws {
         let backend = try TestBackend(named: "one")
         let policy = ClientPolicy(trustedProxies: [ClientPolicyTests.loopback])
         let gateway = try TestGateway([backend.address], clients: policy)
@@ -106,7 +108,7 @@ import Testing
         #expect(backend.requests.map { $0["X-Forwarded-Proto"] } == ["https", gateway.scheme])
     }
 
-    @Test func ipHashGoesByTheClientBehindATrustedProxy() throws {
+    @Test func ipHashUsesClientAddressBehindTrustedProxy() throws {
         let backends = try (0..<4).map { try TestBackend(named: "\($0)") }
         let upstream = Upstream(
             name: "main", algorithm: .ipHash, backends: backends.map { Backend(address: $0.address) }, health: nil)
@@ -118,19 +120,19 @@ import Testing
         func backend(_ gateway: TestGateway, _ number: Int) throws -> String {
             try gateway.connect().get(fields: "X-Forwarded-For: 192.0.2.\(number)\r\n").text
         }
-        let spread = try (0..<32).map { try backend(trusting, $0) }
-        #expect(Set(spread).count == 4)
-        #expect(try (0..<32).map { try backend(trusting, $0) } == spread)
+        let chosen = try (0..<32).map { try backend(trusting, $0) }
+        #expect(Set(chosen).count == 4)
+        #expect(try (0..<32).map { try backend(trusting, $0) } == chosen)
         #expect(Set(try (0..<32).map { try backend(untrusting, $0) }).count == 1)
     }
 
-    @Test func connectionsOfAClientBehindATrustedProxyAreLimitedByRequest() throws {
-        let backend = try TestBackend { wire, backend in
+    @Test func connectionLimitCountsRequestsBehindTrustedProxy() throws {
+        let backend = try TestBackend { socket, backend in
             while true {
-                let request = try wire.message()
+                let request = try socket.readMessage()
                 backend.record(request)
-                if request.startLine.contains("/slow") { _ = try wire.rest() }
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+                if request.startLine.contains("/slow") { _ = try socket.readToEnd() }
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
             }
         }
         let policy = ClientPolicy(

@@ -15,38 +15,38 @@ import Testing
     }
 
     /// A backend that responds once the test releases it.
-    private func waitingBackend() throws -> TestBackend {
-        try TestBackend { wire, backend in
+    private func blockingBackend() throws -> TestBackend {
+        try TestBackend { socket, backend in
             while true {
-                backend.record(try wire.message())
-                guard backend.waitForGo() else { return }
-                try wire.send(Self.ok)
+                backend.record(try socket.readMessage())
+                guard backend.waitForRelease() else { return }
+                try socket.send(Self.ok)
             }
         }
     }
 
     @Test(arguments: [LoadLimits(requests: 2, queue: 1), LoadLimits(requestsPerBackend: 2, queue: 1)])
-    func whoFindsNoRoomWaitsAndWhoFindsAFullLineIsRefused(limits: LoadLimits) throws {
+    func queuesAtTheLimitAndRejectsWhenQueueIsFull(limits: LoadLimits) throws {
         var limits = limits
         limits.queueTimeout = .seconds(60)
-        let backend = try waitingBackend()
+        let backend = try blockingBackend()
         let gateway = try gateway([backend], limits)
         let clients = try (0..<3).map { _ in try gateway.connect() }
         for client in clients { try client.send(TestSocket.get) }
-        #expect(gateway.wait { backend.requests.count == 2 && gateway.measures.waiting == 1 })
+        #expect(gateway.wait { backend.requests.count == 2 && gateway.stats.queued == 1 })
         let queue = gateway.registry.queue(of: Upstream(name: "main", backends: [], limits: limits))
         #expect(queue == UpstreamQueueStatus(upstream: "main", waiting: 1, isUpstreamFull: limits.requests != nil))
         let refused = try gateway.connect().get()
         #expect(refused.status == 503 && refused["retry-after"] == "1")
         #expect(refused.text.contains("too many requests wait already: upstream main"))
-        backend.go()
-        for client in clients { #expect(try client.message().text == "ok") }
-        #expect(gateway.measures.refused == 1 && gateway.measures.waiting == 0)
+        backend.release()
+        for client in clients { #expect(try client.readMessage().text == "ok") }
+        #expect(gateway.stats.refused == 1 && gateway.stats.queued == 0)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func whoWaitsInVainGets503() throws {
-        let backend = try waitingBackend()
+    @Test func queueTimeoutGets503() throws {
+        let backend = try blockingBackend()
         let gateway = try gateway([backend], LoadLimits(requests: 1, queueTimeout: .milliseconds(50)))
         let first = try gateway.connect()
         try first.send(TestSocket.get)
@@ -54,14 +54,14 @@ import Testing
         let second = try gateway.connect()
         let response = try second.get()
         #expect(response.status == 503 && response["retry-after"] == "1")
-        backend.go()
-        #expect(try first.message().text == "ok")
+        backend.release()
+        #expect(try first.readMessage().text == "ok")
         #expect(try second.get().text == "ok", "there is room again")
-        #expect(gateway.measures.waitedTooLong == 1)
+        #expect(gateway.stats.queueTimeouts == 1)
     }
 
-    @Test func whoLeavesTheLineMakesRoomThere() throws {
-        let backend = try waitingBackend()
+    @Test func disconnectFreesItsQueueEntry() throws {
+        let backend = try blockingBackend()
         let gateway = try gateway(
             [backend], LoadLimits(requests: 1, queue: 1, queueTimeout: .seconds(60)))
         let first = try gateway.connect()
@@ -70,20 +70,20 @@ import Testing
         do {
             let impatient = try gateway.connect()
             try impatient.send(TestSocket.get)
-            #expect(gateway.wait { gateway.measures.waiting == 1 })
+            #expect(gateway.wait { gateway.stats.queued == 1 })
             impatient.resetOnClose()
         }
-        #expect(gateway.wait { gateway.measures.waiting == 0 })
+        #expect(gateway.wait { gateway.stats.queued == 0 })
         let next = try gateway.connect()
         try next.send(TestSocket.get)
-        #expect(gateway.wait { gateway.measures.waiting == 1 })
-        backend.go()
-        #expect(try first.message().text == "ok")
-        #expect(try next.message().text == "ok")
+        #expect(gateway.wait { gateway.stats.queued == 1 })
+        backend.release()
+        #expect(try first.readMessage().text == "ok")
+        #expect(try next.readMessage().text == "ok")
     }
 
-    @Test func aBackendThatIsFullIsNoReasonToWaitForIt() throws {
-        let full = try waitingBackend()
+    @Test func skipsFullBackendInsteadOfQueueing() throws {
+        let full = try blockingBackend()
         let other = try TestBackend(named: "other")
         let gateway = try gateway([full, other], LoadLimits(requestsPerBackend: 1, queue: 0))
         let first = try gateway.connect()
@@ -91,20 +91,20 @@ import Testing
         #expect(gateway.wait { full.requests.count == 1 })
         let client = try gateway.connect()
         for _ in 0..<10 { #expect(try client.get().text == "other") }
-        full.go()
-        #expect(try first.message().text == "ok")
+        full.release()
+        #expect(try first.readMessage().text == "ok")
     }
 
-    @Test func neverMoreThanTheLimitAndNobodyIsForgotten() throws {
+    @Test func neverExceedsTheLimitAndServesEveryRequest() throws {
         let meter = ConcurrencyMeter()
         let backends = try (0..<2).map { _ in
-            try TestBackend { wire, _ in
+            try TestBackend { socket, _ in
                 while true {
-                    _ = try wire.message()
+                    _ = try socket.readMessage()
                     meter.enter()
                     usleep(500)
                     meter.leave()
-                    try wire.send(Self.ok)
+                    try socket.send(Self.ok)
                 }
             }
         }
@@ -113,13 +113,13 @@ import Testing
         let threads = try (0..<12).map { _ in
             let client = try gateway.connect()
             return try Thread(name: "client") {
-                for _ in 0..<50 where (try? client.get().text) == "ok" { meter.noteAnswer() }
+                for _ in 0..<50 where (try? client.get().text) == "ok" { meter.recordResponse() }
             }
         }
         for thread in threads { thread.join() }
-        #expect(meter.answers == 600)
-        #expect(meter.most <= 3, "\(meter.most) at a time")
-        #expect(gateway.measures.waiting == 0)
+        #expect(meter.responseCount == 600)
+        #expect(meter.peak <= 3, "\(meter.peak) at a time")
+        #expect(gateway.stats.queued == 0)
         #expect(gateway.wait { backends.allSatisfy { gateway.activeRequests($0.address) == 0 } })
     }
 }
@@ -137,8 +137,8 @@ final class ConcurrencyMeter: Sendable {
 
     func leave() { state.withLock { $0.now -= 1 } }
 
-    func noteAnswer() { state.withLock { $0.answers += 1 } }
+    func recordResponse() { state.withLock { $0.answers += 1 } }
 
-    var most: Int { state.withLock { $0.most } }
-    var answers: Int { state.withLock { $0.answers } }
+    var peak: Int { state.withLock { $0.most } }
+    var responseCount: Int { state.withLock { $0.answers } }
 }

@@ -6,7 +6,7 @@ import VirtualIP
 
 /// Plain-text connections that leave their worker between two requests and continue in another worker.
 @Suite struct DepartureTests {
-    @Test func anIdleConnectionGoesOnWithTheHeadThatHadBegun() throws {
+    @Test func idleConnectionMigratesWithItsPartialHead() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -18,18 +18,18 @@ import VirtualIP
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
         try client.send("P/1.1\r\nHost: test\r\n\r\n")
         gateway.pool.endDeparture()
-        gateway.takeIn(departing)
-        #expect(try client.message().text == "one")
+        gateway.importConnections(departing)
+        #expect(try client.readMessage().text == "one")
         #expect(try client.get().text == "one")
     }
 
-    @Test func aBusyConnectionLeavesWithTheEndOfItsAnswer() throws {
+    @Test func busyConnectionMigratesAfterItsResponse() throws {
         let release = try WakeEvent()
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            var waiting = pollfd(fd: release.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&waiting, 1, 20_000)
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            var pollEntry = pollfd(fd: release.raw, events: Int16(POLLIN), revents: 0)
+            _ = poll(&pollEntry, 1, 20_000)
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -39,76 +39,76 @@ import VirtualIP
         gateway.pool.depart(departing)
         let idle = try gateway.connect()
         #expect(gateway.wait { departing.count == 1 })
-        #expect(!departing.areAnswered)
+        #expect(!departing.isDrained)
         release.signal()
-        #expect(try client.message().text == "late")
-        #expect(gateway.wait { departing.areAnswered && departing.count == 2 })
+        #expect(try client.readMessage().text == "late")
+        #expect(gateway.wait { departing.isDrained && departing.count == 2 })
         withExtendedLifetime(idle) {}
     }
 
-    @Test func otherAddressesAreLeftAlone() throws {
+    @Test func connectionsOfOtherAddressesDoNotMigrate() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         let departing = gateway.pool.announceDeparture(from: [IPAddress("192.0.2.1")!])
         gateway.pool.depart(departing)
         #expect(try client.get().text == "one")
-        #expect(departing.areAnswered && departing.count == 0)
+        #expect(departing.isDrained && departing.count == 0)
     }
 
-    private func securedGateway(_ backend: TestBackend, lastRequests: Nanoseconds) throws -> TestGateway {
-        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyTimings(lastRequests: lastRequests))
-        return try TestGateway(TestGateway.configuration([backend.address]), options: options, secrets: TestPKI())
+    private func tlsGateway(_ backend: TestBackend, lastRequests: Nanoseconds) throws -> TestGateway {
+        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(drainAdmission: lastRequests))
+        return try TestGateway(TestGateway.configuration([backend.address]), options: options, pki: TestPKI())
     }
 
-    @Test func afterAnUpgradeAConnectionThatStaysGetsALastResponse() throws {
+    @Test func afterUpgradeRemainingConnectionGetsAFinalResponse() throws {
         let backend = try TestBackend(named: "one")
-        let gateway = try securedGateway(backend, lastRequests: .seconds(3600))
+        let gateway = try tlsGateway(backend, lastRequests: .seconds(3600))
         let client = try gateway.connect()
         #expect(try client.get().text == "one")
-        gateway.pool.leaveToNewProcess(DepartingConnections(), until: .distantFuture)
-        try gateway.keepAsking { try client.get()["connection"] == "close" }
-        #expect(try client.rest() == [])
+        gateway.pool.transferToNewProcess(DepartingConnections(), until: .distantFuture)
+        try gateway.poll { try client.get()["connection"] == "close" }
+        #expect(try client.readToEnd() == [])
     }
 
-    @Test func afterAnUpgradeConnectionsWithoutARequestEnd() throws {
+    @Test func afterUpgradeConnectionsWithoutARequestAreClosed() throws {
         let backend = try TestBackend(named: "one")
-        let gateway = try securedGateway(backend, lastRequests: .zero)
-        let (idle, halfHead) = (try gateway.connect(), try gateway.connect())
-        for client in [idle, halfHead] { #expect(try client.get().text == "one") }
-        try halfHead.send("GET / HTTP/1.1\r\nHost: test\r\n")
-        gateway.pool.leaveToNewProcess(DepartingConnections(), until: .distantFuture)
-        #expect(try idle.rest() == [])
+        let gateway = try tlsGateway(backend, lastRequests: .zero)
+        let (idle, partialHead) = (try gateway.connect(), try gateway.connect())
+        for client in [idle, partialHead] { #expect(try client.get().text == "one") }
+        try partialHead.send("GET / HTTP/1.1\r\nHost: test\r\n")
+        gateway.pool.transferToNewProcess(DepartingConnections(), until: .distantFuture)
+        #expect(try idle.readToEnd() == [])
         // The worker may close before it has read the head, which resets the connection.
-        #expect((try? halfHead.rest()) ?? [] == [])
-        #expect(gateway.wait { gateway.pool.haveEnded })
+        #expect((try? partialHead.readToEnd()) ?? [] == [])
+        #expect(gateway.wait { gateway.pool.haveAllExited })
     }
 
-    @Test func afterAnUpgradeAClientThatIgnoresGoAwayGetsNoNewStream() throws {
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            guard backend.waitForGo() else { return }
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
+    @Test func afterUpgradeStreamsOpenedDespiteGoAwayAreRefused() throws {
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            guard backend.waitForRelease() else { return }
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
         }
-        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyTimings(lastRequests: .zero))
-        let gateway = try TestGateway([backend.address], options: options, takesHTTP2: true)
+        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(drainAdmission: .zero))
+        let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
         let client = try HTTP2TestPeer(gateway)
-        try client.request(1, HTTP2TestPeer.get())
+        try client.sendRequest(1, HTTP2TestPeer.get())
         #expect(gateway.wait { backend.requests.count == 1 })
-        gateway.pool.leaveToNewProcess(DepartingConnections(), until: .distantFuture)
+        gateway.pool.transferToNewProcess(DepartingConnections(), until: .distantFuture)
         _ = try client.next(.goAway)
         let refusedStream: UInt32 = 7
-        try client.request(3, HTTP2TestPeer.get())
+        try client.sendRequest(3, HTTP2TestPeer.get())
         #expect(try client.next(.reset, on: 3).number(at: 0) == refusedStream)
-        backend.go()
-        #expect(try client.response(1).text == "ok")
+        backend.release()
+        #expect(try client.readResponse(1).text == "ok")
         #expect(backend.requests.count == 1)
     }
 }
 
 extension TestGateway {
-    fileprivate func takeIn(_ departing: DepartingConnections) {
-        pool.takeIn(
+    fileprivate func importConnections(_ departing: DepartingConnections) {
+        pool.adoptConnections(
             departing.take().map { socket in
                 MigratedConnection(
                     socket, local: Socket.localAddress(of: socket.descriptor)!,

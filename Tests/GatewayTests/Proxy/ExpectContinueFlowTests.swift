@@ -14,36 +14,36 @@ import Testing
             clients: ClientPolicy(timeouts: ClientTimeouts(requestBody: body)))
     }
 
-    @Test func aBackendThatDoesNotAskIsTooSlow() throws {
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+    @Test func backendThatSendsNoContinueCauses504() throws {
+        let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let gateway = try Self.gateway(backend, response: .milliseconds(200), body: .milliseconds(100))
         let client = try gateway.connect()
         try client.send(Self.request)
-        #expect(try client.message().status == 504)
+        #expect(try client.readMessage().status == 504)
         #expect(gateway.failures(backend.address) == 1)
     }
 
-    @Test func aClientThatWasAskedIsTooSlow() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message(hasBody: false)
-            try wire.send("HTTP/1.1 103 Early Hints\r\n\r\n")
-            try wire.send("HTTP/1.1 100 Continue\r\n\r\n")
-            _ = try wire.rest()
+    @Test func clientThatSendsNoBodyAfterContinueGets408() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send("HTTP/1.1 103 Early Hints\r\n\r\n")
+            try socket.send("HTTP/1.1 100 Continue\r\n\r\n")
+            _ = try socket.readToEnd()
         }
         let gateway = try Self.gateway(backend, response: .seconds(20), body: .milliseconds(100))
         let client = try gateway.connect()
         try client.send(Self.request)
-        #expect(try client.message().status == 103)
-        #expect(try client.message().status == 100)
-        #expect(try client.message().status == 408)
+        #expect(try client.readMessage().status == 103)
+        #expect(try client.readMessage().status == 100)
+        #expect(try client.readMessage().status == 408)
         #expect(gateway.failures(backend.address) == 0)
     }
 
-    @Test func aClientThatDoesNotWaitIsTooSlow() throws {
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+    @Test func clientThatStartsBodyEarlyAndStallsGets408() throws {
+        let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let gateway = try Self.gateway(backend, response: .seconds(20), body: .milliseconds(100))
         let client = try gateway.connect()
         try client.send(Self.request + "hel")
-        #expect(try client.message().status == 408)
+        #expect(try client.readMessage().status == 408)
     }
 }

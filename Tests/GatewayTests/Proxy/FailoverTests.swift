@@ -7,7 +7,7 @@ import Testing
 @Suite struct FailoverTests {
     private static let ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
-    @Test func refusedConnectGoesToAnotherBackendUnseen() throws {
+    @Test func retriesOnAnotherBackendAfterRefusedConnect() throws {
         let dead = try TestBackend(named: "dead")
         dead.stop()
         let alive = try TestBackend(named: "alive")
@@ -21,22 +21,22 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(alive.address) == 0 })
     }
 
-    @Test func idempotentRequestWithoutReplyIsRepeated() throws {
-        let mute = try TestBackend { wire, backend in backend.record(try wire.message()) }
+    @Test func retriesIdempotentRequestWithoutResponse() throws {
+        let closing = try TestBackend { socket, backend in backend.record(try socket.readMessage()) }
         let alive = try TestBackend(named: "alive")
-        let gateway = try TestGateway([mute.address, alive.address])
+        let gateway = try TestGateway([closing.address, alive.address])
         #expect(try gateway.connect().get().text == "alive")
-        #expect(mute.requests.count == 1)
-        #expect(gateway.wait { gateway.activeRequests(mute.address) == 0 })
+        #expect(closing.requests.count == 1)
+        #expect(gateway.wait { gateway.activeRequests(closing.address) == 0 })
     }
 
-    @Test func postThatABackendSawIsNotRepeated() throws {
-        let mute = try TestBackend { wire, backend in backend.record(try wire.message()) }
+    @Test func doesNotRetryPostThatReachedABackend() throws {
+        let closing = try TestBackend { socket, backend in backend.record(try socket.readMessage()) }
         let alive = try TestBackend(named: "alive")
-        let gateway = try TestGateway([mute.address, alive.address])
+        let gateway = try TestGateway([closing.address, alive.address])
         let client = try gateway.connect()
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 5\r\n\r\nhello")
-        let response = try client.message()
+        let response = try client.readMessage()
         #expect(response.status == 502)
         #expect(response.text.contains("upstream main"))
         #expect(alive.requests.isEmpty)
@@ -44,34 +44,34 @@ import Testing
         #expect(try client.get().text == "alive")
     }
 
-    @Test func repeatedRequestBringsItsBodyAlong() throws {
-        let mute = try TestBackend { wire, backend in backend.record(try wire.message()) }
+    @Test func retryReplaysTheRequestBody() throws {
+        let closing = try TestBackend { socket, backend in backend.record(try socket.readMessage()) }
         let alive = try TestBackend(named: "alive")
-        let gateway = try TestGateway([mute.address, alive.address])
+        let gateway = try TestGateway([closing.address, alive.address])
         let client = try gateway.connect()
         try client.send("PUT / HTTP/1.1\r\nHost: test\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n")
-        #expect(try client.message().text == "alive")
-        #expect(mute.requests.map(\.text) == ["hello"])
+        #expect(try client.readMessage().text == "alive")
+        #expect(closing.requests.map(\.text) == ["hello"])
         #expect(alive.requests.map(\.text) == ["hello"])
     }
 
-    @Test func pooledConnectionThatDiedCostsNothing() throws {
-        let backend = try TestBackend { wire, backend in
+    @Test func stalePooledConnectionDoesNotFailTheRequest() throws {
+        let backend = try TestBackend { socket, backend in
             // The backend serves one request per connection and closes without announcing it.
-            backend.record(try wire.message())
-            try wire.send(FailoverTests.ok)
+            backend.record(try socket.readMessage())
+            try socket.send(FailoverTests.ok)
         }
         let gateway = try TestGateway([backend.address], retries: 0)
         let client = try gateway.connect()
         for _ in 0..<20 {
             try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 1\r\n\r\nx")
-            #expect(try client.message().text == "ok")
+            #expect(try client.readMessage().text == "ok")
         }
         #expect(backend.requests.count == 20)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func noBackendLeftIs503WithItsReason() throws {
+    @Test func noUsableBackendGets503WithReason() throws {
         let one = try TestBackend(named: "one")
         let two = try TestBackend(named: "two")
         let gateway = try TestGateway(
@@ -90,13 +90,13 @@ import Testing
         let client = try gateway.connect()
         for _ in 0..<3 { #expect(try client.get().status == 502) }
         #expect(gateway.wait { gateway.activeRequests(dead.address) == 0 })
-        #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == 0 })
     }
 
-    @Test func responseCutShortClosesTheClientsConnection() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nonly this")
+    @Test func truncatedResponseClosesClientConnection() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nonly this")
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -104,43 +104,43 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func longResponseCutShortClosesTheClientsConnection() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 9000000\r\n\r\n")
-            try wire.send([UInt8](repeating: 120, count: 3_000_000))
+    @Test func truncatedLongResponseClosesClientConnection() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 9000000\r\n\r\n")
+            try socket.send([UInt8](repeating: 120, count: 3_000_000))
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         try client.send(TestSocket.get)
-        let whole = try client.rest()
-        #expect(whole.count > 3_000_000 && whole.count < 3_001_000)
+        let received = try client.readToEnd()
+        #expect(received.count > 3_000_000 && received.count < 3_001_000)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func clientThatLeavesALongResponseEndsIt() throws {
-        let backend = try TestBackend { wire, backend in
-            _ = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 90000000\r\n\r\n")
+    @Test func clientDisconnectAbortsLongResponse() throws {
+        let backend = try TestBackend { socket, backend in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 90000000\r\n\r\n")
             defer { backend.record(TestSocket.Message(startLine: "lost", fields: [], body: [], rawBody: [])) }
-            try wire.send(repeating: 120, count: 90_000_000)
+            try socket.send(repeating: 120, count: 90_000_000)
         }
         let gateway = try TestGateway([backend.address])
         do {
             let client = try gateway.connect()
             try client.send(TestSocket.get)
-            _ = try client.bytes(count: 1_000_000)
+            _ = try client.readBytes(count: 1_000_000)
         }
         #expect(gateway.wait { backend.requests.count == 1 })
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
     }
 
-    @Test func chunkedResponseCutShortHasNoLastChunk() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nonly\r\n")
-            wire.resetOnClose()
+    @Test func truncatedChunkedResponseHasNoLastChunk() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nonly\r\n")
+            socket.resetOnClose()
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -148,8 +148,8 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func backendThatDoesNotAnswerInTimeIs504() throws {
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+    @Test func responseTimeoutGets504() throws {
+        let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let gateway = try TestGateway(
             [backend.address],
             timeouts: UpstreamTimeouts(connect: .seconds(1), response: .milliseconds(50), idle: .seconds(1)))
@@ -158,7 +158,7 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func backendThatDoesNotAcceptInTimeIs504() throws {
+    @Test func connectTimeoutGets504() throws {
         // A listener with a full backlog leaves further TCP handshakes hanging.
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: 0)
         let address = Socket.localAddress(of: listener.raw)!
@@ -177,10 +177,10 @@ import Testing
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\n",
     ])
     func invalidResponseIs502(response: String) throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send(response)
-            _ = try wire.rest()
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send(response)
+            _ = try socket.readToEnd()
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -188,10 +188,10 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func clientThatGoesAwayEndsItsRequest() throws {
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            _ = try wire.rest()
+    @Test func clientResetAbortsItsRequest() throws {
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            _ = try socket.readToEnd()
         }
         let gateway = try TestGateway([backend.address])
         do {
@@ -203,24 +203,24 @@ import Testing
         }
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
-        #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == 0 })
     }
 
     @Test func idleBackendConnectionsAreClosedWhenTheBackendCloses() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send(FailoverTests.ok)
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send(FailoverTests.ok)
         }
         let gateway = try TestGateway([backend.address])
         #expect(try gateway.connect().get().text == "ok")
-        #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == 0 })
     }
 
-    @Test func surplusBytesOfABackendAnswerNobody() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send(FailoverTests.ok + "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nevil")
-            _ = try wire.rest()
+    @Test func surplusBackendBytesReachNoClient() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send(FailoverTests.ok + "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nevil")
+            _ = try socket.readToEnd()
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()

@@ -9,35 +9,35 @@ import Testing
 /// Sends malformed bytes to a TLS listener. Each connection must be closed and counted once, nothing may leak, and the
 /// next client must be served.
 @Suite struct HostileHandshakeTests {
-    private func gateway(_ secrets: TestPKI, _ engine: EngineKind, _ backend: TestBackend) throws -> TestGateway {
+    private func gateway(_ pki: TestPKI, _ engine: EngineKind, _ backend: TestBackend) throws -> TestGateway {
         var options = ProxyOptions(limits: TestGateway.limits)
         options.engine = engine
         return try TestGateway(
-            TestGateway.configuration([backend.address]), options: options, secrets: secrets)
+            TestGateway.configuration([backend.address]), options: options, pki: pki)
     }
 
     /// Returns the first flight of a TLS client.
-    private func greeting(_ secrets: TestPKI) throws -> [UInt8] {
+    private func clientHello(_ pki: TestPKI) throws -> [UInt8] {
         var bytes: [UInt8] = []
-        let end = try TLSTestPeer(secrets.client("test"))
-        try? end.shakeHands(send: { bytes += $0 }, receive: { [] })
+        let tls = try TLSTestPeer(pki.client("test"))
+        try? tls.handshake(send: { bytes += $0 }, receive: { [] })
         return bytes
     }
 
     @Test(arguments: EngineHarness.engines, [UInt64(1), 2, 3])
-    func damagedGreetingsEndAndAreCounted(engine: EngineKind, seed: UInt64) throws {
-        let secrets = try TestPKI()
+    func corruptClientHellosAreClosedAndCounted(engine: EngineKind, seed: UInt64) throws {
+        let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
-        let gateway = try gateway(secrets, engine, backend)
-        let greeting = try greeting(secrets)
-        #expect(greeting.count > 100)
+        let gateway = try gateway(pki, engine, backend)
+        let clientHello = try clientHello(pki)
+        #expect(clientHello.count > 100)
         var random = RandomSource(seed: seed)
         let attempts = 60
         for _ in 0..<attempts {
-            let wire = try TestSocket(to: gateway.address)
-            try? wire.sendRaw(Self.damage(greeting, &random))
-            wire.finishPastTLS()
-            _ = try? wire.rest()
+            let socket = try TestSocket(to: gateway.address)
+            try? socket.sendRaw(Self.corrupt(clientHello, &random))
+            socket.shutdownWriteWithoutCloseNotify()
+            _ = try? socket.readToEnd()
         }
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 }, "seed \(seed)")
         let statistics = gateway.pool.statistics
@@ -48,14 +48,14 @@ import Testing
     }
 
     /// Applies one to three random mutations. The result is never empty.
-    private static func damage(_ greeting: [UInt8], _ random: inout RandomSource) -> [UInt8] {
-        var bytes = greeting
+    private static func corrupt(_ clientHello: [UInt8], _ random: inout RandomSource) -> [UInt8] {
+        var bytes = clientHello
         for _ in 0...random.below(3) {
-            let place = Int(random.below(UInt32(bytes.count)))
+            let position = Int(random.below(UInt32(bytes.count)))
             switch random.below(6) {
-            case 0: bytes[place] ^= 1 << UInt8(random.below(8))
-            case 1: bytes.removeSubrange(max(1, place)...)
-            case 2: bytes.insert(contentsOf: bytes[place...].prefix(40), at: place)
+            case 0: bytes[position] ^= 1 << UInt8(random.below(8))
+            case 1: bytes.removeSubrange(max(1, position)...)
+            case 2: bytes.insert(contentsOf: bytes[position...].prefix(40), at: position)
             case 3: bytes = Array("GET / HTTP/1.1\r\nHost: test\r\n\r\n".utf8)
             // The record exceeds the maximum length (RFC 8446, section 5.1).
             case 4: bytes = [22, 3, 1, 0xff, 0xff] + [UInt8](repeating: UInt8(random.below(256)), count: 20_000)
@@ -67,21 +67,21 @@ import Testing
 
     /// After the handshake, a record that cannot be decrypted closes the connection, and its content is not served.
     @Test(arguments: EngineHarness.engines, [UInt64(1), 2, 3])
-    func damagedRecordsEndTheConnection(engine: EngineKind, seed: UInt64) throws {
-        let secrets = try TestPKI()
+    func corruptRecordClosesTheConnection(engine: EngineKind, seed: UInt64) throws {
+        let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
-        let gateway = try gateway(secrets, engine, backend)
+        let gateway = try gateway(pki, engine, backend)
         var random = RandomSource(seed: seed)
         for _ in 0..<20 {
-            let wire = try TestSocket(to: gateway.address)
-            let end = try TLSTestPeer(secrets.client())
-            try wire.secure(end)
-            #expect(try wire.get().text == "one")
-            var record = try end.encrypt(Array("GET /damaged HTTP/1.1\r\nHost: test\r\n\r\n".utf8))
+            let socket = try TestSocket(to: gateway.address)
+            let tls = try TLSTestPeer(pki.client())
+            try socket.startTLS(tls)
+            #expect(try socket.get().text == "one")
+            var record = try tls.encrypt(Array("GET /damaged HTTP/1.1\r\nHost: test\r\n\r\n".utf8))
             // Flip a bit after the five-byte header, so that the record's framing stays valid.
             record[5 + Int(random.below(UInt32(record.count - 5)))] ^= 1 << UInt8(random.below(8))
-            try wire.sendRaw(record)
-            #expect((try? wire.message()) == nil)
+            try socket.sendRaw(record)
+            #expect((try? socket.readMessage()) == nil)
         }
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 }, "seed \(seed)")
         #expect(gateway.pool.statistics.handshakes + gateway.pool.statistics.resumedHandshakes == 20)
@@ -91,9 +91,9 @@ import Testing
     /// A TLS 1.2 client may not renegotiate, because of CVE-2009-3555 and the CPU cost.
     @Test(arguments: EngineHarness.engines)
     func renegotiationIsRefused(engine: EngineKind) throws {
-        let secrets = try TestPKI()
+        let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
-        let gateway = try gateway(secrets, engine, backend)
+        let gateway = try gateway(pki, engine, backend)
         let context = try #require(SSL_CTX_new(TLS_client_method()))
         defer { SSL_CTX_free(context) }
         SSL_CTX_set_options(context, UInt64(1) << 29)  // SSL_OP_NO_TLSv1_3

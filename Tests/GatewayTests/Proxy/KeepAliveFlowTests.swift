@@ -5,25 +5,25 @@ import Testing
 /// Which backend connections are reused, and how long they stay in the pool.
 @Suite struct KeepAliveFlowTests {
     private static func backend(_ fields: String) throws -> TestBackend {
-        try TestBackend { wire, backend in
-            while (try? wire.message()).map(backend.record) != nil {
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\(fields)\r\nok")
+        try TestBackend { socket, backend in
+            while (try? socket.readMessage()).map(backend.record) != nil {
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\(fields)\r\nok")
             }
-            backend.go()
+            backend.release()
         }
     }
 
     /// Without the Keep-Alive header, the connection would stay in the pool for thirty seconds.
     @Test(arguments: ["timeout=1", "max=100, timeout=1", "Timeout=1,max=5"])
-    func theBackendsTimeCounts(value: String) throws {
+    func honorsKeepAliveTimeoutOfBackend(value: String) throws {
         let backend = try Self.backend("Keep-Alive: \(value)\r\n")
         let gateway = try TestGateway([backend.address])
         #expect(try gateway.connect().get().text == "ok")
-        #expect(backend.waitForGo())
+        #expect(backend.waitForRelease())
         #expect(backend.connectionCount == 1)
     }
 
-    @Test func noTimeIsNoConnection() throws {
+    @Test func zeroKeepAliveTimeoutDisablesReuse() throws {
         let backend = try Self.backend("Keep-Alive: timeout=0\r\n")
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test(arguments: ["timeout=", "timeout=5s", "timeout", "max=0", "", "timeout=99999999999999999999"])
-    func whatIsNoTimeChangesNothing(value: String) throws {
+    func ignoresInvalidKeepAliveTimeout(value: String) throws {
         let backend = try Self.backend("Keep-Alive: \(value)\r\n")
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -41,16 +41,16 @@ import Testing
     }
 
     /// A body that the backend sends by mistake may still be in flight.
-    @Test func afterAnAnswerWithoutABodyAConnectionRests() throws {
-        let backend = try TestBackend { wire, backend in
+    @Test func delaysReuseAfterBodilessResponse() throws {
+        let backend = try TestBackend { socket, backend in
             while true {
-                let request = try wire.message()
+                let request = try socket.readMessage()
                 backend.record(request)
                 let status = request.startLine.contains("/304") ? "304 Not Modified" : "200 OK"
-                try wire.send("HTTP/1.1 \(status)\r\nContent-Length: 0\r\n\r\n")
+                try socket.send("HTTP/1.1 \(status)\r\nContent-Length: 0\r\n\r\n")
             }
         }
-        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyTimings(rest: .seconds(60)))
+        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(quarantine: .seconds(60)))
         let gateway = try TestGateway([backend.address], options: options)
         let client = try gateway.connect()
         #expect(try client.get("/304").status == 304)
@@ -59,34 +59,36 @@ import Testing
     }
 
     /// The backend sends extra bytes after the end of its response, in a separate packet.
-    @Test(arguments: EngineHarness.engines) func whoSaysTooMuchGetsOneRequestAConnection(engine: EngineKind) throws {
-        let backend = try TestBackend { wire, backend in
+    @Test(arguments: EngineHarness.engines) func stopsReusingConnectionsOfBackendThatSentSurplusBytes(
+        engine: EngineKind
+    ) throws {
+        let backend = try TestBackend { socket, backend in
             while true {
                 let number = backend.requests.count
-                backend.record(try wire.message())
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n\(number)")
+                backend.record(try socket.readMessage())
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n\(number)")
                 guard number == 0 else { continue }
-                guard backend.waitForGo() else { return }
-                try wire.send("surplus")
+                guard backend.waitForRelease() else { return }
+                try socket.send("surplus")
             }
         }
         let gateway = try TestGateway(
             [backend.address], options: ProxyOptions(limits: TestGateway.limits, engine: engine))
         let client = try gateway.connect()
         #expect(try client.get().text == "0")
-        backend.go()
-        #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
+        backend.release()
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == 0 })
         for number in 1..<4 { #expect(try client.get().text == "\(number)") }
         #expect(backend.connectionCount == 4)
     }
 
     /// The surplus bytes arrive after the next request has already been sent on the connection.
-    @Test(arguments: EngineHarness.engines) func whatCanNotBeReadIsNobodysAnswer(engine: EngineKind) throws {
-        let backend = try TestBackend { wire, backend in
+    @Test(arguments: EngineHarness.engines) func retriesAfterGarbageOnReusedConnection(engine: EngineKind) throws {
+        let backend = try TestBackend { socket, backend in
             while true {
-                backend.record(try wire.message())
-                if backend.requests.count == 2 { try wire.send("the rest of the first answer\r\n") }
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n\(backend.requests.count)")
+                backend.record(try socket.readMessage())
+                if backend.requests.count == 2 { try socket.send("the rest of the first answer\r\n") }
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n\(backend.requests.count)")
             }
         }
         let gateway = try TestGateway(

@@ -12,8 +12,8 @@ import Testing
     }
 
     /// Echoes the request's `X-` fields and its body.
-    private static func echo() throws -> TestBackend {
-        try TestBackend(answering: { request in
+    private static func echoBackend() throws -> TestBackend {
+        try TestBackend(responding: { request in
             let fields = request.fields.filter { $0.hasPrefix("X-") && !$0.hasPrefix("X-Forwarded") }
             return "HTTP/1.1 200 OK\r\n" + fields.map { $0 + "\r\n" }.joined()
                 + "Content-Length: \(request.body.count)\r\n\r\n\(request.text)"
@@ -21,11 +21,11 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines, [false, true])
-    func aTicketGoesThereAndBack(engine: EngineKind, isSecured: Bool) throws {
-        let backend = try Self.echo()
+    func forwardsLargeFieldInBothDirections(engine: EngineKind, usesTLS: Bool) throws {
+        let backend = try Self.echoBackend()
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address], clients: Self.clients()),
-            options: ProxyOptions(limits: TestGateway.limits, engine: engine), secrets: isSecured ? TestPKI() : nil)
+            options: ProxyOptions(limits: TestGateway.limits, engine: engine), pki: usesTLS ? TestPKI() : nil)
         let client = try gateway.connect()
         for _ in 0..<3 {
             let response = try client.get(fields: "X-Ticket: \(Self.ticket)\r\n")
@@ -37,45 +37,46 @@ import Testing
     }
 
     /// TLS delivers whole records. The first two records fit in the engine's buffer, and the third completes the head.
-    @Test func theLastRecordMayEndAHeadThatWasNeverCollected() throws {
-        let backend = try Self.echo()
+    @Test func parsesLongHeadCompletedByTheRecordThatOverflowsTheBuffer() throws {
+        let backend = try Self.echoBackend()
         let gateway = try TestGateway(
-            TestGateway.configuration([backend.address], clients: Self.clients()), secrets: TestPKI())
+            TestGateway.configuration([backend.address], clients: Self.clients()), pki: TestPKI())
         let client = try gateway.connect()
         let piece = String(repeating: "x", count: 16_000)
         try client.send("GET / HTTP/1.1\r\nHost: test\r\nX-Ticket: \(piece)")
         try client.send(piece)
         try client.send("\(piece)\r\n\r\n")
-        let response = try client.message()
+        let response = try client.readMessage()
         #expect(response.status == 200)
         #expect(response["X-Ticket"]?.count == 3 * piece.count)
     }
 
-    @Test func theLongestHeadHasABodyAndAnotherRequestBehindIt() throws {
-        let backend = try Self.echo()
+    @Test func maximumHeadMayBeFollowedByBodyAndPipelinedRequest() throws {
+        let backend = try Self.echoBackend()
         let gateway = try TestGateway([backend.address], clients: Self.clients())
         let client = try gateway.connect()
         let value = String(repeating: "y", count: 1000)
         let fields = (0..<990).map { "X-\($0): \(value)\r\n" }.joined()
         let body = String(repeating: "b", count: 50_000)
-        try client.send("POST / HTTP/1.1\r\nHost: test\r\n\(fields)Content-Length: 50000\r\n\r\n\(body)\(TestSocket.get)")
-        let response = try client.message()
+        try client.send(
+            "POST / HTTP/1.1\r\nHost: test\r\n\(fields)Content-Length: 50000\r\n\r\n\(body)\(TestSocket.get)")
+        let response = try client.readMessage()
         #expect(response.text == body)
         #expect(response["X-989"] == value)
-        #expect(try client.message().status == 200)
+        #expect(try client.readMessage().status == 200)
     }
 
-    @Test func theEndMayComeInPieces() throws {
-        let backend = try Self.echo()
+    @Test func headTerminatorMayArriveByteByByte() throws {
+        let backend = try Self.echoBackend()
         let gateway = try TestGateway([backend.address], clients: Self.clients())
         let client = try gateway.connect()
         try client.send("GET / HTTP/1.1\r\nHost: test\r\nX-Ticket: \(Self.ticket)")
         for byte in "\r\n\r\n".utf8 { try client.send([byte]) }
-        #expect(try client.message()["X-Ticket"] == Self.ticket)
+        #expect(try client.readMessage()["X-Ticket"] == Self.ticket)
     }
 
-    @Test func whatIsTooLongIsRefused() throws {
-        let backend = try TestBackend(answering: { request in
+    @Test func rejectsHeadsOverTheLimit() throws {
+        let backend = try TestBackend(responding: { request in
             let count = request.startLine.contains("/long") ? 100_000 : 70_000
             return "HTTP/1.1 200 OK\r\nX-Long: \(String(repeating: "z", count: count))\r\nContent-Length: 0\r\n\r\n"
         })
@@ -84,13 +85,13 @@ import Testing
         #expect(try gateway.connect().get("/long").status == 502)
         let tooLong = try gateway.connect()
         try? tooLong.send("GET / HTTP/1.1\r\nHost: test\r\nX-Ticket: \(Self.ticket)\(Self.ticket)\r\n\r\n")
-        #expect(try tooLong.message().status == 431)
+        #expect(try tooLong.readMessage().status == 431)
         let tooMany = String(repeating: "X-A: b\r\n", count: 201)
         #expect(try gateway.connect().get(fields: tooMany).status == 431)
         let standard = try TestGateway([backend.address])
         #expect(try standard.connect().get("/").status == 502)
         let refused = try standard.connect()
         try? refused.send("GET / HTTP/1.1\r\nHost: test\r\nX-Ticket: \(Self.ticket)\r\n\r\n")
-        #expect(try refused.message().status == 431)
+        #expect(try refused.readMessage().status == 431)
     }
 }

@@ -9,7 +9,7 @@ private let address = IPAddress("127.0.0.100")!
 /// A stand-in for the worker pool that records which listeners are open.
 private final class FakeWorkerPool {
     var open: [ListenerID: SocketAddress] = [:]
-    var taken: Set<UInt16> = []
+    var portsInUse: Set<UInt16> = []
     private var next = 0
 
     var ports: Set<UInt16> { Set(open.values.map(\.port)) }
@@ -17,7 +17,7 @@ private final class FakeWorkerPool {
     func listeners() -> LoopbackProvider.Listeners {
         LoopbackProvider.Listeners(
             open: { endpoint throws(SystemError) in
-                if self.taken.contains(endpoint.port) {
+                if self.portsInUse.contains(endpoint.port) {
                     throw SystemError("bind", endpoint.description, code: EADDRINUSE)
                 }
                 let id = ListenerID(self.next)
@@ -55,15 +55,15 @@ private final class FakeWorkerPool {
         #expect(pool.ports == [81, 82])
     }
 
-    @Test func aTakenPortDoesNotStopTheOthers() throws {
-        pool.taken = [80]
+    @Test func portInUseDoesNotBlockOtherPorts() throws {
+        pool.portsInUse = [80]
         let provider = provider([80, 81])
         try provider.claim(address, until: .distantFuture)
         #expect(pool.ports == [81])
     }
 
     @Test func claimFailsWhenNoPortOpens() {
-        pool.taken = [80]
+        pool.portsInUse = [80]
         let provider = provider([80])
         #expect(throws: VirtualIPError.self) { try provider.claim(address, until: .distantFuture) }
         provider.configure(addresses: [address], ports: [81])

@@ -13,48 +13,48 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
 
     /// The ClientHello no longer fits into one packet, so it also arrives in pieces.
     @Test(arguments: EngineHarness.engines, [100, 1 << 16])
-    func listeners(engine: EngineKind, pieceSize: Int) throws {
-        let secrets = try TestPKI()
+    func listenersNegotiateMLKEM(engine: EngineKind, pieceSize: Int) throws {
+        let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address]),
-            options: ProxyOptions(limits: TestGateway.limits, engine: engine), secrets: secrets)
-        let wire = try TestSocket(to: gateway.address)
-        let client = try TLSTestPeer(secrets.client("test"))
+            options: ProxyOptions(limits: TestGateway.limits, engine: engine), pki: pki)
+        let socket = try TestSocket(to: gateway.address)
+        let client = try TLSTestPeer(pki.client("test"))
         var received: [UInt8] = []
-        try client.shakeHands(
+        try client.handshake(
             send: { bytes in
                 for start in stride(from: 0, to: bytes.count, by: pieceSize) {
-                    try wire.sendRaw(Array(bytes[start...].prefix(pieceSize)))
+                    try socket.sendRaw(Array(bytes[start...].prefix(pieceSize)))
                 }
             },
             receive: {
-                let byte = try wire.bytes(count: 1)
+                let byte = try socket.readBytes(count: 1)
                 received += byte
                 return byte
             })
         #expect(received.contains(Self.serverShare))
     }
 
-    @Test func backends() throws {
-        let secrets = try TestPKI()
-        try expectPostQuantum(secrets.client("test"), secrets.server())
+    @Test func backendConnectionsNegotiateMLKEM() throws {
+        let pki = try TestPKI()
+        try expectPostQuantum(pki.client("test"), pki.server())
     }
 
-    @Test func peersWithASharedSecret() throws {
+    @Test func sharedSecretPeersNegotiateMLKEM() throws {
         let secret = PreSharedKey.random()
         try expectPostQuantum(TLSClientContext(secret), TLSServerContext(secret))
     }
 
-    @Test func nodes() throws {
-        let secrets = try TestPKI()
-        let pair = secrets.pair("server")
+    @Test func nodeConnectionsNegotiateMLKEM() throws {
+        let pki = try TestPKI()
+        let pair = pki.pair("server")
         let context = try ClusterTLSContext(
-            NodeCertificateFiles(authority: secrets.authorityFile, certificate: pair.certificate, key: pair.key))
+            NodeCertificateFiles(authority: pki.authorityFile, certificate: pair.certificate, key: pair.key))
         let client = try BufferedTLSConnection(context, .client)
         let server = try BufferedTLSConnection(context, .server)
-        try client.begin()
-        try server.begin()
+        try client.startHandshake()
+        try server.startHandshake()
         try Self.output(of: client).withUnsafeBytes { try server.receive($0) { _ in } }
         let received = Self.output(of: server)
         try received.withUnsafeBytes { try client.receive($0) { _ in } }
@@ -63,10 +63,10 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
     }
 
     private func expectPostQuantum(_ client: TLSClientContext, _ server: TLSServerContext) throws {
-        let session = try BufferedTLSConnection(dialling: "127.0.0.1", as: client)
-        try session.begin()
+        let session = try BufferedTLSConnection(connectingTo: "127.0.0.1", as: client)
+        try session.startHandshake()
         var sent: [UInt8] = []
-        try TLSTestPeer(serving: server).shakeHands(
+        try TLSTestPeer(serving: server).handshake(
             send: { bytes in
                 sent += bytes
                 try bytes.withUnsafeBytes { try session.receive($0) { _ in } }

@@ -16,7 +16,7 @@ import Testing
         let gateway = try TestGateway(TestGateway.configuration([addresses[0]]), options: options)
         let load = ReloadLoadGenerator(gateway.address)
         let threads = try (0..<4).map { number in
-            try Thread(name: "client") { load.run(keepsConnection: number % 2 == 0) }
+            try Thread(name: "client") { load.run(usesKeepAlive: number % 2 == 0) }
         }
         for number in 1...ReloadTests.reloads {
             // Each configuration has different backends, limits and trusted proxies. In every fifth, one backend is
@@ -26,13 +26,13 @@ import Testing
             configuration.clients.trustedProxies =
                 number % 3 == 0 ? [IPNetwork(IPAddress("127.0.0.1")!, prefixLength: 32)!] : []
             gateway.publish(configuration) { number % 5 != 0 || $0.address == addresses[number % 4] }
-            let before = load.answered
-            #expect(gateway.wait { load.answered >= before + 4 || load.failure != nil })
+            let before = load.responseCount
+            #expect(gateway.wait { load.responseCount >= before + 4 || load.failure != nil })
         }
         load.stop()
         for thread in threads { thread.join() }
         #expect(load.failure == nil)
-        #expect(load.answered >= ReloadTests.reloads * 4)
+        #expect(load.responseCount >= ReloadTests.reloads * 4)
         #expect(gateway.pool.statistics.connectionsRefused == 0)
         // The old routing tables have all been released.
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
@@ -42,22 +42,22 @@ import Testing
 
     /// Renews the certificate two hundred times under client load. Every handshake and request must succeed.
     @Test func noHandshakeFailsWhileCertificatesAreRenewed() throws {
-        let secrets = try TestPKI()
+        let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let options = ProxyOptions(workers: 2, limits: TestGateway.limits)
         let gateway = try TestGateway(
-            TestGateway.configuration([backend.address]), options: options, secrets: secrets)
-        let load = ReloadLoadGenerator(gateway.address, try secrets.client())
+            TestGateway.configuration([backend.address]), options: options, pki: pki)
+        let load = ReloadLoadGenerator(gateway.address, try pki.client())
         let threads = try (0..<4).map { number in
-            try Thread(name: "client") { load.run(keepsConnection: number % 2 == 0) }
+            try Thread(name: "client") { load.run(usesKeepAlive: number % 2 == 0) }
         }
         for number in 1...(2 * ReloadTests.reloads) {
-            try secrets.issue("server", for: ["test", "renewal-\(number).test"])
-            var plan = ListenerSettingsMap()
-            plan.set(try secrets.settings(), port: 0)
-            gateway.pool.setSettings(plan)
-            let before = load.answered
-            #expect(gateway.wait { load.answered >= before + 4 || load.failure != nil })
+            try pki.issue("server", for: ["test", "renewal-\(number).test"])
+            var settingsMap = ListenerSettingsMap()
+            settingsMap.set(try pki.settings(), port: 0)
+            gateway.pool.setSettings(settingsMap)
+            let before = load.responseCount
+            #expect(gateway.wait { load.responseCount >= before + 4 || load.failure != nil })
         }
         load.stop()
         for thread in threads { thread.join() }
@@ -68,13 +68,13 @@ import Testing
     }
 
     /// A keep-alive client with a request in flight gets `Connection: close` in its response and is not cut off.
-    @Test func keptClientsAreToldThatADrainingWorkerCloses() throws {
-        let backend = try TestBackend { wire, backend in
+    @Test func drainingWorkerSendsConnectionCloseToKeepAliveClients() throws {
+        let backend = try TestBackend { socket, backend in
             while true {
-                let request = try wire.message()
+                let request = try socket.readMessage()
                 backend.record(request)
-                if request.startLine.contains("/last") { _ = backend.waitForGo() }
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+                if request.startLine.contains("/last") { _ = backend.waitForRelease() }
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
             }
         }
         let gateway = try TestGateway([backend.address])
@@ -87,19 +87,19 @@ import Testing
         #expect(gateway.wait { backend.requests.count == 3 })
         gateway.pool.removeListener(gateway.listener)
         // The close of the idle connection shows that the worker has started draining.
-        #expect(try idle.rest().isEmpty)
-        backend.go()
-        let last = try busy.message()
+        #expect(try idle.readToEnd().isEmpty)
+        backend.release()
+        let last = try busy.readMessage()
         #expect(last.text == "ok")
         #expect(last["Connection"] == "close")
-        #expect(try busy.rest().isEmpty)
+        #expect(try busy.readToEnd().isEmpty)
     }
 }
 
 /// Sends requests until it is stopped or a client gets anything other than status 200.
 private final class ReloadLoadGenerator: Sendable {
     private struct State {
-        var answered = 0
+        var responseCount = 0
         var failure: String?
         var isStopping = false
     }
@@ -115,29 +115,29 @@ private final class ReloadLoadGenerator: Sendable {
     }
 
     private func connect() throws -> TestSocket {
-        let wire = try TestSocket(to: address)
-        if let client { try wire.secure(TLSTestPeer(client)) }
-        return wire
+        let socket = try TestSocket(to: address)
+        if let client { try socket.startTLS(TLSTestPeer(client)) }
+        return socket
     }
 
-    var answered: Int { state.withLock { $0.answered } }
+    var responseCount: Int { state.withLock { $0.responseCount } }
     var failure: String? { state.withLock { $0.failure } }
     func stop() { state.withLock { $0.isStopping = true } }
 
-    func run(keepsConnection: Bool) {
+    func run(usesKeepAlive: Bool) {
         do {
-            var wire = try connect()
+            var socket = try connect()
             while !state.withLock({ $0.isStopping }) {
-                let response = try wire.get(fields: keepsConnection ? "" : "Connection: close\r\n")
+                let response = try socket.get(fields: usesKeepAlive ? "" : "Connection: close\r\n")
                 guard response.status == 200 else { return fail("status \(response.status): \(response.text)") }
-                if keepsConnection && response["Connection"] != nil { return fail("a kept connection was closed") }
-                state.withLock { $0.answered += 1 }
-                if !keepsConnection { wire = try connect() }
+                if usesKeepAlive && response["Connection"] != nil { return fail("a kept connection was closed") }
+                state.withLock { $0.responseCount += 1 }
+                if !usesKeepAlive { socket = try connect() }
             }
         } catch {
             fail("\(error)")
         }
     }
 
-    private func fail(_ what: String) { state.withLock { $0.failure = $0.failure ?? what } }
+    private func fail(_ message: String) { state.withLock { $0.failure = $0.failure ?? message } }
 }

@@ -7,7 +7,8 @@ import Testing
     private static let host = "app.example"
 
     /// Sends a request to a gateway that has routes for a plain path, a path with a reserved character, and a host.
-    private func ask(_ target: String, host: String = host) throws -> (route: String, seen: TestSocket.Message) {
+    private func sendRequest(_ target: String, host: String = host) throws -> (route: String, seen: TestSocket.Message)
+    {
         let names = ["open", "admin", "user", "named"]
         let backends = try names.map { try TestBackend(named: $0) }
         var configuration = TestGateway.configuration([])
@@ -22,7 +23,7 @@ import Testing
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()
         try client.send("GET \(target) HTTP/1.1\r\nHost: \(host)\r\n\r\n")
-        let route = try client.message().text
+        let route = try client.readMessage().text
         let backend = try #require(zip(names, backends).first { $0.0 == route }?.1)
         return (route, try #require(backend.requests.first))
     }
@@ -33,15 +34,15 @@ import Testing
         ("/admin%2Fx", "open", "/admin%2Fx"), ("/@user/1", "user", "/@user/1"), ("/%40user", "user", "/%40user"),
         ("/photos//%7Ea%2fb.jpg", "open", "/photos//%7Ea%2fb.jpg"),
     ])
-    func pathsLeadWhereBackendsSeeThem(target: String, route: String, forwarded: String) throws {
-        let found = try ask(target)
+    func routesPathsAsBackendsInterpretThem(target: String, route: String, forwarded: String) throws {
+        let found = try sendRequest(target)
         #expect(found.route == route)
         #expect(found.seen.startLine == "GET \(forwarded) HTTP/1.1")
     }
 
     @Test(arguments: ["named.example", "NAMED.example.", "n%61med%2Eexample"])
     func hostsAreForwardedAsTheyWereRouted(host: String) throws {
-        let found = try ask("/admin", host: host)
+        let found = try sendRequest("/admin", host: host)
         #expect(found.route == "named")
         #expect(found.seen["Host"]?.lowercased() == "named.example")
     }

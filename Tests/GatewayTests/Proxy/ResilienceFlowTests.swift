@@ -5,7 +5,7 @@ import Testing
 
 /// Retries, timeouts and ejections, as clients and backends see them.
 @Suite struct ResilienceFlowTests {
-    private static let failure = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick"
+    private static let unavailableResponse = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick"
 
     private func gateway(
         _ backends: [TestBackend], timeouts: UpstreamTimeouts = .standard, retries: Int = 2,
@@ -17,91 +17,91 @@ import Testing
         return try TestGateway(configuration)
     }
 
-    @Test func aRefusedGetGoesToAnotherBackendAndAPostDoesNot() throws {
-        let sick = try TestBackend { _ in Self.failure }
-        let well = try TestBackend(named: "well")
-        let gateway = try gateway([sick, well], ejection: EjectionPolicy(consecutiveFailures: 0))
+    @Test func retriesGetButNotPostAfter503() throws {
+        let failing = try TestBackend { _ in Self.unavailableResponse }
+        let healthy = try TestBackend(named: "well")
+        let gateway = try gateway([failing, healthy], ejection: EjectionPolicy(consecutiveFailures: 0))
         let client = try gateway.connect()
         for _ in 0..<4 { #expect(try client.get().text == "well") }
-        #expect(sick.requests.count == 4, "each retry is a step of round robin")
+        #expect(failing.requests.count == 4, "each retry is a step of round robin")
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
-        let statuses = [try client.message().status, try client.post().status]
+        let statuses = [try client.readMessage().status, try client.post().status]
         #expect(statuses.sorted() == [200, 503])
-        #expect(gateway.wait { gateway.activeRequests(sick.address) == 0 })
+        #expect(gateway.wait { gateway.activeRequests(failing.address) == 0 })
     }
 
-    @Test func theLastBackendsAnswerIsPassedOn() throws {
-        let one = try TestBackend { _ in Self.failure }
-        let two = try TestBackend { _ in Self.failure }
+    @Test func forwardsResponseOfLastAttempt() throws {
+        let one = try TestBackend { _ in Self.unavailableResponse }
+        let two = try TestBackend { _ in Self.unavailableResponse }
         let gateway = try gateway([one, two])
         let response = try gateway.connect().get()
         #expect(response.status == 503 && response.text == "sick", "the backend's own answer")
         #expect(one.requests.count == 1 && two.requests.count == 1)
     }
 
-    @Test func aChosenStatusAlone() throws {
-        let sick = try TestBackend { _ in Self.failure }
-        let well = try TestBackend(named: "well")
-        let gateway = try gateway([sick, well], retry: RetryPolicy(statuses: [502]))
+    @Test func retriesOnlyConfiguredStatuses() throws {
+        let failing = try TestBackend { _ in Self.unavailableResponse }
+        let healthy = try TestBackend(named: "well")
+        let gateway = try gateway([failing, healthy], retry: RetryPolicy(statuses: [502]))
         let client = try gateway.connect()
         #expect(Set(try (0..<2).map { _ in try client.get().status }) == [200, 503])
     }
 
-    @Test func garbageIsNotPassedOnWhileThereIsAnotherBackend() throws {
-        let sick = try TestBackend { _ in "nonsense\r\n\r\n" }
-        let well = try TestBackend(named: "well")
-        let gateway = try gateway([sick, well])
+    @Test func retriesInvalidResponseOnAnotherBackend() throws {
+        let failing = try TestBackend { _ in "nonsense\r\n\r\n" }
+        let healthy = try TestBackend(named: "well")
+        let gateway = try gateway([failing, healthy])
         let client = try gateway.connect()
         for _ in 0..<20 { #expect(try client.get().text == "well") }
-        #expect(sick.requests.count == 5, "five failures in a row eject it")
-        let avoidance = try #require(gateway.avoidance(sick.address))
+        #expect(failing.requests.count == 5, "five failures in a row eject it")
+        let avoidance = try #require(gateway.avoidance(failing.address))
         #expect("\(avoidance)".hasPrefix("ejected: 5 consecutive failures, the last: invalid response: "))
     }
 
-    @Test func aSlowAttemptIsGivenUpForAnotherBackend() throws {
-        let slow = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            _ = try wire.rest()
+    @Test func retriesOnAnotherBackendAfterTryTimeout() throws {
+        let slow = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            _ = try socket.readToEnd()
         }
-        let well = try TestBackend(named: "well")
-        let gateway = try gateway([slow, well], retry: RetryPolicy(tryTimeout: .milliseconds(50)))
+        let healthy = try TestBackend(named: "well")
+        let gateway = try gateway([slow, healthy], retry: RetryPolicy(tryTimeout: .milliseconds(50)))
         let client = try gateway.connect()
         for _ in 0..<2 { #expect(try client.get().text == "well") }
         #expect(gateway.wait { slow.requests.count == 2 })
         #expect(gateway.wait { gateway.activeRequests(slow.address) == 0 })
     }
 
-    @Test func aSlowAttemptGoesOnWithoutAnotherBackend() throws {
-        let slow = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            guard backend.waitForGo() else { return }
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
+    @Test func slowAttemptContinuesWhenNoOtherBackendExists() throws {
+        let slow = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            guard backend.waitForRelease() else { return }
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
         }
         let gateway = try gateway([slow], retry: RetryPolicy(tryTimeout: .milliseconds(10)))
         let client = try gateway.connect()
         try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.failures(slow.address) == 1 }, "the attempt's time is over")
-        slow.go()
-        #expect(try client.message().text == "late")
+        slow.release()
+        #expect(try client.readMessage().text == "late")
         #expect(slow.requests.count == 1)
     }
 
-    @Test func aStormStaysWithinTheBudget() throws {
-        let backends = try (0..<3).map { _ in try TestBackend { _ in Self.failure } }
+    @Test func retryStormStaysWithinTheBudget() throws {
+        let backends = try (0..<3).map { _ in try TestBackend { _ in Self.unavailableResponse } }
         let gateway = try gateway(
             backends, retry: RetryPolicy(budget: RetryBudget.Settings(percent: 20, minimumPerSecond: 0)))
         let client = try gateway.connect()
         for _ in 0..<500 { #expect(try client.get().status == 503) }
         let arrived = backends.reduce(0) { $0 + $1.requests.count }
         #expect(arrived > 500 && arrived <= 600, "\(arrived) requests came of 500")
-        #expect(gateway.measures.retriesRefused > 0)
+        #expect(gateway.stats.retriesRefused > 0)
     }
 
-    @Test func whoCanNotBeReachedIsEjectedUnlessItIsTheLast() throws {
-        let (dead, well) = (try TestBackend(named: "dead"), try TestBackend(named: "well"))
+    @Test func ejectsUnreachableBackendUnlessItIsTheLast() throws {
+        let (dead, healthy) = (try TestBackend(named: "dead"), try TestBackend(named: "well"))
         dead.stop()
         let ejection = EjectionPolicy(consecutiveFailures: 1)
-        let both = try gateway([dead, well], ejection: ejection)
+        let both = try gateway([dead, healthy], ejection: ejection)
         #expect(try both.connect().get().text == "well")
         #expect(both.ejections(dead.address) == 1)
         let alone = try gateway([dead], retry: RetryPolicy(waitForBackend: .zero), ejection: ejection)
@@ -109,23 +109,24 @@ import Testing
         #expect(alone.ejections(dead.address) == 0)
     }
 
-    @Test func anEjectedBackendComesBack() throws {
-        let sick = try TestBackend { request in
-            request.startLine.contains("/bad") ? Self.failure : "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+    @Test func ejectedBackendReturnsAfterEjectionTime() throws {
+        let failing = try TestBackend { request in
+            request.startLine.contains("/bad")
+                ? Self.unavailableResponse : "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
         }
-        let well = try TestBackend(named: "well")
+        let healthy = try TestBackend(named: "well")
         let gateway = try gateway(
-            [sick, well], retries: 0, ejection: EjectionPolicy(consecutiveFailures: 2, time: .milliseconds(300)))
+            [failing, healthy], retries: 0, ejection: EjectionPolicy(consecutiveFailures: 2, time: .milliseconds(300)))
         let client = try gateway.connect()
         for _ in 0..<4 { _ = try client.get("/bad") }
-        #expect(gateway.ejections(sick.address) == 1)
+        #expect(gateway.ejections(failing.address) == 1)
         #expect(gateway.wait { (try? client.get().text) == "ok" }, "it serves again")
     }
 
-    @Test func aRequestEndsWithItsTotalTime() throws {
-        let slow = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            _ = try wire.rest()
+    @Test func totalTimeoutGets504() throws {
+        let slow = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            _ = try socket.readToEnd()
         }
         let timeouts = UpstreamTimeouts(
             connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .milliseconds(100))
@@ -138,20 +139,20 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(slow.address) == 0 })
     }
 
-    @Test func aResponseThatTakesTooLongInAllIsCutShort() throws {
-        let dripping = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")
+    @Test func totalTimeoutTruncatesStartedResponse() throws {
+        let trickling = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")
             while true {
-                try wire.send("x")
+                try socket.send("x")
                 usleep(5_000)
             }
         }
         let timeouts = UpstreamTimeouts(
             connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .milliseconds(200))
-        let gateway = try gateway([dripping], timeouts: timeouts)
+        let gateway = try gateway([trickling], timeouts: timeouts)
         // If the backend has not started its response by the timeout, the result is a 504, so try again.
-        try gateway.keepAsking {
+        try gateway.poll {
             let client = try gateway.connect()
             guard let response = try? client.get() else { return true }
             #expect(response.status == 504)
@@ -159,7 +160,7 @@ import Testing
         }
     }
 
-    @Test func requestsWithinTheirTotalTimeAreLeftAlone() throws {
+    @Test func requestsWithinTheTotalTimeoutSucceed() throws {
         let backend = try TestBackend(named: "one")
         let timeouts = UpstreamTimeouts(
             connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .seconds(60))
@@ -172,6 +173,6 @@ import Testing
 extension TestSocket {
     fileprivate func post() throws -> Message {
         try send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
-        return try message()
+        return try readMessage()
     }
 }

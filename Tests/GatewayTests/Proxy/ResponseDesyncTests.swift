@@ -8,26 +8,27 @@ import Testing
 /// Every request is numbered, and no client may ever read a byte of another request's response.
 @Suite struct ResponseDesyncTests {
     /// `GWNODE_SURPLUS_REQUESTS` overrides the number of requests.
-    private static let requests = getenv("GWNODE_SURPLUS_REQUESTS").flatMap { Int(String(cString: $0)) } ?? standard
+    private static let requestCount =
+        getenv("GWNODE_SURPLUS_REQUESTS").flatMap { Int(String(cString: $0)) } ?? defaultRequestCount
     #if DEBUG
         // The gateway is many times slower in debug builds.
-        private static let standard = 400
+        private static let defaultRequestCount = 400
     #else
-        private static let standard = 4000
+        private static let defaultRequestCount = 4000
     #endif
-    private static let clients = 8
+    private static let clientCount = 8
 
     /// How a backend responds to a request. The request's path selects the case.
     private enum BackendBehavior: Int, CaseIterable {
-        case right, chunked, twice, tooMuch, tooLittle, nothing, refused, slow
+        case correct, chunked, twice, tooMuch, tooLittle, nothing, refused, slow
         /// A second response follows a body that is large enough to be spliced.
         case long
-        case headWithBody, noContentWithBody, notModifiedWithAnswer
+        case headWithBody, noContentWithBody, notModifiedWithResponse
 
         var method: String { self == .headWithBody ? "HEAD" : "GET" }
     }
 
-    @Test(arguments: EngineHarness.engines) func nobodyReadsWhatIsAnothers(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func noClientReceivesBytesOfAnotherResponse(engine: EngineKind) throws {
         let backends = try (0..<3).map { _ in try ResponseDesyncTests.backend() }
         var configuration = TestGateway.configuration(
             backends.map(\.address),
@@ -38,56 +39,63 @@ import Testing
         configuration.upstreams[0].ejection = EjectionPolicy(consecutiveFailures: 0, excessPercent: 0)
         let options = ProxyOptions(
             workers: 2, limits: TestGateway.limits,
-            pauses: ProxyTimings(ejection: .milliseconds(1), rest: .seconds(20)),
+            timings: ProxyTimings(avoidance: .milliseconds(1), quarantine: .seconds(20)),
             engine: engine)
-        let gateway = try TestGateway(configuration, options: options, secrets: nil)
+        let gateway = try TestGateway(configuration, options: options, pki: nil)
         let address = gateway.address
-        let tally = ResponseResults()
-        let threads = try (0..<ResponseDesyncTests.clients).map { client in
+        let results = ResponseResults()
+        let threads = try (0..<ResponseDesyncTests.clientCount).map { client in
             try Thread(name: "client") {
-                var wire: TestSocket?
-                for number in stride(from: client, to: ResponseDesyncTests.requests, by: ResponseDesyncTests.clients) {
-                    let isLong = number / ResponseDesyncTests.clients % 16 == 0
-                    let manners = BackendBehavior.allCases.filter { $0 != .long }
-                    let manner = isLong ? .long : manners[number / ResponseDesyncTests.clients % manners.count]
-                    if wire == nil { wire = try? TestSocket(to: address) }
-                    guard let connection = wire else { continue }
-                    if !ResponseDesyncTests.ask(connection, manner, number, tally) { wire = nil }
+                var socket: TestSocket?
+                for number in stride(
+                    from: client, to: ResponseDesyncTests.requestCount, by: ResponseDesyncTests.clientCount)
+                {
+                    let isLong = number / ResponseDesyncTests.clientCount % 16 == 0
+                    let behaviors = BackendBehavior.allCases.filter { $0 != .long }
+                    let behavior =
+                        isLong ? .long : behaviors[number / ResponseDesyncTests.clientCount % behaviors.count]
+                    if socket == nil { socket = try? TestSocket(to: address) }
+                    guard let connection = socket else { continue }
+                    if !ResponseDesyncTests.sendRequest(connection, behavior, number, results) { socket = nil }
                 }
             }
         }
         for thread in threads { thread.join() }
-        #expect(tally.foreign == [])
-        #expect(tally.rightCount > ResponseDesyncTests.requests / 2)
+        #expect(results.mismatches == [])
+        #expect(results.correctCount > ResponseDesyncTests.requestCount / 2)
         for backend in backends { #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 }) }
     }
 
     private final class ResponseResults: Sendable {
         private let state = Mutex((right: 0, foreign: [String]()))
-        var rightCount: Int { state.withLock { $0.right } }
-        var foreign: [String] { state.withLock { $0.foreign } }
-        func countRight() { state.withLock { $0.right += 1 } }
-        func note(_ text: String) { state.withLock { if $0.foreign.count < 10 { $0.foreign.append(text) } } }
+        var correctCount: Int { state.withLock { $0.right } }
+        var mismatches: [String] { state.withLock { $0.foreign } }
+        func recordCorrect() { state.withLock { $0.right += 1 } }
+        func recordMismatch(_ text: String) { state.withLock { if $0.foreign.count < 10 { $0.foreign.append(text) } } }
     }
 
     /// - Returns: Whether the connection can be reused.
-    private static func ask(_ wire: TestSocket, _ manner: BackendBehavior, _ number: Int, _ tally: ResponseResults) -> Bool {
+    private static func sendRequest(
+        _ socket: TestSocket, _ behavior: BackendBehavior, _ number: Int, _ results: ResponseResults
+    ) -> Bool {
         do {
-            try wire.send("\(manner.method) /\(manner.rawValue)/\(number) HTTP/1.1\r\nHost: test\r\n\r\n")
-            let response = try wire.message(hasBody: manner.method != "HEAD")
+            try socket.send("\(behavior.method) /\(behavior.rawValue)/\(number) HTTP/1.1\r\nHost: test\r\n\r\n")
+            let response = try socket.readMessage(hasBody: behavior.method != "HEAD")
             // Local responses have no request number.
             if response.status >= 500, response["X-Number"] == nil { return response["Connection"] != "close" }
-            let isOwn = response["X-Number"] == "\(number)" && isPart(response.body, of: number)
-            if isOwn {
-                tally.countRight()
+            let matchesRequest = response["X-Number"] == "\(number)" && isBodyPrefix(response.body, of: number)
+            if matchesRequest {
+                results.recordCorrect()
             } else {
-                tally.note("\(manner) \(number): \(response.startLine) \(response.fields)")
+                results.recordMismatch("\(behavior) \(number): \(response.startLine) \(response.fields)")
             }
             return response["Connection"] != "close"
         } catch TestSocket.TransferError.closed(let text) {
-            if !isPart(Array(text.utf8), of: number) { tally.note("\(manner) \(number), cut: \(text.prefix(200))") }
+            if !isBodyPrefix(Array(text.utf8), of: number) {
+                results.recordMismatch("\(behavior) \(number), cut: \(text.prefix(200))")
+            }
         } catch {
-            if manner != .tooLittle { tally.note("\(manner) \(number): \(error)") }
+            if behavior != .tooLittle { results.recordMismatch("\(behavior) \(number): \(error)") }
         }
         return false
     }
@@ -96,18 +104,19 @@ import Testing
         [UInt8].cycling(Array("\(number);".utf8), count: bytes)
     }
 
-    private static func isPart(_ text: [UInt8], of number: Int) -> Bool {
+    private static func isBodyPrefix(_ text: [UInt8], of number: Int) -> Bool {
         text.isSame(as: body(number, bytes: text.count))
     }
 
     private static func backend() throws -> TestBackend {
-        try TestBackend { wire, _ in
+        try TestBackend { socket, _ in
             while true {
-                let path = try wire.message().startLine.split(separator: " ")[1].split(separator: "/")
-                guard let manner = Int(path[0]).flatMap(BackendBehavior.init(rawValue:)), let number = Int(path[1]) else {
+                let path = try socket.readMessage().startLine.split(separator: " ")[1].split(separator: "/")
+                guard let behavior = Int(path[0]).flatMap(BackendBehavior.init(rawValue:)), let number = Int(path[1])
+                else {
                     return
                 }
-                guard try answer(wire, manner, number) else { return }
+                guard try respond(socket, behavior, number) else { return }
             }
         }
     }
@@ -118,34 +127,34 @@ import Testing
     }
 
     /// - Returns: Whether the connection stays open.
-    private static func answer(_ wire: TestSocket, _ manner: BackendBehavior, _ number: Int) throws -> Bool {
-        let right = response(number)
-        switch manner {
-        case .right: try wire.send(right)
+    private static func respond(_ socket: TestSocket, _ behavior: BackendBehavior, _ number: Int) throws -> Bool {
+        let correct = response(number)
+        switch behavior {
+        case .correct: try socket.send(correct)
         case .chunked:
-            try wire.send(
+            try socket.send(
                 "HTTP/1.1 200 OK\r\nX-Number: \(number)\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n"
                     + String(decoding: body(number, bytes: 5), as: UTF8.self) + "\r\n0\r\n\r\n")
-        case .twice: try wire.send(right + right)
-        case .tooMuch: try wire.send(right + body(number, bytes: 30))
+        case .twice: try socket.send(correct + correct)
+        case .tooMuch: try socket.send(correct + body(number, bytes: 30))
         case .tooLittle:
-            try wire.send(Array(right.dropLast(10)))
+            try socket.send(Array(correct.dropLast(10)))
             return false
         case .nothing: return false
-        case .refused: try wire.send(response(number, "503 Service Unavailable"))
+        case .refused: try socket.send(response(number, "503 Service Unavailable"))
         case .slow:
             usleep(8000)
-            try wire.send(right)
-        case .long: try wire.send(response(number, bytes: 200_000) + right)
+            try socket.send(correct)
+        case .long: try socket.send(response(number, bytes: 200_000) + correct)
         case .headWithBody:
-            try wire.send(Array(right.dropLast(40)))
-            try wire.send(Array(right.suffix(40)))
+            try socket.send(Array(correct.dropLast(40)))
+            try socket.send(Array(correct.suffix(40)))
         case .noContentWithBody:
-            try wire.send("HTTP/1.1 204 No Content\r\nX-Number: \(number)\r\n\r\n")
-            try wire.send(right)
-        case .notModifiedWithAnswer:
-            try wire.send("HTTP/1.1 304 Not Modified\r\nX-Number: \(number)\r\n\r\n")
-            try wire.send(right)
+            try socket.send("HTTP/1.1 204 No Content\r\nX-Number: \(number)\r\n\r\n")
+            try socket.send(correct)
+        case .notModifiedWithResponse:
+            try socket.send("HTTP/1.1 304 Not Modified\r\nX-Number: \(number)\r\n\r\n")
+            try socket.send(correct)
         }
         return true
     }

@@ -14,12 +14,12 @@ import Testing
     }
 
     /// A backend that responds once the test releases it.
-    private func waiting() throws -> TestBackend {
-        try TestBackend { wire, backend in
+    private func blockingBackend() throws -> TestBackend {
+        try TestBackend { socket, backend in
             while true {
-                backend.record(try wire.message())
-                guard backend.waitForGo() else { return }
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
+                backend.record(try socket.readMessage())
+                guard backend.waitForRelease() else { return }
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
             }
         }
     }
@@ -28,59 +28,59 @@ import Testing
         (RouteUpstreamOverrides.Timeouts(total: .milliseconds(100)), "longer than it may in all"),
         (RouteUpstreamOverrides.Timeouts(response: .milliseconds(100)), "did not respond in time"),
     ])
-    func aRouteHasItsOwnTimeLimits(timeouts: RouteUpstreamOverrides.Timeouts, reason: String) throws {
-        let slow = try waiting()
+    func routeOverridesTotalAndResponseTimeouts(timeouts: RouteUpstreamOverrides.Timeouts, reason: String) throws {
+        let slow = try blockingBackend()
         let gateway = try TestGateway(configuration([slow], RouteUpstreamOverrides(timeouts: timeouts)))
-        let patient = try gateway.connect()
-        try patient.send(TestSocket.get)
+        let defaultRouteClient = try gateway.connect()
+        try defaultRouteClient.send(TestSocket.get)
         #expect(gateway.wait { slow.requests.count == 1 })
         let response = try gateway.connect().get("/own")
         #expect(response.status == 504 && response.text.contains(reason) && response.text.contains("upstream main"))
-        slow.go()
-        #expect(try patient.message().text == "late")
+        slow.release()
+        #expect(try defaultRouteClient.readMessage().text == "late")
     }
 
-    @Test func aRouteHasItsOwnPatienceWithABody() throws {
-        let stalling = try TestBackend { wire, backend in
-            _ = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nla")
-            guard backend.waitForGo() else { return }
-            try wire.send("te")
+    @Test func routeOverridesIdleTimeout() throws {
+        let stalling = try TestBackend { socket, backend in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nla")
+            guard backend.waitForRelease() else { return }
+            try socket.send("te")
         }
         let gateway = try TestGateway(
             configuration([stalling], RouteUpstreamOverrides(timeouts: .init(idle: .milliseconds(50)))))
-        let patient = try gateway.connect()
-        try patient.send(TestSocket.get)
+        let defaultRouteClient = try gateway.connect()
+        try defaultRouteClient.send(TestSocket.get)
         #expect(throws: TestSocket.TransferError.self) { try gateway.connect().get("/own") }
-        stalling.go()
-        #expect(try patient.message().text == "late")
+        stalling.release()
+        #expect(try defaultRouteClient.readMessage().text == "late")
     }
 
-    @Test func aRouteHasItsOwnRetries() throws {
-        let sick = try TestBackend { _ in "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick" }
-        let well = try TestBackend(named: "well")
+    @Test func routeOverridesRetries() throws {
+        let failing = try TestBackend { _ in "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick" }
+        let healthy = try TestBackend(named: "well")
         for policy in [RouteUpstreamOverrides(retries: 0), RouteUpstreamOverrides(retry: .init(statuses: [502]))] {
-            let gateway = try TestGateway(configuration([sick, well], policy))
+            let gateway = try TestGateway(configuration([failing, healthy], policy))
             let client = try gateway.connect()
             for _ in 0..<4 { #expect(try client.get().text == "well") }
             #expect(Set(try (0..<2).map { _ in try client.get("/own").status }) == [200, 503])
         }
     }
 
-    @Test func aRouteHasItsOwnTimeForAnAttempt() throws {
-        let slow = try waiting()
-        let well = try TestBackend(named: "well")
+    @Test func routeOverridesTryTimeout() throws {
+        let slow = try blockingBackend()
+        let healthy = try TestBackend(named: "well")
         let gateway = try TestGateway(
-            configuration([slow, well], RouteUpstreamOverrides(retry: .init(tryTimeout: .milliseconds(50)))))
+            configuration([slow, healthy], RouteUpstreamOverrides(retry: .init(tryTimeout: .milliseconds(50)))))
         let client = try gateway.connect()
         for _ in 0..<2 { #expect(try client.get("/own").text == "well") }
         #expect(gateway.wait { slow.requests.count == 2 }, "each retry is a step of round robin")
-        #expect(gateway.measures.retries == 2, "counted for the upstream")
-        slow.go()
+        #expect(gateway.stats.retries == 2, "counted for the upstream")
+        slow.release()
     }
 
-    @Test func limitsAreThoseOfTheUpstream() throws {
-        let slow = try waiting()
+    @Test func routeSharesTheUpstreamsConcurrencyLimits() throws {
+        let slow = try blockingBackend()
         var configuration = configuration([slow], RouteUpstreamOverrides(retries: 1))
         configuration.upstreams[0].limits = LoadLimits(requests: 1, queue: 0)
         let gateway = try TestGateway(configuration)
@@ -88,8 +88,8 @@ import Testing
         try first.send(TestSocket.get)
         #expect(gateway.wait { slow.requests.count == 1 })
         #expect(try gateway.connect().get("/own").status == 503)
-        slow.go()
-        #expect(try first.message().text == "late")
-        #expect(gateway.wait { gateway.measures.responseCount == 2 })
+        slow.release()
+        #expect(try first.readMessage().text == "late")
+        #expect(gateway.wait { gateway.stats.responseCount == 2 })
     }
 }

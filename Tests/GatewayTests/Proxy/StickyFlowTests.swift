@@ -16,7 +16,7 @@ import Testing
         return String(field.prefix { $0 != ";" })
     }
 
-    @Test func aClientStaysAtEveryNodeAndMovesOnceWhenItsBackendGoes() throws {
+    @Test func cookieWorksOnEveryNodeAndIsReplacedWhenItsBackendIsDown() throws {
         let backends = try ["one", "two", "three"].map { try TestBackend(named: $0) }
         let gateway = try TestGateway(configuration(backends))
         let client = try gateway.connect()
@@ -26,15 +26,15 @@ import Testing
             let response = try client.get(fields: "Cookie: a=b; \(cookie)\r\n")
             #expect(response.text == first.text && response["set-cookie"] == nil)
         }
-        let strangers = try (0..<6).map { _ in try client.get().text }
-        #expect(Set(strangers) == ["one", "two", "three"], "without a cookie the algorithm decides")
+        let withoutCookie = try (0..<6).map { _ in try client.get().text }
+        #expect(Set(withoutCookie) == ["one", "two", "three"], "without a cookie the algorithm decides")
 
         let otherNode = try TestGateway(configuration(backends))
         let elsewhere = try otherNode.connect().get(fields: "Cookie: \(cookie)\r\n")
         #expect(elsewhere.text == first.text && elsewhere["set-cookie"] == nil)
 
-        let home = try #require(backends.first { $0.requests.count > 6 })
-        gateway.publish(configuration(backends)) { $0.address != home.address }
+        let pinned = try #require(backends.first { $0.requests.count > 6 })
+        gateway.publish(configuration(backends)) { $0.address != pinned.address }
         let moved = try gateway.connect().get(fields: "Cookie: \(cookie)\r\n")
         #expect(moved.text != first.text)
         let newCookie = try self.cookie(moved)
@@ -43,39 +43,39 @@ import Testing
         #expect(stayed.text == moved.text && stayed["set-cookie"] == nil)
     }
 
-    @Test func aClientComesHomeAfterADroppedRequestAndAFullBackend() throws {
-        let home = try TestBackend { wire, backend in
+    @Test func sessionSurvivesDroppedRequestAndFullBackend() throws {
+        let pinned = try TestBackend { socket, backend in
             while true {
-                let request = try wire.message()
+                let request = try socket.readMessage()
                 backend.record(request)
                 if request.startLine.contains("/drop"), backend.connectionCount == 1 { return }
-                if request.startLine.contains("/long"), !backend.waitForGo() { return }
-                try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nhome")
+                if request.startLine.contains("/long"), !backend.waitForRelease() { return }
+                try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nhome")
             }
         }
         let other = try TestBackend(named: "other")
-        var configuration = configuration([home, other])
+        var configuration = configuration([pinned, other])
         configuration.upstreams[0].limits.requestsPerBackend = 1
         let gateway = try TestGateway(configuration)
         let sessions = try #require(configuration.upstreams[0].sticky)
-        let fields = "Cookie: where=\(sessions.token(upstream: "main", backend: home.address))\r\n"
+        let fields = "Cookie: where=\(sessions.token(upstream: "main", backend: pinned.address))\r\n"
         let client = try gateway.connect()
         let dropped = try client.get("/drop", fields: fields)
         #expect(dropped.text == "home" && dropped["set-cookie"] == nil, "it has the session")
-        #expect(home.requests.count == 2)
+        #expect(pinned.requests.count == 2)
 
         let long = try gateway.connect()
         try long.send("GET /long HTTP/1.1\r\nHost: test\r\n\(fields)\r\n")
-        #expect(gateway.wait { home.requests.count == 3 })
+        #expect(gateway.wait { pinned.requests.count == 3 })
         let elsewhere = try client.get(fields: fields)
         #expect(elsewhere.text == "other" && elsewhere["set-cookie"] == nil)
-        home.go()
-        #expect(try long.message().text == "home")
-        #expect(gateway.wait { gateway.activeRequests(home.address) == 0 })
+        pinned.release()
+        #expect(try long.readMessage().text == "home")
+        #expect(gateway.wait { gateway.activeRequests(pinned.address) == 0 })
         #expect(try client.get(fields: fields).text == "home")
     }
 
-    @Test func aCookieThatNamesNobodyIsReplaced() throws {
+    @Test func replacesCookieOfUnknownBackend() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(configuration([backend]))
         let response = try gateway.connect().get(fields: "Cookie: where=0123456789abcdef\r\n")

@@ -5,7 +5,7 @@ import Testing
 @Suite struct TimerWheelTests {
     private let start = Instant(nanoseconds: 1_000_000_000_000)
 
-    @Test func firesNeverEarlyAndAtMostOneTickLate() {
+    @Test func neverFiresEarlyAndAtMostOneTickLate() {
         var wheel = TimerWheel<ConnectionSlot>(capacity: 4, now: start)
         let deadline = start + .milliseconds(500)
         wheel.set(ConnectionSlot(1), at: deadline)

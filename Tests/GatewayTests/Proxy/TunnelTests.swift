@@ -8,91 +8,91 @@ import Testing
     private static let switching =
         "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
 
-    @Test func bytesPassBothWaysAfterTheSwitch() throws {
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message(hasBody: false))
-            try wire.send(TunnelTests.switching + "early")
-            while true { try wire.send(try wire.bytes(count: 4)) }
+    @Test func forwardsBytesInBothDirectionsAfterUpgrade() throws {
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage(hasBody: false))
+            try socket.send(TunnelTests.switching + "early")
+            while true { try socket.send(try socket.readBytes(count: 4)) }
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         try client.send(TunnelTests.upgrade)
-        let response = try client.message(hasBody: false)
+        let response = try client.readMessage(hasBody: false)
         #expect(response.status == 101)
         #expect(response["Upgrade"] == "websocket")
-        #expect(try client.bytes(count: 5) == Array("early".utf8))
+        #expect(try client.readBytes(count: 5) == Array("early".utf8))
         for text in ["ping", "pong", "\r\n\r\n"] {
             try client.send(text)
-            #expect(try client.bytes(count: 4) == Array(text.utf8))
+            #expect(try client.readBytes(count: 4) == Array(text.utf8))
         }
         #expect(backend.requests.first?["Upgrade"] == "websocket")
         #expect(gateway.activeRequests(backend.address) == 1)
     }
 
-    @Test func eachWayEndsByItself() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message(hasBody: false)
-            try wire.send(TunnelTests.switching)
-            let question = try wire.rest()
-            try wire.send("got \(String(decoding: question, as: UTF8.self))")
+    @Test func eachDirectionClosesIndependently() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send(TunnelTests.switching)
+            let question = try socket.readToEnd()
+            try socket.send("got \(String(decoding: question, as: UTF8.self))")
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         try client.send(TunnelTests.upgrade + "question")
-        _ = try client.message(hasBody: false)
-        client.finish()
-        #expect(try client.rest() == Array("got question".utf8))
+        _ = try client.readMessage(hasBody: false)
+        client.shutdownWrite()
+        #expect(try client.readToEnd() == Array("got question".utf8))
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
     }
 
-    @Test func backendsEndReachesTheClient() throws {
-        let backend = try TestBackend { wire, backend in
-            _ = try wire.message(hasBody: false)
-            try wire.send(TunnelTests.switching + "bye")
-            wire.finish()
-            backend.record(TestSocket.Message(startLine: "", fields: [], body: try wire.rest(), rawBody: []))
+    @Test func backendHalfCloseReachesTheClient() throws {
+        let backend = try TestBackend { socket, backend in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send(TunnelTests.switching + "bye")
+            socket.shutdownWrite()
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: try socket.readToEnd(), rawBody: []))
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         try client.send(TunnelTests.upgrade)
-        _ = try client.message(hasBody: false)
-        #expect(try client.rest() == Array("bye".utf8))
+        _ = try client.readMessage(hasBody: false)
+        #expect(try client.readToEnd() == Array("bye".utf8))
         try client.send("still heard")
-        client.finish()
+        client.shutdownWrite()
         #expect(gateway.wait { backend.requests.first?.text == "still heard" })
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    @Test func bigTransfersPassBothWaysAtOnce() throws {
+    @Test func forwardsLargeTransfersInBothDirectionsAtOnce() throws {
         let total = 8 << 20
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message(hasBody: false)
-            try wire.send(TunnelTests.switching)
-            let writer = try Thread(name: "writer") { try? wire.send([UInt8](repeating: 98, count: total)) }
-            let came = try wire.bytes(count: total)
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send(TunnelTests.switching)
+            let writer = try Thread(name: "writer") { try? socket.send([UInt8](repeating: 98, count: total)) }
+            let received = try socket.readBytes(count: total)
             writer.join()
-            let isRight = came.isSame(as: [UInt8](repeating: 97, count: total))
-            try wire.send(isRight ? "ok" : "no")
+            let isIntact = received.isSame(as: [UInt8](repeating: 97, count: total))
+            try socket.send(isIntact ? "ok" : "no")
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         try client.send(TunnelTests.upgrade)
-        _ = try client.message(hasBody: false)
+        _ = try client.readMessage(hasBody: false)
         let writer = try Thread(name: "writer") { try? client.send([UInt8](repeating: 97, count: total)) }
-        let came = try client.bytes(count: total)
+        let received = try client.readBytes(count: total)
         writer.join()
-        let isRight = came.isSame(as: [UInt8](repeating: 98, count: total))
-        #expect(isRight)
-        #expect(try client.bytes(count: 2) == Array("ok".utf8))
+        let isIntact = received.isSame(as: [UInt8](repeating: 98, count: total))
+        #expect(isIntact)
+        #expect(try client.readBytes(count: 2) == Array("ok".utf8))
     }
 
-    @Test func refusedUpgradeIsAnOrdinaryAnswer() throws {
+    @Test func refusedUpgradeIsAnOrdinaryResponse() throws {
         let backend = try TestBackend(named: "no")
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         try client.send(TunnelTests.upgrade)
-        #expect(try client.message().text == "no")
+        #expect(try client.readMessage().text == "no")
         #expect(try client.get().text == "no")
     }
 }

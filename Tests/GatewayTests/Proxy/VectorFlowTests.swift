@@ -6,7 +6,7 @@ import Testing
 /// Sends each message vector in `Tests/Corpus/http` through a real worker, with raw sockets on both sides.
 @Suite struct VectorFlowTests {
     @Test func requestsComeThroughOrAreRefused() throws {
-        let backend = try TestBackend(answering: { request in
+        let backend = try TestBackend(responding: { request in
             "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n\(request.startLine.hasPrefix("HEAD ") ? "" : "ok")"
         })
         let policy = ClientPolicy(limits: ClientLimits(bodyBytes: .max), halfClose: .allow)
@@ -15,12 +15,12 @@ import Testing
             let before = backend.requests.count
             let client = try gateway.connect()
             try client.send(vector.message)
-            client.finish()
+            client.shutdownWrite()
             let isHead = vector.message.starts(with: Array("HEAD ".utf8))
-            let response = try? client.message(hasBody: !isHead)
+            let response = try? client.readMessage(hasBody: !isHead)
             // A vector can hold more than one request.
-            _ = try? client.rest()
-            let isCut = response?.text.contains("before its body was complete") ?? false
+            _ = try? client.readToEnd()
+            let isTruncated = response?.text.contains("before its body was complete") ?? false
             let request = backend.requests.dropFirst(before).first
             for expectation in vector.expectations {
                 switch expectation {
@@ -28,17 +28,17 @@ import Testing
                     #expect(response?.status == Int(status), "\(vector.testDescription)")
                     #expect(response?["Connection"] == "close", "\(vector.testDescription)")
                 case .incomplete:
-                    #expect(response == nil || isCut, "\(vector.testDescription)")
+                    #expect(response == nil || isTruncated, "\(vector.testDescription)")
                 case .accept:
-                    #expect(response?.status == 200 || isCut, "\(vector.testDescription)")
-                case .data(let data) where !isCut:
+                    #expect(response?.status == 200 || isTruncated, "\(vector.testDescription)")
+                case .data(let data) where !isTruncated:
                     #expect(request?.body == data, "\(vector.testDescription)")
-                case .forwards(let line) where !isCut:
-                    let own = line.replacing("192.0.2.7", with: "127.0.0.1")
+                case .forwards(let line) where !isTruncated:
+                    let expectedLine = line.replacing("192.0.2.7", with: "127.0.0.1")
                         .replacing("127.0.0.1:9000", with: backend.address.description)
                     let lines = request.map { [$0.startLine] + $0.fields }
-                    #expect(lines?.contains(own) == true, "\(vector.testDescription)")
-                case .omits(let name) where !isCut:
+                    #expect(lines?.contains(expectedLine) == true, "\(vector.testDescription)")
+                case .omits(let name) where !isTruncated:
                     #expect(request != nil && request?[name] == nil, "\(vector.testDescription)")
                 case .data, .forwards, .omits, .rest: break
                 }
@@ -49,18 +49,18 @@ import Testing
 
     @Test func responsesComeThroughOrAreRefused() throws {
         let message = Mutex<[UInt8]>([])
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message(hasBody: false)
-            try wire.send(message.withLock { $0 })
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send(message.withLock { $0 })
         }
         let gateway = try TestGateway([backend.address])
         for vector in try VectorFile.load("responses.vectors") {
             message.withLock { $0 = vector.message }
             let client = try gateway.connect()
             let upgrade = "Connection: upgrade\r\nUpgrade: websocket\r\n"
-            let isSwitch = vector.message.starts(with: Array("HTTP/1.1 101".utf8))
-            try client.send("\(vector.method) / HTTP/1.1\r\nHost: test\r\n\(isSwitch ? upgrade : "")\r\n")
-            let response = try? client.message(hasBody: vector.method != "HEAD")
+            let isUpgrade = vector.message.starts(with: Array("HTTP/1.1 101".utf8))
+            try client.send("\(vector.method) / HTTP/1.1\r\nHost: test\r\n\(isUpgrade ? upgrade : "")\r\n")
+            let response = try? client.readMessage(hasBody: vector.method != "HEAD")
             for expectation in vector.expectations {
                 switch expectation {
                 case .refuse(let status, _):

@@ -15,29 +15,29 @@ import Testing
         #expect(try client.get().text == "one")
         gateway.pool.removeListener(gateway.listener)
         #expect(throws: SystemError.self) { try gateway.connect() }
-        #expect(try client.rest().isEmpty, "closed without a word")
+        #expect(try client.readToEnd().isEmpty, "closed without a word")
         gateway.pool.removeListener(gateway.listener)
         let (_, second) = try gateway.pool.addListener(gateway.address)
         #expect(second == gateway.address)
         #expect(try gateway.connect().get().text == "one")
     }
 
-    @Test func listenerThatFinishesServesWhatWaited() throws {
+    @Test func gracefullyRemovedListenerServesItsBacklog() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(TestGateway.configuration([backend.address]), at: freeAddress())
         let clients = try (0..<20).map { _ in try gateway.connect() }
-        gateway.pool.removeListener(gateway.listener, acceptsWaiting: true)
+        gateway.pool.removeListener(gateway.listener, acceptsQueued: true)
         for client in clients { #expect(try client.get().text == "one") }
         #expect(gateway.wait { (try? gateway.connect()) == nil })
     }
 
-    @Test func takenAddressIsAnError() throws {
+    @Test func addressInUseIsAnError() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address])
         #expect(throws: SystemError.self) { try gateway.pool.addListener(backend.address) }
     }
 
-    @Test func twoWorkersAlternateStrictly() throws {
+    @Test func roundRobinAlternatesStrictlyAcrossTwoWorkers() throws {
         let one = try TestBackend(named: "one")
         let two = try TestBackend(named: "two")
         let gateway = try TestGateway(
@@ -47,13 +47,13 @@ import Testing
         for (before, after) in zip(names, names.dropFirst()) { #expect(before != after) }
     }
 
-    @Test func newTableMovesRequestsAndLetsTheOldOneGo() throws {
+    @Test func newTableRoutesNewRequestsAndOldTableIsReleased() throws {
         let one = try TestBackend(named: "one")
-        let slow = try TestBackend { wire, backend in
-            backend.record(try wire.message())
+        let slow = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
             guard backend.waitForRequests(2) else { return }
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nslow")
-            _ = try wire.rest()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nslow")
+            _ = try socket.readToEnd()
         }
         let gateway = try TestGateway([slow.address])
         let waiting = try gateway.connect()
@@ -65,10 +65,10 @@ import Testing
         // The in-flight request still uses the first table.
         #expect(gateway.pool.oldestAdoptedGeneration == 1)
         slow.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
-        #expect(try waiting.message().text == "slow")
+        #expect(try waiting.readMessage().text == "slow")
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         // The connection to the slow backend is closed, because that backend is not in the new table.
-        #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 1 })
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == 1 })
         #expect(try waiting.get().text == "one")
     }
 
@@ -79,15 +79,15 @@ import Testing
         let client = try gateway.connect()
         #expect(try client.get().text == "one")
         gateway.publish(TestGateway.configuration([two.address]))
-        #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == 0 })
         #expect(try client.get().text == "two")
     }
 
     @Test func drainClosesIdleClientsAndFinishesRequests() throws {
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message())
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
             guard backend.waitForRequests(2) else { return }
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlast")
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlast")
         }
         let gateway = try TestGateway([backend.address])
         let idle = try gateway.connect()
@@ -97,54 +97,54 @@ import Testing
         #expect(gateway.wait { backend.requests.count == 1 })
         let pool = gateway.pool
         let stopper = try Thread(name: "stopper") { pool.stop(drainingUntil: .now() + .seconds(10)) }
-        #expect(try idle.rest().isEmpty)
+        #expect(try idle.readToEnd().isEmpty)
         #expect(throws: SystemError.self) { try gateway.connect() }
         backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
-        let response = try busy.message()
+        let response = try busy.readMessage()
         #expect(response.text == "last")
         #expect(response["Connection"] == "close")
-        #expect(try busy.rest().isEmpty)
+        #expect(try busy.readToEnd().isEmpty)
         stopper.join()
         #expect(pool.statistics.clientConnections == 0)
     }
 
-    @Test func clientsOfARetiringAddressAreToldToConnectAnew() throws {
+    @Test func clientsOfARetiringAddressGetConnectionClose() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address])
         let before = try gateway.connect()
         let silent = try gateway.connect()
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 2 })
-        gateway.pool.retire([IPAddress("192.0.2.1")!], endsIdle: true)
+        gateway.pool.retire([IPAddress("192.0.2.1")!], closesIdle: true)
         #expect(try before.get()["Connection"] == nil)
-        gateway.pool.retire([IPAddress("127.0.0.1")!], endsIdle: false)
+        gateway.pool.retire([IPAddress("127.0.0.1")!], closesIdle: false)
         // The command reaches the workers asynchronously.
-        var answer = try before.get()
-        while answer["Connection"] == nil { answer = try before.get() }
-        #expect(answer["Connection"] == "close" && answer.text == "one")
-        #expect(try before.rest().isEmpty)
+        var response = try before.get()
+        while response["Connection"] == nil { response = try before.get() }
+        #expect(response["Connection"] == "close" && response.text == "one")
+        #expect(try before.readToEnd().isEmpty)
         #expect(try gateway.connect().get()["Connection"] == "close")
-        gateway.pool.retire([IPAddress("127.0.0.1")!], endsIdle: true)
-        #expect(try silent.rest().isEmpty)
-        gateway.pool.retire([], endsIdle: false)
+        gateway.pool.retire([IPAddress("127.0.0.1")!], closesIdle: true)
+        #expect(try silent.readToEnd().isEmpty)
+        gateway.pool.retire([], closesIdle: false)
         #expect(gateway.wait { (try? gateway.connect().get()["Connection"]) == .some(nil) })
     }
 
     @Test func drainEndsAtItsDeadline() throws {
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            _ = try wire.rest()
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            _ = try socket.readToEnd()
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
         try client.send(TestSocket.get)
         #expect(gateway.wait { backend.requests.count == 1 })
         gateway.pool.stop(drainingUntil: .now() + .milliseconds(50))
-        #expect(try client.rest().isEmpty)
+        #expect(try client.readToEnd().isEmpty)
     }
 
     @Test func connectionsBeyondTheLimitAreReset() throws {
         let backend = try TestBackend(named: "one")
-        let limits = ProxyLimits(clients: 3, upstreamConnections: 8, idlePerBackend: 8)
+        let limits = ProxyLimits(clients: 3, backendConnections: 8, idlePerBackend: 8)
         let gateway = try TestGateway([backend.address], options: ProxyOptions(limits: limits))
         let clients = try (0..<3).map { _ in try gateway.connect() }
         for client in clients { #expect(try client.get().text == "one") }
@@ -170,30 +170,30 @@ import Testing
         #expect(try gateway.connect().get().text == "one")
     }
 
-    @Test func bodyThatDripsIs408() throws {
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+    @Test func bodyBelowMinimumRateGets408() throws {
+        let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let timeouts = ClientTimeouts(requestBody: .milliseconds(200), minimumRate: 10_000)
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
         let client = try gateway.connect()
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 100000\r\n\r\n")
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 1 })
         try client.send("a few")
-        #expect(try client.message().status == 408)
+        #expect(try client.readMessage().status == 408)
     }
 
-    @Test func headThatDoesNotCompleteIs408() throws {
+    @Test func incompleteHeadGets408() throws {
         let backend = try TestBackend(named: "one")
         let timeouts = ClientTimeouts(requestHead: .milliseconds(100))
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
         let client = try gateway.connect()
         try client.send("GET / HTTP/1.1\r\nHo")
-        #expect(try client.message().status == 408)
+        #expect(try client.readMessage().status == 408)
         let silent = try gateway.connect()
-        #expect(try silent.rest().isEmpty)
+        #expect(try silent.readToEnd().isEmpty)
     }
 
     /// The timeout covers the whole head and does not restart with each byte.
-    @Test func headThatDripsForEverIs408() throws {
+    @Test func tricklingHeadGets408() throws {
         let backend = try TestBackend(named: "one")
         let timeouts = ClientTimeouts(requestHead: .milliseconds(100))
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
@@ -205,17 +205,17 @@ import Testing
             try client.send("x")
             drips += 1
         }
-        #expect(try client.message().status == 408)
+        #expect(try client.readMessage().status == 408)
         #expect(backend.requests.isEmpty)
     }
 
-    @Test func bodyThatStopsIs408() throws {
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+    @Test func stalledBodyGets408() throws {
+        let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let timeouts = ClientTimeouts(requestBody: .milliseconds(100))
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
         let client = try gateway.connect()
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 5\r\n\r\nhel")
-        #expect(try client.message().status == 408)
+        #expect(try client.readMessage().status == 408)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
@@ -225,14 +225,14 @@ import Testing
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
         let client = try gateway.connect()
         #expect(try client.get().text == "one")
-        #expect(try client.rest().isEmpty)
+        #expect(try client.readToEnd().isEmpty)
     }
 
-    @Test func clientThatDoesNotReadIsCutOff() throws {
-        let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 67108864\r\n\r\n")
-            try wire.send(repeating: 120, count: 64 << 20)
+    @Test func clientThatDoesNotReadIsDisconnected() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 67108864\r\n\r\n")
+            try socket.send(repeating: 120, count: 64 << 20)
         }
         let timeouts = ClientTimeouts(write: .milliseconds(100))
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))

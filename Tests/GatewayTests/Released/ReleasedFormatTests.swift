@@ -40,20 +40,20 @@ import VirtualIP
         },
         "frame": { bytes in
             var parser = PeerFrameParser()
-            parser.bodyLimit = PeerFrame.bodyLimit
+            parser.maxBodyBytes = PeerFrame.maxBodyBytes
             parser.append(bytes)
             return try PeerFrameBody.decode(try #require(try parser.next())).encoded()
         },
     ]
 
-    @Test(arguments: formats.keys.sorted()) func whatWasReleasedIsReadAndWrittenAsItWas(kind: String) throws {
+    @Test(arguments: formats.keys.sorted()) func releasedFormatsRoundTripByteForByte(kind: String) throws {
         let bytes = Self.samples.filter { $0.kind == kind }.map(\.bytes)
         #expect(!bytes.isEmpty)
         let format = try #require(Self.formats[kind])
         for sample in bytes { #expect(try format(sample) == sample) }
     }
 
-    @Test func theirMeaningIsTheSame() throws {
+    @Test func releasedStateKeepsItsMeaning() throws {
         let state = try ReplicatedState(decoding: try #require(Self.samples.first { $0.kind == "state" }?.bytes))
         #expect(state.keys.records[KeyName("deploy/lock")!]?.value == [1, 2, 0xff])
         #expect(state.cluster.configuration?.source == "{}")
@@ -62,7 +62,7 @@ import VirtualIP
     }
 
     /// Uses a complete data directory, as a node left it when it was stopped.
-    @Test func aReleasedLogGivesItsState() throws {
+    @Test func replaysReleasedLog() throws {
         let directory = try ReleasedFiles.unpack("cluster.tar.xz")
         defer { _ = try? ChildProcess("/bin/rm", ["-r", directory]).wait() }
         var recovered = NodeStorage<FileSystem>.Recovered()
@@ -75,8 +75,8 @@ import VirtualIP
             guard case .command(_, let bytes) = entry.payload else { continue }
             _ = state.apply(try ReplicatedState.Change(decoding: bytes))
         }
-        let shown = try readFile(ReleasedFiles.path("config-shown.json5"), limit: 1 << 20)
-        #expect(state.cluster.configuration.map { Array($0.source.utf8) } == shown)
+        let expectedSource = try readFile(ReleasedFiles.path("config-shown.json5"), limit: 1 << 20)
+        #expect(state.cluster.configuration.map { Array($0.source.utf8) } == expectedSource)
         #expect(state.keys.records[KeyName("flags/checkout")!]?.value == Array("on".utf8))
         #expect(state.cluster.backends.values.count { $0.mode == .draining } == 1)
     }
@@ -93,8 +93,8 @@ enum ReleasedFiles {
     static func unpack(_ name: String) throws -> String {
         var template = Array("/tmp/gwnode-released-XXXXXX".utf8CString)
         let directory = try #require(mkdtemp(&template).map { String(cString: $0) })
-        let end = try ChildProcess("/bin/tar", ["-xJf", path(name), "-C", directory]).wait()
-        #expect(end == .exited(status: 0))
+        let termination = try ChildProcess("/bin/tar", ["-xJf", path(name), "-C", directory]).wait()
+        #expect(termination == .exited(status: 0))
         return directory
     }
 }

@@ -5,7 +5,7 @@ import Testing
 
 /// Checks the formats that version 0.2.0 introduced, byte for byte.
 @Suite struct ThirdLevelFormatTests {
-    @Test func theCommandThatRaisesTheLevelAndTheStateAfterIt() throws {
+    @Test func encodesRaiseLevelCommandAndResultingState() throws {
         let command = ClusterCommand.raiseLevel(.third, author: "a", at: WallTime(millisecondsSince1970: 7))
         #expect(command.encoded() == [5, 18, 3, 1, 0, 0, 0, 97, 7, 0, 0, 0, 0, 0, 0, 0])
         var state = ClusterState()
@@ -18,7 +18,7 @@ import Testing
         #expect(try ClusterState(decoding: Array(sample.joined())) == state)
     }
 
-    @Test func theCommitIndex() throws {
+    @Test func readsCommitIndexFile() throws {
         let directory = try ReleasedFiles.unpack("cluster.tar.xz")
         defer { _ = try? ChildProcess("/bin/rm", ["-r", directory]).wait() }
         func commit() throws -> LogPosition? {

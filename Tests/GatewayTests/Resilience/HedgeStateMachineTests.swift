@@ -10,80 +10,80 @@ import Testing
         return hedge
     }
 
-    @Test func theSecondAnswersFirst() {
+    @Test func hedgeWinsIfItRespondsFirst() {
         var hedge = HedgeStateMachine()
-        #expect(hedge.handle(.sent) == .arm)
-        #expect(hedge.handle(.delayed(mayAsk: true)) == .askSecond)
-        #expect(hedge.handle(.secondConnected) == .sendToSecond)
-        #expect(hedge.handle(.secondAnswered(isFailure: false)) == .replaceFirst)
-        #expect(hedge.phase == .over)
+        #expect(hedge.handle(.primarySent) == .arm)
+        #expect(hedge.handle(.delayElapsed(canHedge: true)) == .connectHedge)
+        #expect(hedge.handle(.hedgeConnected) == .sendHedge)
+        #expect(hedge.handle(.hedgeResponded(isFailure: false)) == .promoteHedge)
+        #expect(hedge.phase == .finished)
     }
 
-    @Test func aFirstThatIsQuickIsAskedAlone() {
-        var hedge = Self.after(.sent)
-        #expect(hedge.handle(.firstAnswered) == .none)
-        #expect(hedge.handle(.delayed(mayAsk: true)) == .none)
+    @Test func fastPrimaryIsNotHedged() {
+        var hedge = Self.after(.primarySent)
+        #expect(hedge.handle(.primaryResponded) == .none)
+        #expect(hedge.handle(.delayElapsed(canHedge: true)) == .none)
     }
 
-    @Test func withoutBudgetNobodyIsAsked() {
-        var hedge = Self.after(.sent)
-        #expect(hedge.handle(.delayed(mayAsk: false)) == .none)
-        #expect(hedge.handle(.firstFailed) == .none)
-        #expect(hedge.handle(.sent) == .none, "one decision a request")
+    @Test func noHedgeWithoutBudget() {
+        var hedge = Self.after(.primarySent)
+        #expect(hedge.handle(.delayElapsed(canHedge: false)) == .none)
+        #expect(hedge.handle(.primaryFailed) == .none)
+        #expect(hedge.handle(.primarySent) == .none, "one decision a request")
     }
 
-    @Test func aFirstThatFailsIsReplacedOnceTheSecondHasTheRequest() {
-        var connecting = Self.after(.sent, .delayed(mayAsk: true))
-        #expect(connecting.handle(.firstFailed) == .dropSecond, "a retry finds a backend by itself")
-        var racing = Self.after(.sent, .delayed(mayAsk: true), .secondConnected)
-        #expect(racing.handle(.firstFailed) == .replaceFirst)
-        #expect(racing.handle(.firstFailed) == .none, "what is left is an attempt like any other")
+    @Test func hedgeReplacesFailedPrimaryOnlyOnceSent() {
+        var connecting = Self.after(.primarySent, .delayElapsed(canHedge: true))
+        #expect(connecting.handle(.primaryFailed) == .cancelHedge, "a retry finds a backend by itself")
+        var hedging = Self.after(.primarySent, .delayElapsed(canHedge: true), .hedgeConnected)
+        #expect(hedging.handle(.primaryFailed) == .promoteHedge)
+        #expect(hedging.handle(.primaryFailed) == .none, "what is left is an attempt like any other")
     }
 
-    @Test func aRetryBeforeTheDelayIsArmedAnew() {
-        var hedge = Self.after(.sent)
-        #expect(hedge.handle(.firstFailed) == .none)
-        #expect(hedge.handle(.sent) == .arm)
-        #expect(hedge.handle(.delayed(mayAsk: true)) == .askSecond)
+    @Test func retryBeforeDelayRearmsTimer() {
+        var hedge = Self.after(.primarySent)
+        #expect(hedge.handle(.primaryFailed) == .none)
+        #expect(hedge.handle(.primarySent) == .arm)
+        #expect(hedge.handle(.delayElapsed(canHedge: true)) == .connectHedge)
     }
 
     @Test(arguments: [
-        HedgeStateMachine.Event.secondFailed, .secondAnswered(isFailure: true), .firstAnswered, .ended,
+        HedgeStateMachine.Event.hedgeFailed, .hedgeResponded(isFailure: true), .primaryResponded, .ended,
     ])
-    func theSecondIsGivenUp(event: HedgeStateMachine.Event) {
-        var racing = Self.after(.sent, .delayed(mayAsk: true), .secondConnected)
-        #expect(racing.handle(event) == .dropSecond)
+    func abandonsHedge(event: HedgeStateMachine.Event) {
+        var hedging = Self.after(.primarySent, .delayElapsed(canHedge: true), .hedgeConnected)
+        #expect(hedging.handle(event) == .cancelHedge)
     }
 
     /// For any order of events, a request has at most one hedge, and that hedge ends exactly once.
     @Test(arguments: 0..<50)
-    func anyOrderOfEvents(seed: UInt64) {
+    func invariantsHoldForAnyEventOrder(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let events: [HedgeStateMachine.Event] = [
-            .sent, .delayed(mayAsk: true), .delayed(mayAsk: false), .secondConnected, .secondFailed,
-            .secondAnswered(isFailure: true), .secondAnswered(isFailure: false), .firstAnswered, .firstFailed,
+            .primarySent, .delayElapsed(canHedge: true), .delayElapsed(canHedge: false), .hedgeConnected, .hedgeFailed,
+            .hedgeResponded(isFailure: true), .hedgeResponded(isFailure: false), .primaryResponded, .primaryFailed,
         ]
         for _ in 0..<200 {
             var hedge = HedgeStateMachine()
-            var (asked, connected, dropped, replaced) = (0, 0, 0, 0)
+            var (started, connected, dropped, replaced) = (0, 0, 0, 0)
             for step in 0...40 {
                 let event = step == 40 ? HedgeStateMachine.Event.ended : events[Int(random.below(UInt32(events.count)))]
                 switch hedge.handle(event) {
                 case .none: break
-                case .arm: #expect(asked == 0)
-                case .askSecond: asked += 1
-                case .sendToSecond:
+                case .arm: #expect(started == 0)
+                case .connectHedge: started += 1
+                case .sendHedge:
                     connected += 1
-                    #expect(asked == 1 && dropped == 0)
-                case .dropSecond: dropped += 1
-                case .replaceFirst:
+                    #expect(started == 1 && dropped == 0)
+                case .cancelHedge: dropped += 1
+                case .promoteHedge:
                     replaced += 1
                     #expect(connected == 1)
                 }
-                #expect(asked <= 1 && connected <= asked && dropped + replaced <= asked)
+                #expect(started <= 1 && connected <= started && dropped + replaced <= started)
             }
-            #expect(dropped + replaced == asked)
-            #expect([.unused, .over].contains(hedge.phase))
+            #expect(dropped + replaced == started)
+            #expect([.unused, .finished].contains(hedge.phase))
         }
     }
 }

@@ -12,10 +12,10 @@ import Testing
     private func fail(
         _ detector: inout OutlierDetector, _ backend: UInt32, _ count: Int, among: Int = 3, at seconds: Int
     ) -> OutlierDetector.Ejection? {
-        detector.failed(backend, inARow: count, last: .status(503), among: among, policy, at: at(seconds))
+        detector.recordFailure(backend, inARow: count, last: .status(503), among: among, policy, at: at(seconds))
     }
 
-    @Test func failuresInARowEject() throws {
+    @Test func consecutiveFailuresEject() throws {
         var detector = OutlierDetector()
         #expect(fail(&detector, 1, 4, at: 100) == nil)
         let ejection = try #require(fail(&detector, 1, 5, at: 100))
@@ -25,22 +25,22 @@ import Testing
         #expect(fail(&detector, 1, 6, at: 101) == nil, "it is ejected")
     }
 
-    @Test func eachEjectionInARowLastsLongerUpToTheMaximum() throws {
+    @Test func repeatedEjectionsLastLongerUpToMaximum() throws {
         var detector = OutlierDetector()
         var now = 100
-        var lengths: [Int] = []
+        var durations: [Int] = []
         for _ in 0..<5 {
             let ejection = try #require(fail(&detector, 1, 5, at: now))
             let end = Int(ejection.until.nanoseconds / 1_000_000_000)
-            lengths.append(end - now)
+            durations.append(end - now)
             now = end
         }
-        #expect(lengths == [10, 20, 30, 35, 35])
+        #expect(durations == [10, 20, 30, 35, 35])
         // Every ten seconds without an ejection shorten the next ejection by one step.
         #expect(fail(&detector, 1, 5, at: now + 40)?.until == at(now + 40 + 20))
     }
 
-    @Test func neverMoreThanTheShareAndNeverTheLast() {
+    @Test func respectsMaximumPercentAndKeepsLastBackend() {
         var detector = OutlierDetector()
         #expect(fail(&detector, 1, 5, at: 100) != nil)
         #expect(fail(&detector, 2, 5, at: 100) == nil, "one of three is half of them already")
@@ -54,25 +54,25 @@ import Testing
 
     @Test func aBackendThatFailsMoreThanTheOthersIsEjected() throws {
         var detector = OutlierDetector()
-        func tallies(_ failures: [Int], requests: Int) -> [OutlierDetector.BackendStats] {
+        func stats(_ failures: [Int], requests: Int) -> [OutlierDetector.BackendStats] {
             failures.enumerated().map { .init(backend: UInt32($0), requests: requests, failures: $1) }
         }
         #expect(detector.isComparisonDue(at: at(0)))
-        #expect(detector.compare(tallies([50, 0, 0], requests: 100), policy, at: at(0)).isEmpty, "no interval yet")
+        #expect(detector.compare(stats([50, 0, 0], requests: 100), policy, at: at(0)).isEmpty, "no interval yet")
         #expect(!detector.isComparisonDue(at: at(9)))
         // Of the next 100 requests each, 5, 40 and 9 fail. Only 40% exceeds the others' 7% by more than 30 points.
-        let ejections = detector.compare(tallies([55, 40, 9], requests: 200), policy, at: at(10))
+        let ejections = detector.compare(stats([55, 40, 9], requests: 200), policy, at: at(10))
         #expect(ejections.map(\.backend) == [1])
         #expect(ejections.first?.cause == .excess(percent: 40, others: 7, requests: 100))
     }
 
-    @Test func whatEverybodyDoesOrFewRequestsShowEjectsNobody() {
+    @Test func uniformFailuresOrTooFewRequestsEjectNothing() {
         var detector = OutlierDetector()
         func compare(_ parts: [(requests: Int, failures: Int)], _ seconds: Int) -> [OutlierDetector.Ejection] {
-            let tallies = parts.enumerated().map {
+            let stats = parts.enumerated().map {
                 OutlierDetector.BackendStats(backend: UInt32($0), requests: $1.requests, failures: $1.failures)
             }
-            return detector.compare(tallies, policy, at: at(seconds))
+            return detector.compare(stats, policy, at: at(seconds))
         }
         #expect(compare([(0, 0), (0, 0)], 0).isEmpty)
         #expect(compare([(100, 90), (100, 80)], 10).isEmpty)
@@ -85,43 +85,44 @@ import Testing
     /// For any pattern of failures, the number and the duration of ejections stay within their limits, and all backends
     /// return.
     @Test(arguments: (1...20).map { UInt64($0) * 15_485_863 })
-    func everyWalkKeepsToTheLimits(seed: UInt64) throws {
+    func randomFailuresRespectLimits(seed: UInt64) throws {
         var random = RandomSource(seed: seed)
         let count = 1 + Int(random.below(6))
         let policy = EjectionPolicy(
             consecutiveFailures: 3, excessPercent: 20, minimumRequests: 5, interval: .seconds(1), time: .seconds(2),
             maximumTime: .seconds(9), maximumPercent: Int(random.below(101)))
-        let most = policy.maximumPercent == 0 ? 0 : min(count - 1, max(1, count * policy.maximumPercent / 100))
+        let maxEjected = policy.maximumPercent == 0 ? 0 : min(count - 1, max(1, count * policy.maximumPercent / 100))
         var detector = OutlierDetector()
         var until = [Instant](repeating: .zero, count: count)
-        var tallies = (0..<count).map { OutlierDetector.BackendStats(backend: UInt32($0), requests: 0, failures: 0) }
-        var rows = [Int](repeating: 0, count: count)
+        var stats = (0..<count).map { OutlierDetector.BackendStats(backend: UInt32($0), requests: 0, failures: 0) }
+        var consecutiveFailures = [Int](repeating: 0, count: count)
         var now = Instant(nanoseconds: 1)
         for _ in 0..<5_000 {
             now = now + .milliseconds(UInt64(random.below(100)))
             let backend = Int(random.below(UInt32(count)))
-            tallies[backend].requests += 1
+            stats[backend].requests += 1
             var ejections: [OutlierDetector.Ejection] = []
             if random.below(10) < UInt32(2 + backend) {
-                tallies[backend].failures += 1
-                rows[backend] += 1
+                stats[backend].failures += 1
+                consecutiveFailures[backend] += 1
                 ejections += [
-                    detector.failed(
-                        UInt32(backend), inARow: rows[backend], last: .closedBeforeReply, among: count, policy, at: now)
+                    detector.recordFailure(
+                        UInt32(backend), inARow: consecutiveFailures[backend], last: .closedBeforeResponse,
+                        among: count, policy, at: now)
                 ].compactMap { $0 }
-                if detector.isComparisonDue(at: now) { ejections += detector.compare(tallies, policy, at: now) }
+                if detector.isComparisonDue(at: now) { ejections += detector.compare(stats, policy, at: now) }
             } else {
-                rows[backend] = 0
+                consecutiveFailures[backend] = 0
             }
             for ejection in ejections {
                 let index = Int(ejection.backend)
                 try #require(until[index] <= now, "ejected twice")
                 until[index] = ejection.until
-                rows[index] = 0
+                consecutiveFailures[index] = 0
                 try #require(ejection.until - now <= .seconds(9), "too long")
             }
             let ejected = until.count { $0 > now }
-            try #require(ejected <= most, "\(ejected) of \(count) ejected")
+            try #require(ejected <= maxEjected, "\(ejected) of \(count) ejected")
         }
     }
 }

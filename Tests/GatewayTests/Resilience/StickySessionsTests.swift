@@ -11,7 +11,7 @@ import Testing
         return StickyToken(cookie: name.span.bytes, in: field.span.bytes)
     }
 
-    @Test func theTokenNamesABackendOfOneUpstreamUnderOneSecret() {
+    @Test func tokenDependsOnUpstreamBackendAndSecret() {
         let token = sticky.token(upstream: "app", backend: address)
         #expect(token == sticky.token(upstream: "app", backend: address))
         #expect(token != sticky.token(upstream: "other", backend: address))
@@ -19,7 +19,7 @@ import Testing
         #expect(token != StickySessions(secret: "another secret, as long").token(upstream: "app", backend: address))
     }
 
-    @Test func theLineSaysWhoMaySeeIt() {
+    @Test func setCookieHasConfiguredAttributes() {
         let token = StickyToken(number: 0xbeef)
         #expect(
             sticky.fieldLine(token)
@@ -45,13 +45,13 @@ import Testing
         "where=00000000000-beef", "wher=000000000000beef", "Where=000000000000beef", "where =000000000000beef",
         "where=\"0000000000beef\"",
     ])
-    func whatIsNoTokenIsNone(field: String) {
+    func ignoresMalformedCookies(field: String) {
         #expect(find(field) == nil)
     }
 
     /// Random bytes never trap the parser, and a complete cookie between them is always found.
     @Test(arguments: (1...20).map { UInt64($0) * 32_452_843 })
-    func anyBytesAreRead(seed: UInt64) {
+    func findsCookieAmongRandomBytes(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let alphabet = Array("where=; 0123456789abcdef\u{0}\u{7f}".utf8)
         for _ in 0..<2_000 {

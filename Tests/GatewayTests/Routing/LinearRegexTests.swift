@@ -15,10 +15,10 @@ import Testing
         ("(a*)*", ["", "aaa"], ["b"]),
         ("(|a){3}b", ["b", "aaab"], ["aaaab"]),
     ])
-    func wholeTexts(source: String, matching: [String], others: [String]) throws {
+    func matchesEntireInput(source: String, matching: [String], nonMatching: [String]) throws {
         let pattern = try LinearRegex(source)
         for text in matching { #expect(pattern.matches(text), "\(source) \(text)") }
-        for text in others { #expect(!pattern.matches(text), "\(source) \(text)") }
+        for text in nonMatching { #expect(!pattern.matches(text), "\(source) \(text)") }
     }
 
     @Test(arguments: [
@@ -26,13 +26,13 @@ import Testing
         "[[:alpha:]]",
         "[\u{e9}]", "a{129}", "(a{20}){20}", "x]",
     ])
-    func whatIsNotSupportedIsRefused(source: String) {
+    func rejectsUnsupportedSyntax(source: String) {
         #expect(throws: RegexSyntaxError.self) { try LinearRegex(source) }
     }
 
     /// A backtracking engine would practically never finish on any of these patterns.
     @Test(arguments: ["(a*)*b", "(a|a)*b", "(a|aa)+b", "(.*a){12}b"])
-    func timeGrowsWithTheTextAlone(source: String) throws {
+    func matchesInLinearTime(source: String) throws {
         let text = String(repeating: "a", count: 5000)
         let pattern = try LinearRegex(source)
         #expect(!pattern.matches(text))
@@ -59,7 +59,7 @@ private indirect enum ReferenceRegex {
     case letter(Character)
     case sequence(ReferenceRegex, ReferenceRegex)
     case choice(ReferenceRegex, ReferenceRegex)
-    case any(ReferenceRegex)
+    case star(ReferenceRegex)
 
     static func random(_ random: inout RandomSource, depth: Int) -> ReferenceRegex {
         guard depth > 0, random.below(4) > 0 else { return .letter(random.below(2) == 0 ? "a" : "b") }
@@ -67,7 +67,7 @@ private indirect enum ReferenceRegex {
         switch random.below(3) {
         case 0: return .sequence(first, .random(&random, depth: depth - 1))
         case 1: return .choice(first, .random(&random, depth: depth - 1))
-        default: return .any(first)
+        default: return .star(first)
         }
     }
 
@@ -78,31 +78,31 @@ private indirect enum ReferenceRegex {
         case .letter(let letter): String(letter)
         case .sequence(let one, let other): "\(one.source)\(other.source)"
         case .choice(let one, let other): "(\(one.source)|\(other.source))"
-        case .any(let inner): "(\(inner.source))*"
+        case .star(let inner): "(\(inner.source))*"
         }
     }
 
-    func matches(_ text: String) -> Bool { text.reduce(self) { $0.behind($1) }.takesEmpty }
+    func matches(_ text: String) -> Bool { text.reduce(self) { $0.derivative($1) }.isNullable }
 
-    private var takesEmpty: Bool {
+    private var isNullable: Bool {
         switch self {
         case .none, .letter: false
-        case .empty, .any: true
-        case .sequence(let one, let other): one.takesEmpty && other.takesEmpty
-        case .choice(let one, let other): one.takesEmpty || other.takesEmpty
+        case .empty, .star: true
+        case .sequence(let one, let other): one.isNullable && other.isNullable
+        case .choice(let one, let other): one.isNullable || other.isNullable
         }
     }
 
-    private func behind(_ letter: Character) -> ReferenceRegex {
+    private func derivative(_ letter: Character) -> ReferenceRegex {
         switch self {
         case .none, .empty: .none
-        case .letter(let own): own == letter ? .empty : .none
+        case .letter(let expected): expected == letter ? .empty : .none
         case .sequence(let one, let other):
-            one.takesEmpty
-                ? .choice(.sequence(one.behind(letter), other), other.behind(letter))
-                : .sequence(one.behind(letter), other)
-        case .choice(let one, let other): .choice(one.behind(letter), other.behind(letter))
-        case .any(let inner): .sequence(inner.behind(letter), self)
+            one.isNullable
+                ? .choice(.sequence(one.derivative(letter), other), other.derivative(letter))
+                : .sequence(one.derivative(letter), other)
+        case .choice(let one, let other): .choice(one.derivative(letter), other.derivative(letter))
+        case .star(let inner): .sequence(inner.derivative(letter), self)
         }
     }
 }

@@ -21,10 +21,10 @@ import Testing
                 stripsAfterDecoding: bits & 8 != 0, ignoresCase: bits & 16 != 0)
         }
 
-        func isAmong(_ readings: [PathInterpretationKind]) -> Bool {
-            (readings.contains(.slashes) || !decodesSlashes && !decodesBackslashes)
-                && (readings.contains(.parameters) || !stripsBeforeDecoding && !stripsAfterDecoding)
-                && (readings.contains(.letterCase) || !ignoresCase)
+        func isCovered(_ interpretations: [PathInterpretationKind]) -> Bool {
+            (interpretations.contains(.slashes) || !decodesSlashes && !decodesBackslashes)
+                && (interpretations.contains(.parameters) || !stripsBeforeDecoding && !stripsAfterDecoding)
+                && (interpretations.contains(.letterCase) || !ignoresCase)
         }
 
         /// Returns the segments that this backend sees. `path` is a list of tokens, each a character or its
@@ -59,12 +59,12 @@ import Testing
         var path: [String]
         var isExact: Bool
         var protection: Protection
-        var readings: [PathInterpretationKind]
+        var interpretations: [PathInterpretationKind]
 
         var route: Route {
             let behavior = RouteBehavior(
                 auth: protection == .anyConsumer || protection == .oneConsumer ? [.key] : [],
-                consumers: protection == .oneConsumer ? ["ann"] : [], pathReadings: readings)
+                consumers: protection == .oneConsumer ? ["ann"] : [], pathReadings: interpretations)
             return Route(
                 paths: [path.joined()], pathType: isExact ? .exact : .prefix,
                 action: protection == .closed ? .respond(RouteResponse(status: 403)) : .upstream("a"),
@@ -73,9 +73,9 @@ import Testing
 
         /// Returns nil if the route does not match.
         func specificity(for request: [String], _ backend: ModelBackend) -> Int? {
-            let own = backend.segments(of: path)
-            if isExact { return own == request ? Int.max : nil }
-            let prefix = own.filter { !$0.isEmpty }
+            let routeSegments = backend.segments(of: path)
+            if isExact { return routeSegments == request ? Int.max : nil }
+            let prefix = routeSegments.filter { !$0.isEmpty }
             return request.starts(with: prefix) ? prefix.count : nil
         }
     }
@@ -100,7 +100,7 @@ import Testing
             let route = ModelRoute(
                 path: path.isEmpty ? ["/"] : path, isExact: index > 0 && random.below(4) == 0,
                 protection: pick([.open, .open] + Protection.allCases, &random),
-                readings: PathInterpretationKind.allCases.filter { _ in random.below(6) != 0 })
+                interpretations: PathInterpretationKind.allCases.filter { _ in random.below(6) != 0 })
             if !routes.contains(where: { $0.path == route.path && $0.isExact == route.isExact }) {
                 routes.append(route)
             }
@@ -110,48 +110,48 @@ import Testing
 
     private func makePath(_ random: inout RandomSource) -> [String] {
         let names = [["a"], ["a"], ["b"], ["b"], ["A"], ["%41"], ["B"], [], [".", "."], ["."], ["long-segment"]]
-        let joints = ["/", "/", "/", "/", "%2F", "%2f", "%5C", ";", ";", "%3B"]
+        let separators = ["/", "/", "/", "/", "%2F", "%2f", "%5C", ";", ";", "%3B"]
         let count = pick([0, 1, 2, 3, 4], &random)
         let first = ["/"] + pick(names, &random)
-        return first + (0..<count).flatMap { _ in [pick(joints, &random)] + pick(names, &random) }
+        return first + (0..<count).flatMap { _ in [pick(separators, &random)] + pick(names, &random) }
     }
 
     @Test(arguments: [1, 2] as [UInt64])
-    func theRouterRefusesExactlyWhatTheModelRefuses(seed: UInt64) throws {
+    func routerRejectsExactlyWhatModelRejects(seed: UInt64) throws {
         var random = RandomSource(seed: seed)
-        var (refused, served) = (0, 0)
+        var (rejected, served) = (0, 0)
         for _ in 0..<60 {
             let routes = makeRoutes(&random)
             let finder = RouteFinder(routes.map(\.route))
             for _ in 0..<20 {
                 let path = makePath(&random)
-                guard let request = try? SyntheticRequest(method: "GET", address: "http://a" + path.joined()) else {
+                guard let request = try? SyntheticRequest(method: "GET", url: "http://a" + path.joined()) else {
                     #expect(path.contains("."), "the parser refuses \(path.joined())")
                     continue
                 }
                 var index = try #require(winners(routes, path, ModelBackend()).first)
-                let place = try #require(finder.find(request))
-                let table = routes.map { "\($0.route.label) \($0.protection) \($0.readings)" }
-                if place.route != index {
+                let match = try #require(finder.find(request))
+                let table = routes.map { "\($0.route.label) \($0.protection) \($0.interpretations)" }
+                if match.route != index {
                     // Only a parameter in the last segment may lead to another route, and only to a stricter one.
                     let sent = ModelBackend().segments(of: path.map { $0 == "%3B" ? "x" : $0 })
                     #expect(sent.firstIndex { $0.contains(";") } == sent.count - 1, "\(path.joined())")
-                    #expect(winners(routes, path, ModelBackend(stripsBeforeDecoding: true)).contains(place.route))
-                    #expect(routes[place.route].protection.rawValue > routes[index].protection.rawValue)
-                    #expect(place.conflict == nil)
-                    index = place.route
+                    #expect(winners(routes, path, ModelBackend(stripsBeforeDecoding: true)).contains(match.route))
+                    #expect(routes[match.route].protection.rawValue > routes[index].protection.rawValue)
+                    #expect(match.conflict == nil)
+                    index = match.route
                 }
-                let own = routes[index]
+                let matchedRoute = routes[index]
                 let isAmbiguous = ModelBackend.all.contains { backend in
-                    backend.isAmong(own.readings)
+                    backend.isCovered(matchedRoute.interpretations)
                         && winners(routes, path, backend).contains {
-                            routes[$0].protection.rawValue > own.protection.rawValue
+                            routes[$0].protection.rawValue > matchedRoute.protection.rawValue
                         }
                 }
-                #expect((place.conflict != nil) == isAmbiguous, "\(path.joined()) in \(table)")
-                if isAmbiguous { refused += 1 } else { served += 1 }
+                #expect((match.conflict != nil) == isAmbiguous, "\(path.joined()) in \(table)")
+                if isAmbiguous { rejected += 1 } else { served += 1 }
             }
         }
-        #expect(refused > 50 && served > 500, "both outcomes are common")
+        #expect(rejected > 50 && served > 500, "both outcomes are common")
     }
 }

@@ -12,13 +12,13 @@ import Testing
         return try RouteFileTests.read(routes, "\(RouteFileTests.upstreams), \(limits), \(rest)")
     }
 
-    private func isRefused(_ target: String, method: String = "GET", by routes: String, _ rest: String = "") throws
+    private func isRejected(_ target: String, method: String = "GET", by routes: String, _ rest: String = "") throws
         -> Bool
     {
         let gateway = try read(routes, rest)
-        let request = try SyntheticRequest(method: method, address: "http://a.test\(target)")
-        let place = try #require(RouteFinder(gateway.routes, rateLimits: gateway.rateLimits).find(request))
-        return place.conflict != nil
+        let request = try SyntheticRequest(method: method, url: "http://a.test\(target)")
+        let match = try #require(RouteFinder(gateway.routes, rateLimits: gateway.rateLimits).find(request))
+        return match.conflict != nil
     }
 
     @Test(arguments: [
@@ -26,8 +26,8 @@ import Testing
         "/admin%3Bx", "/Admin/users", "/%41dmin", "/;x%2Fy/admin", "/;x%2Fadmin", "/%2F;x/%5CADMIN;y",
         "/;a-long-parameter/admin", "/admin%0A", "/Admin%0a", "/Admin;x",
     ])
-    func otherSpellingsOfAProtectedPathAreRefused(target: String) throws {
-        #expect(try isRefused(target, by: Self.admin))
+    func rejectsOtherSpellingsOfProtectedPath(target: String) throws {
+        #expect(try isRejected(target, by: Self.admin))
     }
 
     @Test(arguments: [
@@ -35,14 +35,16 @@ import Testing
         "/admin/Users%2F1;x", "/admin%252Fusers", "/x;/admin", "/?/Admin",
     ])
     func spellingsThatStayOnTheirRoutePass(target: String) throws {
-        #expect(try !isRefused(target, by: Self.admin))
+        #expect(try !isRejected(target, by: Self.admin))
     }
 
     @Test(arguments: [
         "/x/..;/admin", "/x%2F..%2Fadmin", "/x/%2e%2e%3B/admin", "/x%5C..%5Cadmin", "/x\\..\\admin", "/.;/admin",
     ])
-    func dotSegmentsThatOnlyAReadingHasAreRefusedByTheParser(target: String) {
-        #expect(throws: SyntheticRequest.ParseError.self) { try SyntheticRequest(method: "GET", address: "http://a\(target)") }
+    func parserRejectsDisguisedDotSegments(target: String) {
+        #expect(throws: SyntheticRequest.ParseError.self) {
+            try SyntheticRequest(method: "GET", url: "http://a\(target)")
+        }
     }
 
     @Test(arguments: [
@@ -57,28 +59,29 @@ import Testing
         ("allow: ['10.1.0.0/16'], deny: ['10.0.0.0/8']", "deny: ['10.0.0.0/8']", true),
         ("rateLimits: ['real'], auth: ['key']", "rateLimits: ['real']", false),
     ])
-    func onlyRulesThatTheOwnRouteLacksCount(own: String, other: String, expected: Bool) throws {
-        let routes = "{ path: '/', upstream: 'a', \(own) }, { path: '/admin', upstream: 'a', \(other) }"
-        #expect(try isRefused("/Admin", by: routes) == expected)
+    func onlyRulesThatMatchedRouteLacksCount(matched: String, other: String, expected: Bool) throws {
+        let routes = "{ path: '/', upstream: 'a', \(matched) }, { path: '/admin', upstream: 'a', \(other) }"
+        #expect(try isRejected("/Admin", by: routes) == expected)
     }
 
     @Test(arguments: [(403, true), (404, true), (200, false)])
     func aFixedErrorIsAnAccessRule(status: Int, expected: Bool) throws {
         let routes = "{ path: '/', upstream: 'a' }, { path: '/admin', respond: { status: \(status) } }"
-        #expect(try isRefused("/admin;x/", by: routes) == expected)
+        #expect(try isRejected("/admin;x/", by: routes) == expected)
     }
 
     @Test(arguments: [("", 1), (", allow: ['10.0.0.0/8']", nil)])
-    func aSessionParameterInTheLastSegmentLeadsToAStricterRoute(own: String, taken: Int?) throws {
-        let gateway = try read("{ path: '/', upstream: 'a'\(own) }, { path: '/login', upstream: 'a', auth: ['key'] }")
-        let request = try SyntheticRequest(method: "GET", address: "http://a.test/login;jsessionid=1A2B")
-        let place = try #require(RouteFinder(gateway.routes).find(request))
-        #expect((place.conflict == nil ? place.route : nil) == taken)
+    func aSessionParameterInTheLastSegmentLeadsToAStricterRoute(matched: String, expectedRoute: Int?) throws {
+        let gateway = try read(
+            "{ path: '/', upstream: 'a'\(matched) }, { path: '/login', upstream: 'a', auth: ['key'] }")
+        let request = try SyntheticRequest(method: "GET", url: "http://a.test/login;jsessionid=1A2B")
+        let match = try #require(RouteFinder(gateway.routes).find(request))
+        #expect((match.conflict == nil ? match.route : nil) == expectedRoute)
     }
 
-    @Test func aRouteWithoutBackendsRefusesNothing() throws {
+    @Test func routeWithoutBackendsRejectsNothing() throws {
         let routes = "{ path: '/', redirect: { to: '/admin' } }, { path: '/admin', upstream: 'a', auth: ['key'] }"
-        #expect(try !isRefused("/Admin", by: routes))
+        #expect(try !isRejected("/Admin", by: routes))
     }
 
     @Test(arguments: [
@@ -90,43 +93,45 @@ import Testing
         ("path: '/', match: { path: { regex: '/users/[0-9]+/keys' } }", "/Users/x/keys", false),
         ("path: '/admin', host: '*.test'", "/Admin", true), ("path: '/admin', host: 'b.test'", "/Admin", false),
     ])
-    func everyKindOfRouteIsReached(protected: String, target: String, expected: Bool) throws {
+    func protectsEveryKindOfRoute(protected: String, target: String, expected: Bool) throws {
         let routes = "{ path: '/', upstream: 'a' }, { \(protected), upstream: 'a', auth: ['key'] }"
-        #expect(try isRefused(target, by: routes) == expected)
+        #expect(try isRejected(target, by: routes) == expected)
     }
 
     @Test func aStrippedPrefixHidesNothing() throws {
         let routes = """
             { path: '/app', rewrite: '/', upstream: 'a' }, { path: '/app/admin', rewrite: '/admin', upstream: 'a', auth: ['key'] }
             """
-        #expect(try isRefused("/app/%2Fadmin", by: routes) && isRefused("/app/;/admin", by: routes))
+        #expect(try isRejected("/app/%2Fadmin", by: routes) && isRejected("/app/;/admin", by: routes))
     }
 
-    @Test func anEncodedSemicolonIsNoParameterToEveryBackend() throws {
+    @Test func encodedSemicolonIsNotAlwaysAParameter() throws {
         let routes = Self.admin + ", { path: '/admin/public', upstream: 'a' }"
-        #expect(try !isRefused("/admin;x/public;y", by: routes) && isRefused("/admin;x/public%3By", by: routes))
+        #expect(try !isRejected("/admin;x/public;y", by: routes) && isRejected("/admin;x/public%3By", by: routes))
     }
 
     @Test func openRoutesBelowAProtectedRootKeepTheirSpelling() throws {
         let routes = "{ path: '/', upstream: 'a', auth: ['key'] }, { path: ['/Public', '/a%2Fb'], upstream: 'a' }"
-        #expect(try !isRefused("/Public/X%2Fy;z", by: routes) && !isRefused("/a%2Fb/C", by: routes))
+        #expect(try !isRejected("/Public/X%2Fy;z", by: routes) && !isRejected("/a%2Fb/C", by: routes))
     }
 
-    @Test func otherMethodsAreReadInAnyCase() throws {
+    @Test func extensionMethodsAreComparedCaseInsensitively() throws {
         let routes =
             "{ path: '/', upstream: 'a' }, { path: '/', match: { methods: ['PURGE'] }, upstream: 'a', auth: ['key'] }"
-        #expect(try isRefused("/", method: "Purge", by: routes) && !isRefused("/", method: "Search", by: routes))
+        #expect(try isRejected("/", method: "Purge", by: routes) && !isRejected("/", method: "Search", by: routes))
     }
 
-    @Test func aRouteCanLeaveReadingsOut() throws {
+    @Test func routeCanDisableInterpretations() throws {
         let some = "routeDefaults: { pathReadings: ['slashes', 'parameters'] }"
-        #expect(try !isRefused("/Admin", by: Self.admin, some) && isRefused("/admin%2F", by: Self.admin, some))
-        #expect(try !isRefused("/admin%2F", by: Self.admin, "routeDefaults: { pathReadings: [] }"))
+        #expect(try !isRejected("/Admin", by: Self.admin, some) && isRejected("/admin%2F", by: Self.admin, some))
+        #expect(try !isRejected("/admin%2F", by: Self.admin, "routeDefaults: { pathReadings: [] }"))
     }
 
-    @Test func aRouteThatRefusesItsOwnPathGetsAWarning() throws {
-        let lines = try read(Self.admin + ", { path: '/Admin', upstream: 'b' }").unreachableRoutes
+    @Test func warnsAboutRouteThatRejectsItsOwnPath() throws {
+        let lines = try read(Self.admin + ", { path: '/Admin', upstream: 'b' }").unreachableRouteWarnings
         #expect(lines.count == 1 && lines[0].hasPrefix("routes[2] (* /Admin) refuses requests for /Admin: "))
-        #expect(try read(Self.admin + ", { path: '/Admin', upstream: 'b', pathReadings: [] }").unreachableRoutes == [])
+        #expect(
+            try read(Self.admin + ", { path: '/Admin', upstream: 'b', pathReadings: [] }").unreachableRouteWarnings
+                == [])
     }
 }

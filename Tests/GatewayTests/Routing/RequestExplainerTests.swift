@@ -32,7 +32,7 @@ import Testing
         document.steps.map { "\($0.step): \($0.decision)" }
     }
 
-    @Test func anotherReadingIsNamedWithItsRouteAndTheKey() throws {
+    @Test func explainsConflictingPathInterpretation() throws {
         let document = try explain("http://api.org/v1/Admin%2Fusers")
         #expect(document.status == 400 && document.route == "api" && document.head == nil)
         #expect(
@@ -41,7 +41,7 @@ import Testing
                 + "backends do not, remove \"slashes\" or \"case\" from this route's pathReadings")
     }
 
-    @Test func whatABackendGetsIsShown() throws {
+    @Test func showsForwardedHead() throws {
         let document = try explain("http://api.org/v1/users?a=1", headers: ["X-Debug: 1", "X-Env: b"])
         #expect(
             decisions(document) == [
@@ -62,14 +62,14 @@ import Testing
         ("http://b.org/", "192.0.2.1", 404, "route: no route matches the request"),
         ("http://api.org:81/", "192.0.2.1", 308, "listener: plain, port 81: redirects all requests to https"),
     ])
-    func whatTheGatewayAnswersItself(url: String, client: String, status: Int, last: String) throws {
+    func explainsLocalResponses(url: String, client: String, status: Int, last: String) throws {
         let document = try explain(url, client: client)
         #expect(document.status == status && document.head == nil)
         #expect(decisions(document).last == last)
     }
 
     @Test(arguments: [("https://shop.org", 204), ("https://evil.org", 403)])
-    func preflightsAreAnswered(origin: String, status: Int) throws {
+    func explainsPreflights(origin: String, status: Int) throws {
         let document = try explain(
             "http://api.org/v1", method: "OPTIONS",
             headers: ["Origin: \(origin)", "Access-Control-Request-Method: PUT"])
@@ -81,7 +81,7 @@ import Testing
         ("eve:x", 401, "authentication: there are no valid credentials"),
         ("nobody:x", 401, "authentication: there are no valid credentials"),
     ])
-    func whoMayAskIsSaid(pair: String, status: Int?, last: String) throws {
+    func explainsAuthenticationAndAuthorization(credentials: String, status: Int?, last: String) throws {
         let file = """
             { listeners: [{ name: "http", port: 80 }], upstreams: [{ name: "a", backends: ["10.0.0.1:80"] }],
               routes: [{ path: "/", upstream: "a", auth: ["basic"], consumers: ["group:staff", "eve"],
@@ -92,7 +92,7 @@ import Testing
             ("anna", .put(groups: [])), ("anna", .setPassword(hash)), ("bob", .put(groups: ["staff"])),
             ("bob", .setPassword(hash)), ("eve", .put(groups: [])),
         ])
-        let fields = ["Authorization: Basic \(Base64.standard.encode(Array(pair.utf8)))"]
+        let fields = ["Authorization: Basic \(Base64.standard.encode(Array(credentials.utf8)))"]
         let request = RequestToExplain(
             method: "GET", url: "http://a/", headers: fields, client: IPAddress("192.0.2.1")!)
         let configuration = try GatewayConfiguration.read(Array(file.utf8), file: "g")
@@ -107,7 +107,7 @@ import Testing
         }
     }
 
-    @Test func splitsAndMirrorsAreSaid() throws {
+    @Test func explainsSplitsAndMirrors() throws {
         let document = try explain("http://api.org/new")
         #expect(
             decisions(document).suffix(4) == [
@@ -117,11 +117,13 @@ import Testing
             ])
     }
 
-    @Test func whatIsNoRequestIsRefused() {
-        #expect(throws: SyntheticRequest.ParseError.noAddress("api.org/v1")) { try explain("api.org/v1") }
-        #expect(throws: SyntheticRequest.ParseError.refused(.whitespaceBeforeColon)) {
+    @Test func rejectsInvalidRequests() {
+        #expect(throws: SyntheticRequest.ParseError.invalidURL("api.org/v1")) { try explain("api.org/v1") }
+        #expect(throws: SyntheticRequest.ParseError.invalidRequest(.whitespaceBeforeColon)) {
             try explain("http://a/", headers: ["a b: c"])
         }
-        #expect(throws: SyntheticRequest.ParseError.self) { try explain("http://a/", headers: ["A: b\r\n\r\nGET / HTTP/1.1"]) }
+        #expect(throws: SyntheticRequest.ParseError.self) {
+            try explain("http://a/", headers: ["A: b\r\n\r\nGET / HTTP/1.1"])
+        }
     }
 }

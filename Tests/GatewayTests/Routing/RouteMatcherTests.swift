@@ -7,7 +7,7 @@ import Testing
     private func find(
         _ routes: [Route], _ address: String, method: String = "GET", headers: [String] = [], listener: String = "web"
     ) throws -> String? {
-        let request = try SyntheticRequest(method: method, address: address, headers: headers)
+        let request = try SyntheticRequest(method: method, url: address, headers: headers)
         return RouteFinder(routes).find(request, listener: listener).map { routes[$0.route].upstreams[0] }
     }
 
@@ -39,7 +39,7 @@ import Testing
         #expect(try find(hosts, "http://" + address) == expected)
     }
 
-    @Test func noRouteNoTarget() throws {
+    @Test func returnsNilWithoutMatchingRoute() throws {
         #expect(try find([], "http://example.com/") == nil)
         #expect(try find([Route(path: "/api", upstream: "a")], "http://example.com/") == nil)
         #expect(try find([Route(host: .exact("a"), path: "/", upstream: "a")], "http://b/") == nil)
@@ -55,7 +55,7 @@ import Testing
         ("/", "exact"),
         ("/c", "all"),
     ])
-    func exactPathsComeFirstAndTakeNothingBelow(path: String, expected: String) throws {
+    func exactPathsWinAndMatchNoSubpaths(path: String, expected: String) throws {
         #expect(try find(exact, "http://a" + path) == expected)
     }
 
@@ -84,22 +84,26 @@ import Testing
         ("GET", "/a/users/7", [], "user"), ("GET", "/a/users/%37", [], "user"), ("GET", "/a/users/x", [], "get"),
         ("PUT", "/a/users/x", [], "all"), ("GET", "/key", [], "no key"), ("GET", "/key", ["X-Key:"], "key"),
     ])
-    func theMostConditionsThatHoldWin(method: String, target: String, headers: [String], expected: String) throws {
+    func routeWithMostMatchingConditionsWins(method: String, target: String, headers: [String], expected: String) throws
+    {
         #expect(try find(matches, "http://a" + target, method: method, headers: headers) == expected)
         #expect(try find(matches.reversed(), "http://a" + target, method: method, headers: headers) == expected)
     }
 
-    private static let page = "Origin: https://b.org"
+    private static let originField = "Origin: https://b.org"
 
     @Test(arguments: [
-        ([page, "Access-Control-Request-Method: POST"], "post"),
+        ([originField, "Access-Control-Request-Method: POST"], "post"),
         (
-            [page, "Access-Control-Request-Method: POST", "Access-Control-Request-Headers: content-type, x-beta"],
+            [
+                originField, "Access-Control-Request-Method: POST",
+                "Access-Control-Request-Headers: content-type, x-beta",
+            ],
             "beta"
         ),
-        (["Access-Control-Request-Method: POST"], "all"), ([page], "all"),
+        (["Access-Control-Request-Method: POST"], "all"), ([originField], "all"),
     ])
-    func preflightsAreMatchedAsWhatTheyAnnounceOnlyWithCORS(headers: [String], expected: String) throws {
+    func preflightMatchesAnnouncedRequestOnlyWithCORS(headers: [String], expected: String) throws {
         var withCORS = matches
         for index in withCORS.indices { withCORS[index].behavior.cors = CORSPolicy() }
         #expect(try find(withCORS, "http://a/a", method: "OPTIONS", headers: headers) == expected)
@@ -109,11 +113,11 @@ import Testing
     @Test func aPreflightCannotLeaveItsRouteForABackend() throws {
         var options = Self.matched("options", RouteMatch(methods: ["OPTIONS"]))
         options.behavior.cors = CORSPolicy()
-        let headers = [Self.page, "Access-Control-Request-Method: PUT"]
+        let headers = [Self.originField, "Access-Control-Request-Method: PUT"]
         #expect(try find(matches + [options], "http://a/a", method: "OPTIONS", headers: headers) == "options")
     }
 
-    @Test func routesAreThereOnTheirListenersAlone() throws {
+    @Test func routesMatchOnlyOnTheirListeners() throws {
         let routes = [
             Route(path: "/", upstream: "all"),
             Route(paths: ["/a"], listeners: ["internal", "web"], action: .upstream("inside")),
@@ -137,11 +141,11 @@ import Testing
         ("x.b.org/own", "every"), ("x.b.org/x", "b"), ("c.org/own", "every"), ("c.org/plain", "plain"),
         ("c.org/", "start"),
     ])
-    func routesOfEveryHostCountWhereTheirPathIsLonger(address: String, expected: String) throws {
+    func everyHostRouteWinsIfItsPathIsLonger(address: String, expected: String) throws {
         #expect(try find(everyHost, "http://" + address) == expected)
     }
 
-    @Test func agreesWithASearchThroughAllRoutes() throws {
+    @Test func agreesWithLinearSearch() throws {
         var random = RandomSource(seed: 7)
         let segments = ["a", "b", "ab", "c"]
         let names = ["x.com", "a.x.com", "b.a.x.com", "y.org"]
@@ -187,11 +191,11 @@ import Testing
     }
 
     private func rank(_ route: Route) -> [Int] {
-        let place = [route.paths[0] == "/" ? 0 : route.paths[0].utf8.count, route.match.methods.count]
+        let specificity = [route.paths[0] == "/" ? 0 : route.paths[0].utf8.count, route.match.methods.count]
         switch route.hosts[0] {
-        case .any: return [0, 0] + place
-        case .wildcard(let name): return [1, name.utf8.count] + place
-        case .exact: return [2, 0] + place
+        case .any: return [0, 0] + specificity
+        case .wildcard(let name): return [1, name.utf8.count] + specificity
+        case .exact: return [2, 0] + specificity
         }
     }
 }

@@ -3,30 +3,32 @@ import Posix
 import Testing
 
 @Suite struct CachePurgeTests {
-    private static let stamp = WallTime(millisecondsSince1970: 7)
+    private static let timestamp = WallTime(millisecondsSince1970: 7)
 
     private func purge(_ purge: CachePurge) -> ClusterCommand {
-        .purgeCache(CachePurgeChange(purge, author: "anna", at: Self.stamp))
+        .purgeCache(CachePurgeChange(purge, author: "anna", at: Self.timestamp))
     }
 
-    @Test func nodesCarryOutWhatTheyHaveNotSeen() throws {
+    @Test func historyReturnsPurgesThatNodeHasMissed() throws {
         var state = ClusterState()
-        _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.stamp))
+        _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))
         let purges = [CachePurge.path("/a", host: nil), .path("/", host: "a.org"), .tag("news"), .all]
-        for one in purges { #expect(state.apply(purge(one)) == .applied) }
-        #expect(state.cachePurges.behind(0) == purges && state.cachePurges.behind(3) == [.all])
-        #expect(state.cachePurges.behind(4) == [])
+        for target in purges { #expect(state.apply(purge(target)) == .applied) }
+        #expect(state.cachePurges.since(0) == purges && state.cachePurges.since(3) == [.all])
+        #expect(state.cachePurges.since(4) == [])
         #expect(state.journal.entries.last?.event.description == "everything purged from the caches by anna")
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        for _ in 0..<CachePurgeHistory.Limit.kept { _ = state.apply(purge(.tag("a"))) }
-        #expect(state.cachePurges.behind(3) == [.all], "not all are kept")
-        #expect(state.cachePurges.behind(4).count == CachePurgeHistory.Limit.kept)
+        for _ in 0..<CachePurgeHistory.Limit.retained { _ = state.apply(purge(.tag("a"))) }
+        #expect(state.cachePurges.since(3) == [.all], "not all are kept")
+        #expect(state.cachePurges.since(4).count == CachePurgeHistory.Limit.retained)
         #expect(try ClusterState(decoding: state.encoded()) == state)
     }
 
     @Test(arguments: [CachePurge.all, .path("/a", host: "b.org"), .path("/a", host: nil), .tag("a")])
-    func commandsAreReadAsTheyWereWritten(one: CachePurge) throws {
-        #expect(try ClusterCommand(decoding: purge(one).encoded()) == purge(one) && purge(one).neededLevel == .second)
+    func commandsRoundTrip(target: CachePurge) throws {
+        #expect(
+            try ClusterCommand(decoding: purge(target).encoded()) == purge(target)
+                && purge(target).requiredLevel == .second)
     }
 
     @Test(arguments: [

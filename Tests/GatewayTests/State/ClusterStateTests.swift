@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-private let stamp = WallTime(millisecondsSince1970: 1_000)
+private let timestamp = WallTime(millisecondsSince1970: 1_000)
 private let later = WallTime(millisecondsSince1970: 2_000)
 
 private func key(_ number: Int, upstream: String = "a") -> BackendKey {
@@ -16,16 +16,18 @@ private func configure(
     .applyConfiguration(
         ConfigurationChange(
             source: source, backends: backends, virtualAddresses: [IPAddress("192.0.2.1")!],
-            expectedRevision: expected, author: "eva", at: stamp))
+            expectedRevision: expected, author: "eva", at: timestamp))
 }
 
-private func report(_ node: UInt64, _ backend: BackendKey, _ status: HealthStatus, _ reason: String = "") -> ClusterCommand {
+private func report(_ node: UInt64, _ backend: BackendKey, _ status: HealthStatus, _ reason: String = "")
+    -> ClusterCommand
+{
     let change = HealthReportChange.Change(backend, HealthVerdict(status, reason: reason))
-    return .reportHealth(HealthReportChange(node: NodeID(node), changes: [change], at: stamp))
+    return .reportHealth(HealthReportChange(node: NodeID(node), changes: [change], at: timestamp))
 }
 
 private func setMode(_ backend: BackendKey, _ mode: BackendMode) -> ClusterCommand {
-    .setBackendMode(BackendModeChange(backend: backend, mode: mode, author: "eva", at: stamp))
+    .setBackendMode(BackendModeChange(backend: backend, mode: mode, author: "eva", at: timestamp))
 }
 
 private func configured() -> ClusterState {
@@ -35,7 +37,7 @@ private func configured() -> ClusterState {
 }
 
 @Suite struct ClusterStateConfigurationTests {
-    @Test func revisionsRiseFromOne() {
+    @Test func revisionsStartAtOneAndIncrease() {
         var state = ClusterState()
         #expect(state.revision == .none)
         #expect(state.apply(configure("one")) == .configured(Revision(1)))
@@ -55,7 +57,7 @@ private func configured() -> ClusterState {
         #expect(state.apply(configure("right", expected: Revision(1))) == .configured(Revision(2)))
     }
 
-    @Test func keptBackendsKeepWhatIsKnownOfThem() {
+    @Test func retainedBackendsKeepModeAndHealth() {
         var state = configured()
         _ = state.apply(setMode(key(1), .draining))
         _ = state.apply(report(1, key(1), .down, "status 503"))
@@ -70,7 +72,7 @@ private func configured() -> ClusterState {
         var state = ClusterState()
         for number in 1...30 { _ = state.apply(configure("\(number)")) }
         #expect(state.history.map(\.source) == (10...29).map { "\($0)" })
-        let large = String(repeating: "x", count: ClusterCommand.Limit.releasedSourceBytes)
+        let large = String(repeating: "x", count: ClusterCommand.Limit.legacySourceBytes)
         for _ in 1...14 { _ = state.apply(configure(large)) }
         #expect(state.history.count == 4)
         #expect(state.configuration?.source == large)
@@ -81,7 +83,7 @@ private func configured() -> ClusterState {
 
     /// A flapping backend must not evict elections from the journal. Below feature level 2 it does, because all nodes
     /// have to evict identically.
-    @Test(arguments: FeatureLevel.allCases) func everyKindOfEventHasPlaces(level: FeatureLevel) {
+    @Test(arguments: FeatureLevel.allCases) func journalReservesEntriesForEveryEventKind(level: FeatureLevel) {
         var state = ClusterState()
         _ = state.apply(configure(backends: [key(1)]))
         if level > .released { _ = state.apply(.raiseLevel(level, author: "eva", at: .now())) }
@@ -122,14 +124,14 @@ private func configured() -> ClusterState {
         #expect(state.apply(report(2, key(1), .unknown)) == .unchanged)
     }
 
-    @Test func reportOnAnUnknownBackendIsLeftOut() {
+    @Test func ignoresReportOnUnknownBackend() {
         var state = configured()
         let before = state
         #expect(state.apply(report(1, key(9), .down)) == .unchanged)
         #expect(state == before)
     }
 
-    @Test func journalTellsOnlyOfAgreedChanges() {
+    @Test func journalRecordsOnlyAgreedHealthChanges() {
         var state = configured()
         let before = state.journal.entries.count
         _ = state.apply(report(1, key(1), .up, "connected"))
@@ -144,14 +146,14 @@ private func configured() -> ClusterState {
             ])
     }
 
-    @Test func reportsOfLostNodesAreForgotten() {
+    @Test func removesReportsOfLostNodes() {
         var state = configured()
         _ = state.apply(report(1, key(1), .up))
         _ = state.apply(report(2, key(1), .down))
         _ = state.apply(report(3, key(1), .down))
-        #expect(state.apply(.forgetReports(of: [NodeID(2), NodeID(3)], at: stamp)) == .applied)
+        #expect(state.apply(.removeHealthReports(of: [NodeID(2), NodeID(3)], at: timestamp)) == .applied)
         #expect(state.backends[key(1)]?.agreedVerdict.status == .up)
-        #expect(state.apply(.forgetReports(of: [NodeID(2)], at: stamp)) == .unchanged)
+        #expect(state.apply(.removeHealthReports(of: [NodeID(2)], at: timestamp)) == .unchanged)
     }
 }
 
@@ -166,7 +168,7 @@ private func configured() -> ClusterState {
         #expect(CommandRefusal.unknownBackend(key(9)).description == "upstream a has no backend 10.0.0.9:80")
     }
 
-    @Test func modeIsSetOnce() {
+    @Test func settingCurrentModeChangesNothing() {
         var state = configured()
         #expect(state.apply(setMode(key(1), .enabled)) == .unchanged)
         #expect(state.apply(setMode(key(1), .draining)) == .applied)
@@ -176,7 +178,7 @@ private func configured() -> ClusterState {
     @Test func leadersOfOldTermsAreRefused() {
         var state = ClusterState()
         func elected(_ node: UInt64, _ term: UInt64) -> ClusterCommand {
-            .leaderElected(LeaderRecord(node: NodeID(node), term: Term(term), at: stamp))
+            .leaderElected(LeaderRecord(node: NodeID(node), term: Term(term), at: timestamp))
         }
         #expect(state.apply(elected(1, 5)) == .applied)
         #expect(state.apply(elected(1, 5)) == .unchanged)
@@ -187,7 +189,8 @@ private func configured() -> ClusterState {
     @Test func releaseIsFinalInItsTerm() {
         var state = ClusterState()
         func moved(_ holder: UInt64?, _ term: UInt64) -> ClusterCommand {
-            .virtualAddressesMoved(VirtualAddressRecord(holder: holder.map(NodeID.init), term: Term(term), at: stamp))
+            .virtualAddressesMoved(
+                VirtualAddressRecord(holder: holder.map(NodeID.init), term: Term(term), at: timestamp))
         }
         #expect(state.apply(moved(1, 5)) == .applied)
         #expect(state.apply(moved(nil, 5)) == .applied)
@@ -203,7 +206,7 @@ private func configured() -> ClusterState {
         func describe(_ number: Int) -> ClusterCommand {
             let record = MemberRecord(
                 id: NodeID(UInt64(number)), name: "gw\(number)", raft: "", admin: "", version: "1.0")
-            return .describeMember(record, at: stamp)
+            return .describeMember(record, at: timestamp)
         }
         for number in 1...ClusterState.Limit.members { #expect(state.apply(describe(number)) == .applied) }
         #expect(state.apply(describe(1)) == .unchanged)
@@ -211,7 +214,7 @@ private func configured() -> ClusterState {
             state.apply(describe(1000)) == .refused(.tooMany(what: "members", limit: ClusterState.Limit.members)))
     }
 
-    @Test func journalIsBoundedAndItsNumbersGoOn() {
+    @Test func journalIsBoundedAndSequenceContinues() {
         var state = configured()
         for round in 1...300 { _ = state.apply(setMode(key(1), round.isMultiple(of: 2) ? .enabled : .draining)) }
         #expect(state.journal.entries.count == ClusterState.Limit.journal)

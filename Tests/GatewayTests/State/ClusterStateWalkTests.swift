@@ -26,7 +26,7 @@ private struct RandomCommandGenerator {
 
     mutating func next(at revision: Revision) -> ClusterCommand {
         clock += 1
-        let stamp = WallTime(millisecondsSince1970: clock)
+        let timestamp = WallTime(millisecondsSince1970: clock)
         switch random.below(8) {
         case 0:
             let backends = Set((0..<random.below(6)).map { _ in backend() }).sorted()
@@ -36,23 +36,24 @@ private struct RandomCommandGenerator {
                     backends: backends,
                     virtualAddresses: [],
                     expectedRevision: random.below(2) == 0 ? nil : Revision(UInt64(random.below(3)) + revision.number),
-                    author: "eva", at: stamp))
+                    author: "eva", at: timestamp))
         case 1:
             let mode = BackendMode.allCases[Int(random.below(3))]
-            return .setBackendMode(BackendModeChange(backend: backend(), mode: mode, author: "eva", at: stamp))
-        case 2: return .leaderElected(LeaderRecord(node: node(), term: term(), at: stamp))
+            return .setBackendMode(BackendModeChange(backend: backend(), mode: mode, author: "eva", at: timestamp))
+        case 2: return .leaderElected(LeaderRecord(node: node(), term: term(), at: timestamp))
         case 3:
             let holder = random.below(3) == 0 ? nil : node()
-            return .virtualAddressesMoved(VirtualAddressRecord(holder: holder, term: term(), at: stamp))
+            return .virtualAddressesMoved(VirtualAddressRecord(holder: holder, term: term(), at: timestamp))
         case 4:
             let id = node()
             return .describeMember(
-                MemberRecord(id: id, name: "gw\(id)", raft: "", admin: "", version: "\(random.below(2))"), at: stamp)
-        case 5: return .forgetReports(of: [node(), node()], at: stamp)
+                MemberRecord(id: id, name: "gw\(id)", raft: "", admin: "", version: "\(random.below(2))"), at: timestamp
+            )
+        case 5: return .removeHealthReports(of: [node(), node()], at: timestamp)
         case _:
             let backends = Set((0..<random.below(5)).map { _ in backend() }).sorted()
             let changes = backends.map { HealthReportChange.Change($0, verdict()) }
-            return .reportHealth(HealthReportChange(node: node(), changes: changes, at: stamp))
+            return .reportHealth(HealthReportChange(node: node(), changes: changes, at: timestamp))
         }
     }
 }
@@ -76,11 +77,11 @@ private func checkInvariants(_ state: ClusterState, _ comment: Comment) {
     /// One replica applies the commands directly. The other applies them after encoding and decoding, and occasionally
     /// restarts from its snapshot.
     @Test(arguments: 0..<8 as Range<UInt64>) func replicasStayEqual(seed: UInt64) throws {
-        var source = RandomCommandGenerator(seed: seed)
+        var generator = RandomCommandGenerator(seed: seed)
         var (one, two) = (ClusterState(), ClusterState())
         for step in 0..<300 {
             let comment: Comment = "seed \(seed), step \(step)"
-            let command = source.next(at: one.revision)
+            let command = generator.next(at: one.revision)
             let before = one
             let outcome = one.apply(command)
             #expect(two.apply(try ClusterCommand(decoding: command.encoded())) == outcome, comment)
@@ -93,7 +94,7 @@ private func checkInvariants(_ state: ClusterState, _ comment: Comment) {
             #expect(one.revision >= before.revision, comment)
             #expect((one.leader?.term ?? .zero) >= (before.leader?.term ?? .zero), comment)
             checkInvariants(one, comment)
-            if source.random.below(20) == 0 { two = try ClusterState(decoding: two.encoded()) }
+            if generator.random.below(20) == 0 { two = try ClusterState(decoding: two.encoded()) }
         }
         let areEqual = one == two && one.encoded() == two.encoded()
         #expect(areEqual, "seed \(seed)")

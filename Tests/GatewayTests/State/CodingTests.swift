@@ -4,7 +4,7 @@ import Raft
 import Testing
 import VirtualIP
 
-private let stamp = WallTime(millisecondsSince1970: 1_763_000_000_000)
+private let timestamp = WallTime(millisecondsSince1970: 1_763_000_000_000)
 private let backend = BackendKey(upstream: "a", address: SocketAddress("10.0.0.1:80")!)
 private let other = BackendKey(upstream: "b", address: SocketAddress("[fd00::1]:80")!)
 
@@ -16,43 +16,44 @@ private let commands: [ClusterCommand] = [
         ConfigurationChange(
             source: "{ /* caf\u{e9} */ }", backends: [backend, other],
             virtualAddresses: [IPAddress("192.0.2.1")!, IPAddress("2001:db8::1")!], expectedRevision: nil,
-            author: "eva", at: stamp)),
+            author: "eva", at: timestamp)),
     .applyConfiguration(
         ConfigurationChange(
             source: "{}", backends: [backend, other], virtualAddresses: [], expectedRevision: Revision(1),
-            author: "", at: stamp)),
-    .setBackendMode(BackendModeChange(backend: backend, mode: .draining, author: "eva", at: stamp)),
+            author: "", at: timestamp)),
+    .setBackendMode(BackendModeChange(backend: backend, mode: .draining, author: "eva", at: timestamp)),
     .reportHealth(
         HealthReportChange(
             node: NodeID(1),
             changes: [
                 .init(backend, HealthVerdict(.down, reason: "status 503")),
                 .init(other, HealthVerdict(.up, reason: "connected")),
-            ], at: stamp)),
-    .leaderElected(LeaderRecord(node: NodeID(2), term: Term(7), at: stamp)),
-    .virtualAddressesMoved(VirtualAddressRecord(holder: NodeID(2), term: Term(7), at: stamp)),
-    .virtualAddressesMoved(VirtualAddressRecord(holder: nil, term: Term(7), at: stamp)),
+            ], at: timestamp)),
+    .leaderElected(LeaderRecord(node: NodeID(2), term: Term(7), at: timestamp)),
+    .virtualAddressesMoved(VirtualAddressRecord(holder: NodeID(2), term: Term(7), at: timestamp)),
+    .virtualAddressesMoved(VirtualAddressRecord(holder: nil, term: Term(7), at: timestamp)),
     .describeMember(
         MemberRecord(id: NodeID(2), name: "gw2", raft: "127.0.0.1:8102", admin: "127.0.0.1:8092", version: "1.0"),
-        at: stamp),
-    .forgetReports(of: [NodeID(3)], at: stamp),
-    .changeMember(MemberChange(.add(newMember, votes: true), author: "eva", at: stamp)),
-    .changeMember(MemberChange(.add(newMember, votes: false), author: "eva", at: stamp)),
-    .changeMember(MemberChange(.promote(NodeID(4)), author: "eva", at: stamp)),
-    .changeMember(MemberChange(.remove(NodeID(3)), author: "eva", at: stamp)),
-    .changeMember(MemberChange(.drain(NodeID(3)), author: "eva", at: stamp)),
-    .changeMember(MemberChange(.undrain(NodeID(3)), author: "eva", at: stamp)),
-    .forgetMembers([NodeID(3)], at: stamp),
-    .moveLeadership(LeadershipTransferRequest(to: NodeID(2), author: "eva", at: stamp)),
-    .moveLeadership(LeadershipTransferRequest(to: nil, author: "eva", at: stamp)),
+        at: timestamp),
+    .removeHealthReports(of: [NodeID(3)], at: timestamp),
+    .changeMember(MemberChange(.add(newMember, votes: true), author: "eva", at: timestamp)),
+    .changeMember(MemberChange(.add(newMember, votes: false), author: "eva", at: timestamp)),
+    .changeMember(MemberChange(.promote(NodeID(4)), author: "eva", at: timestamp)),
+    .changeMember(MemberChange(.remove(NodeID(3)), author: "eva", at: timestamp)),
+    .changeMember(MemberChange(.drain(NodeID(3)), author: "eva", at: timestamp)),
+    .changeMember(MemberChange(.undrain(NodeID(3)), author: "eva", at: timestamp)),
+    .cleanUpMembers([NodeID(3)], at: timestamp),
+    .transferLeadership(LeadershipTransferRequest(to: NodeID(2), author: "eva", at: timestamp)),
+    .transferLeadership(LeadershipTransferRequest(to: nil, author: "eva", at: timestamp)),
     .changeLoan(AddressLoanChange(IPAddress("192.0.2.1")!, from: nil, to: .lent(NodeID(3)), term: Term(4))),
     .changeLoan(
         AddressLoanChange(
-            IPAddress("2001:db8::1")!, from: AddressLoan(NodeID(2), isRecalled: true, isLong: true, number: 9), to: .short,
+            IPAddress("2001:db8::1")!, from: AddressLoan(NodeID(2), isRecalled: true, isLong: true, number: 9),
+            to: .short,
             term: Term(4))),
 ]
 
-private func fault(in bytes: [UInt8]) -> BinaryDecodingError? {
+private func decodingError(in bytes: [UInt8]) -> BinaryDecodingError? {
     do throws(BinaryDecodingError) {
         _ = try ClusterCommand(decoding: bytes)
         return nil
@@ -66,34 +67,35 @@ private func fault(in bytes: [UInt8]) -> BinaryDecodingError? {
         #expect(try ClusterCommand(decoding: command.encoded()) == command)
     }
 
-    @Test(arguments: commands) func everyShorterFormIsTruncated(command: ClusterCommand) {
+    @Test(arguments: commands) func rejectsTruncatedOrTrailingBytes(command: ClusterCommand) {
         let bytes = command.encoded()
-        for count in bytes.indices { #expect(fault(in: Array(bytes.prefix(count))) == .truncated(offset: count)) }
-        #expect(fault(in: bytes + [0]) == .trailingBytes(offset: bytes.count))
+        for count in bytes.indices {
+            #expect(decodingError(in: Array(bytes.prefix(count))) == .truncated(offset: count))
+        }
+        #expect(decodingError(in: bytes + [0]) == .trailingBytes(offset: bytes.count))
     }
 
     @Test func unknownVersionAndKindAreRefused() {
-        #expect(fault(in: [99, 1, 0]) == .unknownVersion(99))
-        #expect(fault(in: [3, 99]) == .invalid(what: "kind of command", offset: 1))
+        #expect(decodingError(in: [99, 1, 0]) == .unknownVersion(99))
+        #expect(decodingError(in: [3, 99]) == .invalid(label: "kind of command", offset: 1))
     }
 
-    @Test(arguments: ["x", "\u{e9}", "\u{1f600}"]) func longTextsForPeopleAreCutOffAndStayReadable(piece: String) throws
-    {
+    @Test(arguments: ["x", "\u{e9}", "\u{1f600}"]) func truncatesLongTextsAtCharacterBoundary(piece: String) throws {
         let long = "a" + String(repeating: piece, count: 1000)
         let verdict = HealthVerdict(.down, reason: long)
         #expect(long.hasPrefix(verdict.reason))
         #expect(ClusterCommand.Limit.reasonBytes - 3...ClusterCommand.Limit.reasonBytes ~= verdict.reason.utf8.count)
         let command = ClusterCommand.setBackendMode(
-            BackendModeChange(backend: backend, mode: .draining, author: long, at: stamp))
+            BackendModeChange(backend: backend, mode: .draining, author: long, at: timestamp))
         #expect(try ClusterCommand(decoding: command.encoded()) == command)
     }
 
     @Test func hugeLengthsAreRefusedBeforeAnythingIsAllocated() {
         let huge: [UInt8] = [3, 7, 0xff, 0xff, 0xff, 0xff]
-        #expect(fault(in: huge) == .tooMany(what: "nodes", limit: ClusterCommand.Limit.nodes, offset: 2))
+        #expect(decodingError(in: huge) == .tooMany(label: "nodes", limit: ClusterCommand.Limit.nodes, offset: 2))
     }
 
-    @Test(arguments: 0..<200 as Range<UInt64>) func damageNeverTraps(seed: UInt64) {
+    @Test(arguments: 0..<200 as Range<UInt64>) func corruptedBytesNeverTrap(seed: UInt64) {
         var random = RandomSource(seed: seed)
         for command in commands {
             var bytes = command.encoded()
@@ -101,7 +103,7 @@ private func fault(in bytes: [UInt8]) -> BinaryDecodingError? {
                 bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(truncatingIfNeeded: random.next())
             }
             var state = ClusterState()
-            if let damaged = try? ClusterCommand(decoding: bytes) { _ = state.apply(damaged) }
+            if let corrupted = try? ClusterCommand(decoding: bytes) { _ = state.apply(corrupted) }
         }
     }
 }
@@ -118,7 +120,7 @@ private func fault(in bytes: [UInt8]) -> BinaryDecodingError? {
         #expect(try ClusterState(decoding: state().encoded()) == state())
     }
 
-    @Test func restoredStateGoesOnLikeTheOriginal() throws {
+    @Test func restoredStateBehavesLikeOriginal() throws {
         var original = state()
         var restored = try ClusterState(decoding: original.encoded())
         for command in commands.reversed() { #expect(original.apply(command) == restored.apply(command)) }
@@ -126,7 +128,7 @@ private func fault(in bytes: [UInt8]) -> BinaryDecodingError? {
         #expect(original.encoded() == restored.encoded())
     }
 
-    @Test func everyShorterFormIsAFault() {
+    @Test func rejectsEveryTruncatedSnapshot() {
         let bytes = state().encoded()
         for count in bytes.indices {
             #expect(throws: BinaryDecodingError.truncated(offset: count)) {
@@ -136,13 +138,13 @@ private func fault(in bytes: [UInt8]) -> BinaryDecodingError? {
         #expect(throws: BinaryDecodingError.unknownVersion(99)) { try ClusterState(decoding: [99]) }
     }
 
-    @Test(arguments: 0..<500 as Range<UInt64>) func damageNeverTraps(seed: UInt64) {
+    @Test(arguments: 0..<500 as Range<UInt64>) func corruptedBytesNeverTrap(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var bytes = state().encoded()
         for _ in 0...random.below(4) {
             bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(truncatingIfNeeded: random.next())
         }
-        guard var damaged = try? ClusterState(decoding: bytes) else { return }
-        for command in commands { _ = damaged.apply(command) }
+        guard var corrupted = try? ClusterState(decoding: bytes) else { return }
+        for command in commands { _ = corrupted.apply(command) }
     }
 }

@@ -3,17 +3,17 @@ import Posix
 import Testing
 
 @Suite struct ConsumerStateTests {
-    private static let stamp = WallTime(millisecondsSince1970: 7)
+    private static let timestamp = WallTime(millisecondsSince1970: 7)
 
     private func change(_ name: String, _ change: ConsumerChange.Change) -> ClusterCommand {
-        .changeConsumer(ConsumerChange(name: name, change, author: "anna", at: Self.stamp))
+        .changeConsumer(ConsumerChange(name: name, change, author: "anna", at: Self.timestamp))
     }
 
-    @Test func consumersComeAndGoWithTheirKeys() throws {
+    @Test func addsAndRemovesConsumersAndCredentials() throws {
         var state = ClusterState()
-        _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.stamp))
+        _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))
         let secret = ConsumerSecret.random()
-        let key = ConsumerKey(secret, at: Self.stamp)
+        let key = ConsumerKey(secret, at: Self.timestamp)
         #expect(state.apply(change("mobile", .addKey(key))) == .refused(.consumer(.unknown("mobile"))))
         #expect(state.apply(change("mobile", .put(groups: ["b", "a", "b"]))) == .applied)
         #expect(state.apply(change("mobile", .put(groups: ["a", "b"]))) == .unchanged)
@@ -40,24 +40,24 @@ import Testing
         #expect(try ClusterState(decoding: state.encoded()) == state)
     }
 
-    @Test func thereIsAnEndToTheirNumber() {
+    @Test func limitsKeysPerConsumer() {
         var state = ClusterState()
         _ = state.apply(change("a", .put(groups: [])))
         for _ in 0..<Consumers.Limit.keys {
-            #expect(state.apply(change("a", .addKey(ConsumerKey(.random(), at: Self.stamp)))) == .applied)
+            #expect(state.apply(change("a", .addKey(ConsumerKey(.random(), at: Self.timestamp)))) == .applied)
         }
-        let outcome = state.apply(change("a", .addKey(ConsumerKey(.random(), at: Self.stamp))))
+        let outcome = state.apply(change("a", .addKey(ConsumerKey(.random(), at: Self.timestamp))))
         #expect(outcome == .refused(.tooMany(what: "keys of a consumer", limit: Consumers.Limit.keys)))
     }
 
-    @Test func commandsAreReadAsTheyWereWritten() throws {
+    @Test func commandsRoundTrip() throws {
         let changes: [ConsumerChange.Change] = [
-            .put(groups: ["a"]), .remove, .addKey(ConsumerKey(.random(), at: Self.stamp)), .removeKey(id: "gw_1"),
+            .put(groups: ["a"]), .remove, .addKey(ConsumerKey(.random(), at: Self.timestamp)), .removeKey(id: "gw_1"),
             .setPassword(PasswordHash(text: "$y$a")), .removePassword,
         ]
-        for one in changes {
-            let command = change("mobile", one)
-            #expect(try ClusterCommand(decoding: command.encoded()) == command && command.neededLevel == .second)
+        for edit in changes {
+            let command = change("mobile", edit)
+            #expect(try ClusterCommand(decoding: command.encoded()) == command && command.requiredLevel == .second)
         }
     }
 

@@ -26,21 +26,21 @@ import Testing
         return state
     }
 
-    @Test func theLeaderTellsWhatIsNews() {
+    @Test func leaderProposesOnlyChangesAndRefreshes() {
         let state = Self.state(["a": (Self.keys("1"), Self.now)]).issuerKeys
         func change(_ url: String, _ keys: JWKS, read hours: Double) -> IssuerKeysChange? {
-            state.change(to: [url: IssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
+            state.nextChange(to: [url: IssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
         }
         #expect(change("a", Self.keys("1"), read: 0.5) == nil)
         #expect(change("a", Self.keys("1"), read: 1)?.at == Self.after(1), "the others have to know that they count")
         #expect(change("a", Self.keys("2"), read: 0.1)?.keys == Self.keys("2"))
         #expect(change("a", Self.keys("2"), read: -0.1) == nil, "a former leader knows less")
         #expect(change("b", Self.keys("1"), read: 0)?.url == "b")
-        let late = state.change(to: ["a": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.after(24))
+        let late = state.nextChange(to: ["a": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.after(24))
         #expect(late == IssuerKeysChange(url: "a", keys: nil, at: Self.after(24)), "they count for a day")
     }
 
-    @Test func onlySoManyAreKept() {
+    @Test func limitsNumberOfIssuers() {
         var entries: [String: (JWKS, WallTime)] = [:]
         for index in 0..<IssuerKeys.Limit.issuers { entries["\(index)"] = (Self.keys("1"), Self.now) }
         var state = Self.state(entries)
@@ -50,25 +50,26 @@ import Testing
             return
         }
         #expect(
-            state.issuerKeys.change(to: ["more": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.now) == nil)
+            state.issuerKeys.nextChange(to: ["more": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.now)
+                == nil)
         #expect(state.apply(.changeIssuerKeys(IssuerKeysChange(url: "0", keys: nil, at: Self.now))) == .applied)
         #expect(state.apply(.changeIssuerKeys(more)) == .applied)
     }
 
-    @Test func commandsSnapshotsAndNotesAreReadAsTheyWereWritten() throws {
+    @Test func commandsSnapshotsAndMessagesRoundTrip() throws {
         let state = Self.state(["a": (Self.keys("1"), Self.now), "b": (Self.keys("2"), Self.now)])
         #expect(try ClusterState(decoding: state.encoded()) == state)
         let command = ClusterCommand.changeIssuerKeys(IssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
-        #expect(command.neededLevel == .second)
+        #expect(command.requiredLevel == .second)
         #expect(try ClusterCommand(decoding: command.encoded()) == command)
-        let notes: [JWKSMessage] = [
-            .want(url: "a"), .answer(url: "a", IssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
-            .answer(url: "a", nil, .failed),
+        let messages: [JWKSMessage] = [
+            .request(url: "a"), .response(url: "a", IssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
+            .response(url: "a", nil, .failed),
         ]
-        for note in notes {
-            let bytes = note.encoded()
+        for message in messages {
+            let bytes = message.encoded()
             #expect(PeerMessageKind(of: bytes) == .issuerKeys)
-            #expect(try JWKSMessage(decoding: bytes) == note)
+            #expect(try JWKSMessage(decoding: bytes) == message)
             for count in 0..<bytes.count {
                 #expect(throws: BinaryDecodingError.self) { try JWKSMessage(decoding: Array(bytes[..<count])) }
             }
@@ -76,29 +77,29 @@ import Testing
     }
 
     /// The replicated keys verify the same tokens as the keys that were fetched.
-    @Test func publicKeysGoOnAndSecretsDoNot() throws {
-        let key = try PrivateKey.make()
+    @Test func replicatesPublicKeysButNotSecrets() throws {
+        let key = try PrivateKey.generate()
         let (x, y) = (
             Base64.url.encode(Array(key.publicPoint[..<32])), Base64.url.encode(Array(key.publicPoint[32...]))
         )
         let jwk =
             "{\"kty\": \"EC\", \"crv\": \"P-256\", \"kid\": \"k\", \"alg\": \"ES256\", \"x\": \"\(x)\", \"y\": \"\(y)\"}"
         let read = try VerificationKeySet(reading: Array("{\"keys\": [\(jwk)]}".utf8))
-        let told = try VerificationKeySet(try #require(JWKS(read)))
-        #expect(JWKS(told) == JWKS(read))
+        let replicated = try VerificationKeySet(try #require(JWKS(read)))
+        #expect(JWKS(replicated) == JWKS(read))
         let text = Array("signed".utf8)
         let signature = try key.signature(of: text)
-        #expect(told.verify(signature, of: text, by: .es256, keyID: "k"))
-        #expect(!told.verify(signature, of: text, by: .es256, keyID: "other"))
+        #expect(replicated.verify(signature, of: text, by: .es256, keyID: "k"))
+        #expect(!replicated.verify(signature, of: text, by: .es256, keyID: "other"))
         #expect(JWKS(try VerificationKeySet(reading: Array(TestIssuer().keys.utf8))) == nil)
     }
 
-    @Test func keysCountForADay() throws {
+    @Test func keysExpireAfterOneDay() throws {
         let settings = JWTSettings(keys: .url("http://id.test/"), algorithms: [.hs256])
         let issuer = JWTIssuer(name: "accounts", settings)
         let token = try #require(JWT(Array(TestIssuer().token("\"sub\": \"anna\"", lifetime: 200_000).utf8)))
         let now = WallTime.now()
-        issuer.take(try VerificationKeySet(reading: Array(TestIssuer().keys.utf8)), readAt: now)
+        issuer.setKeys(try VerificationKeySet(reading: Array(TestIssuer().keys.utf8)), fetchedAt: now)
         func isValid(_ hours: Int64) -> Bool {
             let time = WallTime(millisecondsSince1970: now.millisecondsSince1970 + hours * Self.hour)
             if case .valid = issuer.verdict(on: token, at: time) { return true } else { return false }

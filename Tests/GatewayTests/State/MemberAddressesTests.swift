@@ -14,32 +14,32 @@ import Testing
         return try NodeConfiguration.read(Array(text.utf8), file: "n")
     }
 
-    private func objections(_ node: NodeConfiguration, _ addresses: String...) -> [String] {
-        let nobody = Membership(voters: [])
-        let members = MemberDirectory(node: node, state: ClusterState(), membership: nobody, committed: nobody)
-        return node.objections(toVirtual: addresses.map { IPAddress($0)! }, members: members)
+    private func conflicts(_ node: NodeConfiguration, _ addresses: String...) -> [String] {
+        let noMembers = Membership(voters: [])
+        let members = MemberDirectory(node: node, state: ClusterState(), membership: noMembers, committed: noMembers)
+        return node.conflicts(withVirtual: addresses.map { IPAddress($0)! }, members: members)
     }
 
-    @Test func aNodesOwnAddressIsNoVirtualOne() throws {
+    @Test func nodeAddressCannotBeVirtualAddress() throws {
         let node = try node(provider: "{ provider: 'netlink', interface: 'eth0' }")
-        #expect(objections(node, "10.0.0.100", "fd00::100") == [])
-        let found = objections(node, "10.0.0.2", "10.0.0.100", "fd00::2")
+        #expect(conflicts(node, "10.0.0.100", "fd00::100") == [])
+        let found = conflicts(node, "10.0.0.2", "10.0.0.100", "fd00::2")
         #expect(found.count == 2 && found[0].contains("10.0.0.2 is the own address of gw2"))
     }
 
     /// With the provider `none`, addresses never move, so no node can lose its own.
-    @Test func whereAddressesDoNotMoveAllAreWelcome() throws {
-        #expect(objections(try node(provider: "{ provider: 'none' }"), "10.0.0.2") == [])
+    @Test func anyAddressIsAllowedWithoutProvider() throws {
+        #expect(conflicts(try node(provider: "{ provider: 'none' }"), "10.0.0.2") == [])
     }
 
-    @Test func aNewMemberNeedsAnAddressOfItsOwn() throws {
+    @Test func newMemberCannotUseVirtualAddress() throws {
         let node = try node(provider: "{ provider: 'netlink', interface: 'eth0' }")
         let virtual = [IPAddress("10.0.0.100")!]
-        func objection(_ raft: String, _ admin: String) -> String? {
+        func conflict(_ raft: String, _ admin: String) -> String? {
             let record = MemberRecord(id: NodeID(4), name: "gw4", raft: raft, admin: admin, version: "")
-            return node.objection(toMember: record, virtual: virtual)
+            return node.conflict(withMember: record, virtual: virtual)
         }
-        #expect(objection("10.0.0.4:8101", "10.0.0.4:8091") == nil)
-        #expect(objection("gw4:8101", "10.0.0.100:8091")?.hasPrefix("10.0.0.100 is a virtual address") == true)
+        #expect(conflict("10.0.0.4:8101", "10.0.0.4:8091") == nil)
+        #expect(conflict("gw4:8101", "10.0.0.100:8091")?.hasPrefix("10.0.0.100 is a virtual address") == true)
     }
 }

@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-private let stamp = WallTime(millisecondsSince1970: 0)
+private let timestamp = WallTime(millisecondsSince1970: 0)
 
 private func registration(_ address: String, weight: Int = 1, seconds: Int = 10) -> Registration {
     Registration(address: SocketAddress(address)!, weight: weight, timeToLiveSeconds: seconds)
@@ -19,36 +19,36 @@ private func backend(_ address: String, _ upstream: String = "app") -> BackendKe
 
 extension ClusterState {
     fileprivate mutating func register(_ id: String, _ registration: Registration) -> CommandOutcome {
-        apply(.register(RegistrationChange(key: key(id), registration: registration, at: stamp)))
+        apply(.register(RegistrationChange(key: key(id), registration: registration, at: timestamp)))
     }
 
     fileprivate mutating func configure(_ backends: BackendKey...) {
         let change = ConfigurationChange(
-            source: "x", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva", at: stamp)
+            source: "x", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva", at: timestamp)
         _ = apply(.applyConfiguration(change))
     }
 }
 
 /// Tests the replicated state of backends that register themselves.
 @Suite struct RegistrationTests {
-    @Test func aRegisteredBackendIsOneUntilItGoes() {
+    @Test func registeredBackendExistsUntilDeregistered() {
         var state = ClusterState()
         state.configure(backend("10.0.0.1:80"))
         #expect(state.register("a", registration("10.0.0.2:80")) == .applied)
         #expect(state.register("a", registration("10.0.0.2:80")) == .unchanged)
         #expect(state.backends.keys.sorted() == [backend("10.0.0.1:80"), backend("10.0.0.2:80")])
-        #expect(state.apply(.deregister(RegistrationRemoval(key: key("a"), at: stamp))) == .applied)
+        #expect(state.apply(.deregister(RegistrationRemoval(key: key("a"), at: timestamp))) == .applied)
         #expect(state.backends.keys.sorted() == [backend("10.0.0.1:80")])
         #expect(
-            state.apply(.deregister(RegistrationRemoval(key: key("a"), at: stamp)))
+            state.apply(.deregister(RegistrationRemoval(key: key("a"), at: timestamp)))
                 == .refused(.registration(.unknown(key("a")))))
         #expect(state.journal.entries.map(\.event.kind).suffix(2) == ["backend-registered", "backend-deregistered"])
     }
 
-    @Test func whatIsKnownOfABackendOutlivesItsNewWeightButNotItsNewAddress() {
+    @Test func backendStateSurvivesWeightChangeButNotAddressChange() {
         var state = ClusterState()
         _ = state.register("a", registration("10.0.0.2:80"))
-        let mode = BackendModeChange(backend: backend("10.0.0.2:80"), mode: .draining, author: "eva", at: stamp)
+        let mode = BackendModeChange(backend: backend("10.0.0.2:80"), mode: .draining, author: "eva", at: timestamp)
         #expect(state.apply(.setBackendMode(mode)) == .applied)
         #expect(state.register("a", registration("10.0.0.2:80", weight: 7)) == .applied)
         #expect(state.backends[backend("10.0.0.2:80")]?.mode == .draining)
@@ -59,51 +59,52 @@ extension ClusterState {
         #expect(state.backends[backend("10.0.0.3:80")]?.mode == .enabled)
     }
 
-    @Test func anAddressBelongsToOne() {
+    @Test func addressHasOnlyOneOwner() {
         var state = ClusterState()
         state.configure(backend("10.0.0.1:80"))
         _ = state.register("a", registration("10.0.0.2:80"))
         #expect(
             state.register("b", registration("10.0.0.2:80"))
-                == .refused(.registration(.taken(backend("10.0.0.2:80"), by: "a"))))
+                == .refused(.registration(.alreadyRegistered(backend("10.0.0.2:80"), by: "a"))))
         #expect(
             state.register("b", registration("10.0.0.1:80"))
-                == .refused(.registration(.configured(backend("10.0.0.1:80")))))
+                == .refused(.registration(.alreadyConfigured(backend("10.0.0.1:80")))))
         state.configure(backend("10.0.0.1:80"), backend("10.0.0.2:80"))
         #expect(state.registrations.entries.isEmpty)
         #expect(state.backends.count == 2)
     }
 
-    @Test func onlyWhatWasNotMadeAnewExpires() throws {
+    @Test func expirySkipsReplacedRegistrations() throws {
         var state = ClusterState()
         _ = state.register("a", registration("10.0.0.2:80"))
         _ = state.register("b", registration("10.0.0.3:80"))
         let serials = state.registrations.entries.values.map(\.serial)
         _ = state.register("a", registration("10.0.0.2:80", weight: 2))
-        #expect(state.apply(.expireRegistrations(serials, at: stamp)) == .applied)
+        #expect(state.apply(.expireRegistrations(serials, at: timestamp)) == .applied)
         #expect(state.registrations.entries.keys.map(\.id) == ["a"])
         #expect(state.backends.keys.map(\.address) == [SocketAddress("10.0.0.2:80")!])
-        #expect(state.apply(.expireRegistrations(serials, at: stamp)) == .unchanged)
+        #expect(state.apply(.expireRegistrations(serials, at: timestamp)) == .unchanged)
     }
 
-    @Test func thereAreOnlySoMany() {
+    @Test func limitsNumberOfRegistrations() {
         var state = ClusterState()
         for number in 0..<Registrations.Limit.count {
             let address = SocketAddress(ip: IPAddress(v4: 0x0a00_0000 + UInt32(number)), port: 80)
-            let one = Registration(address: address, weight: 1, timeToLiveSeconds: 5)
-            #expect(state.register("r\(number)", one) == .applied)
+            let entry = Registration(address: address, weight: 1, timeToLiveSeconds: 5)
+            #expect(state.register("r\(number)", entry) == .applied)
         }
         let refusal = CommandRefusal.tooMany(what: "registrations", limit: Registrations.Limit.count)
         #expect(state.register("more", registration("10.9.9.9:80")) == .refused(refusal))
         #expect(state.register("r7", registration("10.9.9.9:80")) == .applied)
     }
 
-    @Test func snapshotsAndCommandsKeepThem() throws {
+    @Test func snapshotsAndCommandsRoundTrip() throws {
         var state = ClusterState()
-        let change = RegistrationChange(key: key("a"), registration: registration("[fd00::1]:80", weight: 9), at: stamp)
+        let change = RegistrationChange(
+            key: key("a"), registration: registration("[fd00::1]:80", weight: 9), at: timestamp)
         for command in [
-            ClusterCommand.register(change), .expireRegistrations([3, 7], at: stamp),
-            .deregister(RegistrationRemoval(key: key("b"), at: stamp)), .register(change),
+            ClusterCommand.register(change), .expireRegistrations([3, 7], at: timestamp),
+            .deregister(RegistrationRemoval(key: key("b"), at: timestamp)), .register(change),
         ] {
             #expect(try ClusterCommand(decoding: command.encoded()) == command)
             _ = state.apply(command)
@@ -112,13 +113,13 @@ extension ClusterState {
         #expect(try ClusterState(decoding: state.encoded()) == state)
     }
 
-    @Test func theyStandBehindTheConfiguredOnesOfTheirUpstream() {
+    @Test func registeredBackendsFollowConfiguredOnes() {
         var state = ClusterState()
         _ = state.register("b", registration("10.0.0.9:80", weight: 3))
         _ = state.register("a", registration("10.0.0.10:80"))
-        let other = RegistrationChange(key: key("x", "gone"), registration: registration("10.0.0.7:80"), at: stamp)
+        let other = RegistrationChange(key: key("x", "gone"), registration: registration("10.0.0.7:80"), at: timestamp)
         _ = state.apply(.register(other))
-        let joined = Sample.configuration.joined(by: state.registrations)
+        let joined = Sample.configuration.merged(with: state.registrations)
         #expect(
             joined.upstreams[0].backends.map(\.address.description)
                 == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.9:80", "10.0.0.10:80"])
@@ -138,34 +139,34 @@ extension ClusterState {
         return state.registrations
     }
 
-    @Test func whatIsNotRenewedRunsOut() {
+    @Test func leaseExpiresWithoutRenewal() {
         let known = registrations(10, 20)
         var leases = RegistrationLeases()
-        leases.lead(in: Term(1), known, renewed: [], now: start)
+        leases.updateAsLeader(in: Term(1), known, renewed: [], now: start)
         #expect(leases.expired(at: start + .milliseconds(9_999)) == [])
         #expect(leases.expired(at: start + .seconds(10)) == [1])
-        leases.lead(in: Term(1), known, renewed: [1, 77], now: start + .seconds(8))
+        leases.updateAsLeader(in: Term(1), known, renewed: [1, 77], now: start + .seconds(8))
         #expect(leases.expired(at: start + .seconds(17)) == [])
         #expect(leases.expired(at: start + .seconds(20)) == [1, 2])
     }
 
-    @Test func aNewLeaderGrantsAllAnewAndAnOldOneForgets() {
+    @Test func newLeaderRestartsLeasesAndFollowerDropsThem() {
         let known = registrations(10)
         var leases = RegistrationLeases()
-        leases.lead(in: Term(1), known, renewed: [], now: start)
-        leases.lead(in: Term(2), known, renewed: [], now: start + .seconds(9))
+        leases.updateAsLeader(in: Term(1), known, renewed: [], now: start)
+        leases.updateAsLeader(in: Term(2), known, renewed: [], now: start + .seconds(9))
         #expect(leases.expired(at: start + .seconds(18)) == [])
         #expect(leases.expired(at: start + .seconds(19)) == [1])
-        leases.follow()
+        leases.reset()
         #expect(leases.expired(at: start + .seconds(1000)) == [])
-        leases.lead(in: Term(2), known, renewed: [], now: start + .seconds(1000))
+        leases.updateAsLeader(in: Term(2), known, renewed: [], now: start + .seconds(1000))
         #expect(leases.expired(at: start + .seconds(1009)) == [])
     }
 
-    @Test func anotherRegistrationLeavesTheDeadlinesOfTheRest() {
+    @Test func newRegistrationKeepsOtherDeadlines() {
         var leases = RegistrationLeases()
-        leases.lead(in: Term(1), registrations(10), renewed: [], now: start)
-        leases.lead(in: Term(1), registrations(10, 10), renewed: [], now: start + .seconds(5))
+        leases.updateAsLeader(in: Term(1), registrations(10), renewed: [], now: start)
+        leases.updateAsLeader(in: Term(1), registrations(10, 10), renewed: [], now: start + .seconds(5))
         #expect(leases.expired(at: start + .seconds(10)) == [1])
         #expect(leases.expired(at: start + .seconds(15)) == [1, 2])
     }
@@ -173,7 +174,7 @@ extension ClusterState {
     /// Across random elections, a registration that is renewed in time never expires. One that is no longer renewed
     /// expires within its TTL, counted from its last renewal or the last election.
     @Test(arguments: 1...50)
-    func theLivingStayAndTheDeadGo(seed: UInt64) {
+    func onlyUnrenewedRegistrationsExpire(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let known = registrations(5, 8, 13, 21)
         var leases = RegistrationLeases()
@@ -188,7 +189,7 @@ extension ClusterState {
             }
             // All four renew every 2.5 s, and each renewal is reported for a while. The fourth stops when it dies.
             let renewed = step % 25 < 10 ? [1, 2, 3] + (now < deadSince ? [4] : []) : []
-            leases.lead(in: Term(term), known, renewed: renewed.map(UInt64.init), now: now)
+            leases.updateAsLeader(in: Term(term), known, renewed: renewed.map(UInt64.init), now: now)
             let expired = leases.expired(at: now)
             #expect(expired.allSatisfy { $0 == 4 }, "\(now)")
             let latest = max(elected, deadSince) + .seconds(21)
@@ -197,13 +198,13 @@ extension ClusterState {
         }
     }
 
-    @Test func aRenewalIsToldForAWhile() {
+    @Test func renewalIsReportedForLimitedTime() {
         var renewals = RecentRenewals()
-        renewals.note(2, now: start)
-        renewals.note(1, now: start + .seconds(1))
+        renewals.record(2, now: start)
+        renewals.record(1, now: start + .seconds(1))
         #expect(renewals.serials(at: start + .seconds(2)) == [1, 2])
         #expect(renewals.serials(at: start + .seconds(2) + .milliseconds(1)) == [1])
-        for serial in 0..<UInt64(2 * Registrations.Limit.count) { renewals.note(serial, now: start + .seconds(2)) }
+        for serial in 0..<UInt64(2 * Registrations.Limit.count) { renewals.record(serial, now: start + .seconds(2)) }
         #expect(renewals.serials(at: start + .seconds(2)).count == Registrations.Limit.count)
     }
 }

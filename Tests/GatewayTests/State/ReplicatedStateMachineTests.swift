@@ -4,7 +4,7 @@ import Raft
 import Testing
 
 @Suite struct ReplicatedStateMachineTests {
-    private static let stamp = WallTime(millisecondsSince1970: 1_763_000_000_000)
+    private static let timestamp = WallTime(millisecondsSince1970: 1_763_000_000_000)
 
     private func position(_ index: UInt64) -> LogPosition { LogPosition(term: Term(1), index: LogIndex(index)) }
 
@@ -17,7 +17,8 @@ import Testing
     private static func configuration(backends: [BackendKey]) -> ClusterCommand {
         .applyConfiguration(
             ConfigurationChange(
-                source: "{}", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva", at: stamp)
+                source: "{}", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva",
+                at: timestamp)
         )
     }
 
@@ -27,22 +28,22 @@ import Testing
                 key: RegistrationKey(upstream: "app", id: "one"),
                 registration: Registration(
                     address: SocketAddress("192.0.2.1:80")!, weight: weight, timeToLiveSeconds: 60),
-                at: stamp))
+                at: timestamp))
     }
 
     @Test func aCommandBeyondItsLimitsChangesNothingAndTheLogContinues() throws {
         let commands: [ClusterCommand] = [
-            .purgeCache(CachePurgeChange(.tag(String(repeating: "a", count: 257)), author: "eva", at: Self.stamp)),
-            .forgetReports(of: (1...65).map(NodeID.init), at: Self.stamp), Self.registration(weight: 60_000),
+            .purgeCache(CachePurgeChange(.tag(String(repeating: "a", count: 257)), author: "eva", at: Self.timestamp)),
+            .removeHealthReports(of: (1...65).map(NodeID.init), at: Self.timestamp), Self.registration(weight: 60_000),
         ]
-        var log = ReplicatedStateMachine()
+        var machine = ReplicatedStateMachine()
         for command in commands {
-            let outcome = try log.apply(command.encoded(), at: position(1)).outcome
+            let outcome = try machine.apply(command.encoded(), at: position(1)).outcome
             guard case .refused(.beyondLimit) = outcome else { throw UnreadableEntryError("\(outcome)") }
         }
-        #expect(log.state == ReplicatedState())
+        #expect(machine.state == ReplicatedState())
         #expect(
-            try log.apply(Self.configuration(backends: []).encoded(), at: position(2)).outcome
+            try machine.apply(Self.configuration(backends: []).encoded(), at: position(2)).outcome
                 == .configured(Revision(1)))
     }
 
@@ -50,53 +51,56 @@ import Testing
         arguments: [[99, 1, 0], [3, 99], [4, 18, 99], [3, 4], Self.registration(weight: 1).encoded() + [0]] as [[UInt8]]
     )
     func aCommandOfANewerVersionIsNeverSkipped(bytes: [UInt8]) {
-        var log = ReplicatedStateMachine()
-        #expect(throws: BinaryDecodingError.self) { try log.apply(bytes, at: position(1)) }
-        #expect(log.index == .zero)
+        var machine = ReplicatedStateMachine()
+        #expect(throws: BinaryDecodingError.self) { try machine.apply(bytes, at: position(1)) }
+        #expect(machine.index == .zero)
     }
 
     @Test func healthAndKeysDoNotWaitForTheDisk() throws {
-        var log = ReplicatedStateMachine()
+        var machine = ReplicatedStateMachine()
         let backend = Self.backends(1)[0]
         let down = HealthReportChange(
-            node: NodeID(1), changes: [.init(backend, HealthVerdict(.down, reason: "refused"))], at: Self.stamp)
-        let key = KeyChange(key: KeyName("a")!, value: [1], condition: .any, at: Self.stamp)
-        _ = try log.apply(Self.configuration(backends: [backend]).encoded(), at: position(1))
-        let served = log.state.cluster
-        _ = try log.apply(ClusterCommand.reportHealth(down).encoded(), at: position(2))
-        _ = try log.apply(ReplicatedState.Change.key(key).encoded(), at: position(3))
-        #expect(log.index == LogIndex(3) && log.lastDurableChange == LogIndex(1))
+            node: NodeID(1), changes: [.init(backend, HealthVerdict(.down, reason: "refused"))], at: Self.timestamp)
+        let key = KeyChange(key: KeyName("a")!, value: [1], condition: .any, at: Self.timestamp)
+        _ = try machine.apply(Self.configuration(backends: [backend]).encoded(), at: position(1))
+        let served = machine.state.cluster
+        _ = try machine.apply(ClusterCommand.reportHealth(down).encoded(), at: position(2))
+        _ = try machine.apply(ReplicatedState.Change.key(key).encoded(), at: position(3))
+        #expect(machine.index == LogIndex(3) && machine.lastDurableChange == LogIndex(1))
 
-        let drain = BackendModeChange(backend: backend, mode: .draining, author: "eva", at: Self.stamp)
-        _ = try log.apply(ClusterCommand.setBackendMode(drain).encoded(), at: position(4))
-        let record = served.backends(withHealthOf: log.state.cluster)[backend]
-        #expect(log.lastDurableChange == LogIndex(4))
+        let drain = BackendModeChange(backend: backend, mode: .draining, author: "eva", at: Self.timestamp)
+        _ = try machine.apply(ClusterCommand.setBackendMode(drain).encoded(), at: position(4))
+        let record = served.backends(withHealthOf: machine.state.cluster)[backend]
+        #expect(machine.lastDurableChange == LogIndex(4))
         #expect(record?.mode == .enabled && record?.agreedVerdict.status == .down)
     }
 
     @Test func aSnapshotHoldsTheLargestConfigurationAndARegistration() throws {
-        var log = ReplicatedStateMachine()
-        _ = try log.apply(
+        var machine = ReplicatedStateMachine()
+        _ = try machine.apply(
             Self.configuration(backends: Self.backends(ClusterCommand.Limit.backends)).encoded(), at: position(1))
-        _ = try log.apply(Self.registration(weight: 1).encoded(), at: position(2))
-        let restored = try ReplicatedStateMachine(snapshot: log.state.encoded(), through: log.index)
-        #expect(log.lastDurableChange == LogIndex(2))
+        _ = try machine.apply(Self.registration(weight: 1).encoded(), at: position(2))
+        let restored = try ReplicatedStateMachine(snapshot: machine.state.encoded(), through: machine.index)
+        #expect(machine.lastDurableChange == LogIndex(2))
         #expect(restored.state.cluster.backends.count == ClusterCommand.Limit.backends + 1)
     }
 
-    @Test func aBackendWithTheLongestDNSNameLeavesItsChangesStorable() throws {
+    @Test func commandsWithLongestDNSNameRoundTrip() throws {
         let host = Array(repeating: String(repeating: "a", count: 62), count: 4).joined(separator: ".") + ".t"
         let name = BackendDNSNameKey(upstream: "\(host):65535", name: "\(host):65535")
         let backend = BackendKey(upstream: "\(host):65535", address: SocketAddress("192.0.2.1:65535")!)
         let health = HealthReportChange(node: NodeID(1), changes: [.init(backend, .unknown)], at: .now())
-        for command in [ClusterCommand.changeNames(ResolvedBackendsChange([.init(name, [])], at: .now())), .reportHealth(health)] {
+        for command in [
+            ClusterCommand.changeResolvedBackends(ResolvedBackendsChange([.init(name, [])], at: .now())),
+            .reportHealth(health),
+        ] {
             #expect(try ClusterCommand(decoding: command.encoded()) == command)
         }
     }
 
-    @Test func aStateThatCannotBeReadAgainIsNotEncoded() {
+    @Test func refusesToEncodeUndecodableState() {
         var state = ReplicatedState()
-        let purge = CachePurgeChange(.tag(String(repeating: "a", count: 257)), author: "eva", at: Self.stamp)
+        let purge = CachePurgeChange(.tag(String(repeating: "a", count: 257)), author: "eva", at: Self.timestamp)
         _ = state.apply(.cluster(.purgeCache(purge)))
         #expect(throws: BinaryDecodingError.self) { try state.checkedEncoding() }
     }

@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-private let stamp = WallTime(millisecondsSince1970: 0)
+private let timestamp = WallTime(millisecondsSince1970: 0)
 private let app = BackendDNSNameKey(upstream: "app", name: "app.internal:80")
 private let other = BackendDNSNameKey(upstream: "app", name: "_http._tcp.app.internal")
 
@@ -15,12 +15,12 @@ private func endpoints(_ addresses: String...) -> [DNSEndpoint] { addresses.map 
 
 extension ClusterState {
     fileprivate mutating func resolve(_ endpoints: [DNSEndpoint], of key: BackendDNSNameKey = app) -> CommandOutcome {
-        apply(.changeNames(ResolvedBackendsChange([.init(key, endpoints)], at: stamp)))
+        apply(.changeResolvedBackends(ResolvedBackendsChange([.init(key, endpoints)], at: timestamp)))
     }
 
     fileprivate mutating func configure(_ backends: BackendKey...) {
         let change = ConfigurationChange(
-            source: "x", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva", at: stamp)
+            source: "x", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva", at: timestamp)
         _ = apply(.applyConfiguration(change))
     }
 
@@ -29,13 +29,13 @@ extension ClusterState {
 
 /// Tests the replicated state of backends that are resolved from DNS names.
 @Suite struct ResolvedBackendsTests {
-    @Test func anAddressIsABackendWhileANameStandsForIt() {
+    @Test func addressIsBackendWhileNameResolvesToIt() {
         var state = ClusterState()
         state.configure(backend("10.0.0.1:80"))
         #expect(state.resolve(endpoints("10.0.0.2:80", "10.0.0.3:80")) == .applied)
         #expect(state.resolve(endpoints("10.0.0.2:80", "10.0.0.3:80")) == .unchanged)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"])
-        let mode = BackendModeChange(backend: backend("10.0.0.3:80"), mode: .draining, author: "eva", at: stamp)
+        let mode = BackendModeChange(backend: backend("10.0.0.3:80"), mode: .draining, author: "eva", at: timestamp)
         #expect(state.apply(.setBackendMode(mode)) == .applied)
         #expect(state.resolve(endpoints("10.0.0.3:80", "10.0.0.4:80")) == .applied)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.3:80", "10.0.0.4:80"])
@@ -50,47 +50,50 @@ extension ClusterState {
             ])
     }
 
-    @Test func whoeverElseHasAnAddressKeepsIt() {
+    @Test func addressStaysWhileAnotherSourceHasIt() {
         var state = ClusterState()
         state.configure(backend("10.0.0.1:80"))
         _ = state.resolve(endpoints("10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"))
-        #expect(state.names.entries[app]?.count == 2)
+        #expect(state.resolvedBackends.entries[app]?.count == 2)
         _ = state.resolve(endpoints("10.0.0.2:80"), of: other)
         let registration = Registration(address: SocketAddress("10.0.0.3:80")!, weight: 1, timeToLiveSeconds: 10)
         let key = RegistrationKey(upstream: "app", id: "three")
-        #expect(state.apply(.register(RegistrationChange(key: key, registration: registration, at: stamp))) == .applied)
+        #expect(
+            state.apply(.register(RegistrationChange(key: key, registration: registration, at: timestamp))) == .applied)
         #expect(state.resolve([]) == .applied)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"])
         _ = state.resolve(endpoints("10.0.0.3:80"))
-        #expect(state.apply(.deregister(RegistrationRemoval(key: key, at: stamp))) == .applied)
+        #expect(state.apply(.deregister(RegistrationRemoval(key: key, at: timestamp))) == .applied)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"])
         // A configuration that lists the addresses explicitly takes them over from the DNS names.
         state.configure(backend("10.0.0.2:80"), backend("10.0.0.3:80"))
-        #expect(state.names.entries.isEmpty && state.addresses == ["10.0.0.2:80", "10.0.0.3:80"])
+        #expect(state.resolvedBackends.entries.isEmpty && state.addresses == ["10.0.0.2:80", "10.0.0.3:80"])
     }
 
-    @Test func snapshotsAndCommandsKeepThem() throws {
+    @Test func snapshotsAndCommandsRoundTrip() throws {
         var state = ClusterState()
-        _ = state.apply(.raiseLevel(.second, author: "eva", at: stamp))
+        _ = state.apply(.raiseLevel(.second, author: "eva", at: timestamp))
         let before = state.encoded()
         let change = ResolvedBackendsChange(
             [
                 .init(app, endpoints("10.0.0.2:80")),
                 .init(other, [DNSEndpoint(SocketAddress("[fd00::1]:8080")!, weight: 7, isBackup: true)]),
-            ], at: stamp)
-        let command = ClusterCommand.changeNames(change)
-        #expect(command.neededLevel == .second)
+            ], at: timestamp)
+        let command = ClusterCommand.changeResolvedBackends(change)
+        #expect(command.requiredLevel == .second)
         let bytes = command.encoded()
         #expect(try ClusterCommand(decoding: bytes) == command)
         for count in bytes.indices {
-            #expect(throws: BinaryDecodingError.truncated(offset: count)) { try ClusterCommand(decoding: Array(bytes[..<count])) }
+            #expect(throws: BinaryDecodingError.truncated(offset: count)) {
+                try ClusterCommand(decoding: Array(bytes[..<count]))
+            }
         }
         #expect(state.apply(command) == .applied)
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        _ = state.apply(.keepStickySecret("secret", at: stamp))
+        _ = state.apply(.setStickySecret("secret", at: timestamp))
         #expect(try ClusterState(decoding: state.encoded()) == state)
         // A snapshot from before any name was resolved decodes with no names.
-        #expect(try ClusterState(decoding: before).names.entries.isEmpty)
+        #expect(try ClusterState(decoding: before).resolvedBackends.entries.isEmpty)
     }
 }
 
@@ -115,54 +118,54 @@ extension ClusterState {
     ]
 
     @Test func eachAddressIsOneBackend() {
-        let named = ResolvedBackends(configuration, answers)
-        #expect(named.entries[app] == endpoints("10.0.0.2:80"))
+        let resolved = ResolvedBackends(configuration, answers)
+        #expect(resolved.entries[app] == endpoints("10.0.0.2:80"))
         #expect(
-            configuration.joined(by: named).upstreams[0].backends == [
+            configuration.merged(with: resolved).upstreams[0].backends == [
                 Backend(address: SocketAddress("10.0.0.1:80")!),
                 Backend(address: SocketAddress("10.0.0.2:80")!, weight: 4, name: "app.internal"),
                 Backend(address: SocketAddress("10.0.0.2:81")!, weight: 9, isBackup: true, name: "app.internal"),
             ])
-        #expect(named.names(of: configuration)[.host("app.internal")] == endpoints("10.0.0.2:0"))
+        #expect(resolved.names(of: configuration)[.host("app.internal")] == endpoints("10.0.0.2:0"))
         #expect(
-            named.names(of: configuration, among: [backend("10.0.0.2:81")]) == [.service("_http._tcp.app.internal")])
+            resolved.names(of: configuration, among: [backend("10.0.0.2:81")]) == [.service("_http._tcp.app.internal")])
     }
 
-    @Test func onlyWhatDiffersIsTold() {
-        let answered = ResolvedBackends(configuration, answers)
-        #expect(answered.changes(to: answered, for: configuration).isEmpty)
-        #expect(answered.changes(to: ResolvedBackends(), for: configuration).isEmpty)
+    @Test func proposesOnlyDifferences() {
+        let resolved = ResolvedBackends(configuration, answers)
+        #expect(resolved.changes(to: resolved, for: configuration).isEmpty)
+        #expect(resolved.changes(to: ResolvedBackends(), for: configuration).isEmpty)
         let gone = BackendDNSNameKey(upstream: "old", name: "old.internal:80")
         let before = ResolvedBackends([app: endpoints("10.0.0.3:80"), gone: endpoints("10.0.0.4:80")])
-        let changes = before.changes(to: answered, for: configuration)
+        let changes = before.changes(to: resolved, for: configuration)
         #expect(changes.map(\.key) == [other, app, gone])
         #expect(changes.last?.endpoints == [])
     }
 
-    @Test func aNodeServesByItsOwnAnswersOnlyWhileItIsAlone() {
-        let (agreed, own) = (
+    @Test func usesLocalAnswersOnlyWithoutLeader() {
+        let (agreed, local) = (
             ResolvedBackends([app: endpoints("10.0.0.1:80")]), ResolvedBackends([app: endpoints("10.0.0.2:80")])
         )
-        var duty = DNSRoleTracker()
+        var tracker = DNSRoleTracker()
         let start = Instant.zero + .seconds(10)
-        #expect(duty.part == .alone)
-        duty.note(leads: false, hasLeader: true, at: start)
-        #expect(duty.part == .follows && duty.choose(agreed: agreed, own: own) == agreed)
-        #expect(duty.choose(agreed: ResolvedBackends(), own: own) == own)
-        duty.note(leads: false, hasLeader: false, at: start + .seconds(1))
-        #expect(duty.part == .follows)
-        duty.note(leads: false, hasLeader: false, at: start + .seconds(2))
-        #expect(duty.part == .alone && duty.choose(agreed: agreed, own: own) == own)
-        duty.note(leads: true, hasLeader: true, at: start + .seconds(3))
-        #expect(duty.part == .leads && duty.choose(agreed: agreed, own: own) == agreed)
+        #expect(tracker.role == .standalone)
+        tracker.update(isLeader: false, hasLeader: true, at: start)
+        #expect(tracker.role == .follower && tracker.choose(agreed: agreed, local: local) == agreed)
+        #expect(tracker.choose(agreed: ResolvedBackends(), local: local) == local)
+        tracker.update(isLeader: false, hasLeader: false, at: start + .seconds(1))
+        #expect(tracker.role == .follower)
+        tracker.update(isLeader: false, hasLeader: false, at: start + .seconds(2))
+        #expect(tracker.role == .standalone && tracker.choose(agreed: agreed, local: local) == local)
+        tracker.update(isLeader: true, hasLeader: true, at: start + .seconds(3))
+        #expect(tracker.role == .leader && tracker.choose(agreed: agreed, local: local) == agreed)
     }
 
     /// The DNS name is the host that a backend expects in requests and has in its certificate.
-    @Test func checksAskForTheName() throws {
-        var named = configuration.joined(by: ResolvedBackends(configuration, answers))
-        named.upstreams[0].health = HealthCheck(probe: .http(.init()))
+    @Test func healthChecksUseDNSNameAsHost() throws {
+        var resolved = configuration.merged(with: ResolvedBackends(configuration, answers))
+        resolved.upstreams[0].health = HealthCheck(probe: .http(.init()))
         func hosts() -> [String?] {
-            named.probeTargets().map { target in
+            resolved.probeTargets().map { target in
                 guard case .http(let probe) = target.check.probe else { return nil }
                 return probe.host
             }

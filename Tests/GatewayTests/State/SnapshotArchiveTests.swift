@@ -14,7 +14,7 @@ import Testing
             of: state, through: LogIndex(17), term: Term(3), cluster: "web", by: NodeID(2), at: .now())
     }
 
-    @Test func whatIsWrittenIsRead() throws {
+    @Test func roundTrip() throws {
         let archive = Self.archive()
         let read = try SnapshotArchive(decoding: archive.encoded())
         #expect(read == archive)
@@ -22,18 +22,20 @@ import Testing
         #expect(try read.replicatedState().keys.records[KeyName("a/b")!]?.value == [1, 2])
     }
 
-    @Test func noChangedByteAndNoPartIsTaken() throws {
+    @Test func rejectsCorruptedOrTruncatedArchive() throws {
         let bytes = Self.archive().encoded()
         for offset in bytes.indices {
-            var damaged = bytes
-            damaged[offset] ^= 0x10
-            #expect(throws: SnapshotArchive.ArchiveError.self) { try SnapshotArchive(decoding: damaged) }
-            #expect(throws: SnapshotArchive.ArchiveError.self) { try SnapshotArchive(decoding: Array(bytes[..<offset])) }
+            var corrupted = bytes
+            corrupted[offset] ^= 0x10
+            #expect(throws: SnapshotArchive.ArchiveError.self) { try SnapshotArchive(decoding: corrupted) }
+            #expect(throws: SnapshotArchive.ArchiveError.self) {
+                try SnapshotArchive(decoding: Array(bytes[..<offset]))
+            }
         }
         #expect(throws: SnapshotArchive.ArchiveError.self) { try SnapshotArchive(decoding: bytes + [0]) }
     }
 
-    @Test func aNewClusterHasTheMembersThatItIsBegunWithAndNoOthers() {
+    @Test func restoredClusterHasOnlyItsInitialMembers() {
         var state = ReplicatedState()
         for id in UInt64(1)...4 {
             let record = MemberRecord(
@@ -46,24 +48,24 @@ import Testing
         let leader = LeaderRecord(node: NodeID(4), term: Term(9), at: .now())
         _ = state.apply(.cluster(.leaderElected(leader)))
         var other = state
-        state.beginAgain(with: [NodeID(1), NodeID(2), NodeID(3)])
+        state.resetForRestore(with: [NodeID(1), NodeID(2), NodeID(3)])
         #expect(state.cluster.members.keys.sorted() == [NodeID(1), NodeID(2), NodeID(3)])
-        #expect(state.cluster.aims == [NodeID(5): .removed])
+        #expect(state.cluster.desiredRoles == [NodeID(5): .removed])
         #expect(state.cluster.leader == nil)
-        other.beginAgain(with: [NodeID(3), NodeID(2), NodeID(1)])
+        other.resetForRestore(with: [NodeID(3), NodeID(2), NodeID(1)])
         #expect(other.encoded() == state.encoded())
     }
 
-    @Test func whoStandsAloneRemovesAllOthersAndIsPromoted() {
+    @Test func soleSurvivorIsPromotedAndRemovesOthers() {
         var state = ReplicatedState()
         let record = MemberRecord(id: NodeID(4), name: "gw4", raft: "10.0.0.4:1", admin: "10.0.0.4:2", version: "")
         _ = state.apply(.cluster(.changeMember(MemberChange(.add(record, votes: false), author: "", at: .now()))))
         let membership = Membership(voters: [NodeID(1), NodeID(2)], learners: [NodeID(4)])
         let commands = state.commands(leaving: NodeID(4), of: membership, at: .now())
-        let wishes = commands.compactMap { command -> MemberChange.Request? in
+        let requests = commands.compactMap { command -> MemberChange.Request? in
             guard case .changeMember(let change) = command else { return nil }
-            return change.wish
+            return change.request
         }
-        #expect(wishes == [.promote(NodeID(4)), .remove(NodeID(1)), .remove(NodeID(2))])
+        #expect(requests == [.promote(NodeID(4)), .remove(NodeID(1)), .remove(NodeID(2))])
     }
 }

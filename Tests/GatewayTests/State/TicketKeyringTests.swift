@@ -12,7 +12,7 @@ import Testing
         return entry
     }
 
-    @Test func newestKeyComesFirstAndTheOldestGoes() {
+    @Test func newestKeyComesFirstAndOldestIsDropped() {
         var state = ClusterState()
         let entries = [0, 8, 16, 24].map { rotated(&state, atHour: $0) }
         #expect(state.ticketKeys.entries == [entries[3], entries[2], entries[1]])
@@ -46,7 +46,7 @@ import Testing
     }
 
     /// Simulates two days, issues a ticket every hour, and checks how long each ticket can resume a session.
-    @Test func aTicketIsGoodUntilTwoKeysHaveFollowedItsOwn() throws {
+    @Test func ticketIsValidWhileItsKeyIsInKeyring() throws {
         let secrets = try TestPKI()
         let server = try secrets.server()
         let client = try secrets.client()
@@ -75,31 +75,31 @@ import Testing
     private func connect(
         _ client: TLSClientContext, _ server: TLSServerContext, _ session: TLSClientSession?
     ) throws -> (isResumed: Bool, session: TLSClientSession?) {
-        let (there, here) = (try SharedBIO(capacity: 1 << 16), try SharedBIO(capacity: 1 << 16))
-        let dialled = try #require(SSLHandle(dialling: "127.0.0.1", as: client, on: there))
-        let serving = try #require(SSLHandle(serving: server, on: here))
+        let (clientOutput, serverOutput) = (try SharedBIO(capacity: 1 << 16), try SharedBIO(capacity: 1 << 16))
+        let clientHandle = try #require(SSLHandle(connectingTo: "127.0.0.1", as: client, on: clientOutput))
+        let serverHandle = try #require(SSLHandle(serving: server, on: serverOutput))
         defer {
-            dialled.free()
-            serving.free()
+            clientHandle.free()
+            serverHandle.free()
         }
-        if let session { dialled.resume(session) }
+        if let session { clientHandle.resume(session) }
         // A TLS 1.3 handshake needs only two round trips, and the second returns the session tickets.
-        _ = dialled.shakeHands()
+        _ = clientHandle.continueHandshake()
         for _ in 0..<2 {
-            pass(there, here) { _ = serving.shakeHands() }
-            pass(here, there) {
-                _ = dialled.shakeHands()
-                withUnsafeTemporaryAllocation(byteCount: 16, alignment: 1) { _ = dialled.read(into: $0) }
+            transfer(clientOutput, serverOutput) { _ = serverHandle.continueHandshake() }
+            transfer(serverOutput, clientOutput) {
+                _ = clientHandle.continueHandshake()
+                withUnsafeTemporaryAllocation(byteCount: 16, alignment: 1) { _ = clientHandle.read(into: $0) }
             }
         }
-        return (serving.isResumed, dialled.takeSession())
+        return (serverHandle.isResumed, clientHandle.takeSession())
     }
 
-    private func pass(_ from: SharedBIO, _ to: SharedBIO, _ read: () -> Void) {
+    private func transfer(_ from: SharedBIO, _ to: SharedBIO, _ read: () -> Void) {
         let bytes = Array(from.output)
-        from.clear()
+        from.clearOutput()
         bytes.withUnsafeBytes { bytes in
-            to.offer(bytes)
+            to.setInput(bytes)
             read()
         }
     }

@@ -5,27 +5,29 @@ import Testing
 import VirtualIP
 
 @Suite struct UpgradeMessageTests {
-    private static let leading = RaftResumeState.LeaderResumeState(
-        heartbeats: 77, claimableFrom: Instant(nanoseconds: 5), longLease: Instant(nanoseconds: 9),
+    private static let leaderState = RaftResumeState.LeaderResumeState(
+        heartbeatRound: 77, claimableFrom: Instant(nanoseconds: 5), longLeaseSentAt: Instant(nanoseconds: 9),
         granted: [NodeID(2), NodeID(3)])
-    private static let continuation = RaftResumeState(
+    private static let resumeState = RaftResumeState(
         term: Term(4), last: LogPosition(term: Term(3), index: LogIndex(12)), commit: LogIndex(11),
-        releasedThrough: Term(2), leading: leading, boot: 1 << 60,
-        answered: HeartbeatStamp(round: 8, sentAt: Instant(nanoseconds: 3)),
+        releasedThrough: Term(2), leaderState: leaderState, boot: 1 << 60,
+        lastHeartbeat: HeartbeatStamp(round: 8, sentAt: Instant(nanoseconds: 3)),
         borrowed: BorrowedResources(
-            grant: GrantID(term: Term(4), round: 8), rights: [LendableResource(high: 1, low: 2), LendableResource(high: 3, low: 4)],
+            grant: GrantID(term: Term(4), round: 8),
+            resources: [LendableResource(high: 1, low: 2), LendableResource(high: 3, low: 4)],
             validUntil: Instant(nanoseconds: 99)))
 
-    private static let watch = GuardSnapshot(
+    private static let guardSnapshot = GuardSnapshot(
         sequence: 9, state: GuardReport.State(sequence: 8, fence: .kernel, held: [], holdsUntil: .zero),
         identity: GuardIdentity(pid: 4712, version: "1.1"))
 
     private static let messages: [UpgradeMessage] = [
-        .hello(pid: 4711), .prepared(version: "1.2"), .refused("why"), .begins, .serves, .proven,
+        .hello(pid: 4711), .prepared(version: "1.2"), .refused("why"), .consensusStarted, .serving, .stable,
         .offer(offer()), .listeners(SocketAddress("[2001:db8::1]:443")!),
-        .state(UpgradeResumeState(continuation: continuation, hadQuorum: true, hasNotices: true, watch: nil)),
-        .state(UpgradeResumeState(continuation: nil, hadQuorum: false, hasNotices: false, watch: nil)),
-        .state(UpgradeResumeState(continuation: nil, hadQuorum: false, hasNotices: false, watch: watch)),
+        .state(UpgradeResumeState(continuation: resumeState, hadQuorum: true, hasNoticeSocket: true, guardWatch: nil)),
+        .state(UpgradeResumeState(continuation: nil, hadQuorum: false, hasNoticeSocket: false, guardWatch: nil)),
+        .state(
+            UpgradeResumeState(continuation: nil, hadQuorum: false, hasNoticeSocket: false, guardWatch: guardSnapshot)),
         .connections(unread: [[], [1, 2, 3]]),
     ]
 
@@ -40,11 +42,11 @@ import VirtualIP
         return UpgradeOffer(node, workers: workers, guardVersion: guardVersion)
     }
 
-    @Test(arguments: messages) func everyMessageComesBackAsItWas(message: UpgradeMessage) throws {
+    @Test(arguments: messages) func roundTrip(message: UpgradeMessage) throws {
         #expect(try UpgradeMessage(decoding: message.encoded()) == message)
     }
 
-    @Test(arguments: messages) func noPartOfAMessagePassesForOne(message: UpgradeMessage) {
+    @Test(arguments: messages) func rejectsTruncatedOrMalformedMessages(message: UpgradeMessage) {
         let bytes = message.encoded()
         for count in 0..<bytes.count {
             #expect(throws: BinaryDecodingError.self) { try UpgradeMessage(decoding: Array(bytes[..<count])) }
@@ -53,13 +55,13 @@ import VirtualIP
         #expect(throws: BinaryDecodingError.self) { try UpgradeMessage(decoding: [200] + bytes.dropFirst()) }
     }
 
-    @Test func whatDiffersForGoodIsRefusedByName() {
-        #expect(Self.offer().obstacle(for: Self.offer()) == nil)
-        #expect(Self.offer().obstacle(for: Self.offer(name: "other", workers: 3)) == nil)
-        #expect(Self.offer().obstacle(for: Self.offer(data: "/elsewhere"))?.contains("dataDirectory") == true)
-        #expect(Self.offer().obstacle(for: Self.offer(workers: 1))?.contains("workers") == true)
+    @Test func rejectsIncompatibleOfferAndNamesSetting() {
+        #expect(Self.offer().incompatibility(for: Self.offer()) == nil)
+        #expect(Self.offer().incompatibility(for: Self.offer(name: "other", workers: 3)) == nil)
+        #expect(Self.offer().incompatibility(for: Self.offer(data: "/elsewhere"))?.contains("dataDirectory") == true)
+        #expect(Self.offer().incompatibility(for: Self.offer(workers: 1))?.contains("workers") == true)
         let newer = Self.offer(guardVersion: GuardCommand.version + 1)
-        #expect(newer.obstacle(for: Self.offer())?.contains("guard") == true)
-        #expect(Self.offer(guardVersion: 0).obstacle(for: Self.offer()) == nil)
+        #expect(newer.incompatibility(for: Self.offer())?.contains("guard") == true)
+        #expect(Self.offer(guardVersion: 0).incompatibility(for: Self.offer()) == nil)
     }
 }

@@ -8,80 +8,81 @@ import Testing
     private typealias Event = UpgradeStateMachine.Event
 
     private let now = Instant(nanoseconds: 1_000_000_000)
-    private var sequence = UpgradeStateMachine()
+    private var machine = UpgradeStateMachine()
 
-    private mutating func take(_ events: Event...) -> [Action] {
-        events.flatMap { sequence.take($0, at: now) }
+    private mutating func handle(_ events: Event...) -> [Action] {
+        events.flatMap { machine.handle($0, at: now) }
     }
 
     private mutating func suspend() {
-        #expect(sequence.begin() == [.start(.new)])
-        #expect(take(.started, .prepared(version: "2")) == [.askForTime])
-        #expect(take(.granted) == [.suspend])
-        #expect(take(.suspended) == [.give(continuing: true)])
+        #expect(machine.start() == [.start(.new)])
+        #expect(handle(.started, .prepared(version: "2")) == [.requestPause])
+        #expect(handle(.pauseGranted) == [.suspend])
+        #expect(handle(.suspended) == [.sendState(continuing: true)])
     }
 
     @Test mutating func theNewProcessTakesOver() {
         suspend()
-        #expect(take(.begins) == [])
-        #expect(take(.serves) == [.leaveToNewProcess])
-        #expect(!sequence.isOver)
-        #expect(take(.proven) == [.conclude(.upgraded(version: "2"))])
-        #expect(sequence.isOver && take(.ended) == [])
+        #expect(handle(.consensusStarted) == [])
+        #expect(handle(.serving) == [.handOverClients])
+        #expect(!machine.isFinished)
+        #expect(handle(.stable) == [.finish(.upgraded(version: "2"))])
+        #expect(machine.isFinished && handle(.exited) == [])
     }
 
-    @Test mutating func untilThePointOfNoReturnNothingChanges() {
+    @Test mutating func failureBeforeSuspensionKeepsOldProcess() {
         let failures: [[Event]] = [
-            [.notStarted("no such file")], [.started, .ended], [.started, .refused("bad file")],
-            [.started, .timeIsOver], [.started, .prepared(version: "2"), .ended], [.started, .serves],
+            [.startFailed("no such file")], [.started, .exited], [.started, .refused("bad file")],
+            [.started, .timedOut], [.started, .prepared(version: "2"), .exited], [.started, .serving],
         ]
         for failure in failures {
-            sequence = UpgradeStateMachine()
-            _ = sequence.begin()
-            let actions = failure.flatMap { sequence.take($0, at: now) }
-            #expect(actions.last(where: { if case .conclude(.kept) = $0 { true } else { false } }) != nil, "\(failure)")
-            #expect(actions.contains(.kill) && !actions.contains(.suspend) && sequence.isOver, "\(failure)")
+            machine = UpgradeStateMachine()
+            _ = machine.start()
+            let actions = failure.flatMap { machine.handle($0, at: now) }
+            #expect(
+                actions.last(where: { if case .finish(.aborted) = $0 { true } else { false } }) != nil, "\(failure)")
+            #expect(actions.contains(.kill) && !actions.contains(.suspend) && machine.isFinished, "\(failure)")
         }
     }
 
-    @Test mutating func timeThatIsGrantedTooLateIsAskedForAgain() {
-        _ = take(.started, .prepared(version: "2"))
-        #expect(take(.notGranted("slow disks"), .granted) == [.askForTime, .suspend])
+    @Test mutating func requestsLeaseAgainIfNotGranted() {
+        _ = handle(.started, .prepared(version: "2"))
+        #expect(handle(.pauseDenied("slow disks"), .pauseGranted) == [.requestPause, .suspend])
     }
 
-    @Test mutating func theAskingHasAnEnd() {
-        _ = take(.started, .prepared(version: "2"), .notGranted("no quorum"))
-        let actions = sequence.take(.notGranted("no quorum"), at: now + UpgradeStateMachine.Timeout.asking)
-        #expect(actions == [.kill, .conclude(.kept(because: "no quorum"))])
+    @Test mutating func leaseRequestsTimeOut() {
+        _ = handle(.started, .prepared(version: "2"), .pauseDenied("no quorum"))
+        let actions = machine.handle(.pauseDenied("no quorum"), at: now + UpgradeStateMachine.Timeout.requestingPause)
+        #expect(actions == [.kill, .finish(.aborted(because: "no quorum"))])
     }
 
-    @Test mutating func aNewProcessThatFailsBeforeItBeginsGivesWayToTheFormerProgramWithTheLease() {
+    @Test mutating func earlyFailureRollsBackAndKeepsLease() {
         suspend()
-        #expect(take(.refused("the log is damaged")) == [.kill, .start(.former)])
-        #expect(take(.started, .prepared(version: "1")) == [.give(continuing: true)])
-        #expect(take(.begins, .serves) == [.leaveToNewProcess])
-        #expect(take(.proven) == [.conclude(.restored(because: "the log is damaged"))])
+        #expect(handle(.refused("the log is damaged")) == [.kill, .start(.previous)])
+        #expect(handle(.started, .prepared(version: "1")) == [.sendState(continuing: true)])
+        #expect(handle(.consensusStarted, .serving) == [.handOverClients])
+        #expect(handle(.stable) == [.finish(.rolledBack(because: "the log is damaged"))])
     }
 
-    @Test mutating func nobodyContinuesWhatAnotherHasBegun() {
+    @Test mutating func rollbackDoesNotResumeStateThatNewProcessUsed() {
         suspend()
-        #expect(take(.begins, .ended) == [.kill, .start(.former)])
-        #expect(take(.started, .prepared(version: "1")) == [.give(continuing: false)])
+        #expect(handle(.consensusStarted, .exited) == [.kill, .start(.previous)])
+        #expect(handle(.started, .prepared(version: "1")) == [.sendState(continuing: false)])
     }
 
-    @Test mutating func aNewProcessThatFailsWhileItProvesItselfIsReplaced() {
+    @Test mutating func failureDuringVerificationRollsBack() {
         suspend()
-        #expect(take(.begins, .serves) == [.leaveToNewProcess])
-        #expect(sequence.deadline == now + UpgradeStateMachine.Timeout.proving)
-        #expect(take(.timeIsOver) == [.kill, .start(.former)])
+        #expect(handle(.consensusStarted, .serving) == [.handOverClients])
+        #expect(machine.deadline == now + UpgradeStateMachine.Timeout.verifying)
+        #expect(handle(.timedOut) == [.kill, .start(.previous)])
     }
 
-    @Test mutating func aSecondFailureIsTheEnd() {
+    @Test mutating func failedRollbackEndsUpgrade() {
         suspend()
-        #expect(take(.ended) == [.kill, .start(.former)])
-        let actions = take(.notStarted("no memory"))
-        #expect(actions.first == .kill && sequence.isOver)
-        guard case .conclude(.failed(let reason))? = actions.last else {
+        #expect(handle(.exited) == [.kill, .start(.previous)])
+        let actions = handle(.startFailed("no memory"))
+        #expect(actions.first == .kill && machine.isFinished)
+        guard case .finish(.failed(let reason))? = actions.last else {
             Issue.record("\(actions)")
             return
         }

@@ -38,7 +38,7 @@ enum Hunt {
     }
 
     private static func violation(_ seed: UInt64) -> String? {
-        var simulation = Simulation(Plan(seed: seed))
+        var simulation = Simulation(SimulationPlan(seed: seed))
         return simulation.run().violation
     }
 

@@ -4,11 +4,11 @@ import Posix
 /// A blocking TCP connection that reads HTTP messages framed by Content-Length.
 final class BlockingConnection {
     private static let headLimit = 1024
-    private static let patience = timeval(tv_sec: 30, tv_usec: 0)
+    private static let receiveTimeout = timeval(tv_sec: 30, tv_usec: 0)
 
     private let socket: FileDescriptor
     private var buffer = [UInt8](repeating: 0, count: 64 << 10)
-    private var unused: ArraySlice<UInt8> = []
+    private var leftover: ArraySlice<UInt8> = []
     /// Whether the last read timed out.
     private(set) var hasTimedOut = false
 
@@ -18,16 +18,16 @@ final class BlockingConnection {
         let socket = FileDescriptor(owning: Glibc.socket(address.family, Int32(SOCK_STREAM.rawValue), 0))
         if var window { setsockopt(socket.raw, SOL_SOCKET, SO_RCVBUF, &window, socklen_t(MemoryLayout<Int32>.size)) }
         if let port {
-            let own = SocketAddress(ip: IPAddress(address.ip.isIPv4 ? "0.0.0.0" : "::")!, port: port)
-            guard own.withSockaddr({ bind(socket.raw, $0, $1) }) == 0 else { return nil }
+            let source = SocketAddress(ip: IPAddress(address.ip.isIPv4 ? "0.0.0.0" : "::")!, port: port)
+            guard source.withSockaddr({ bind(socket.raw, $0, $1) }) == 0 else { return nil }
         }
         guard address.withSockaddr({ connect(socket.raw, $0, $1) }) == 0 else { return nil }
         self.init(socket)
     }
 
     init(_ socket: consuming FileDescriptor) {
-        var patience = Self.patience
-        setsockopt(socket.raw, SOL_SOCKET, SO_RCVTIMEO, &patience, socklen_t(MemoryLayout<timeval>.size))
+        var timeout = Self.receiveTimeout
+        setsockopt(socket.raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         Socket.setNoDelay(socket.raw)
         self.socket = socket
     }
@@ -48,19 +48,19 @@ final class BlockingConnection {
     }
 
     struct ReceivedMessage {
-        var start: Substring
+        var startLine: Substring
         var body: [UInt8]
     }
 
     /// Returns the next message, or nil if the connection closes, fails or times out before the message is complete.
     func receive() -> ReceivedMessage? {
         var bytes: [UInt8] = []
-        let end = Array("\r\n\r\n".utf8)
+        let headTerminator = Array("\r\n\r\n".utf8)
         var headEnd: Int?
         while headEnd == nil {
-            guard take(&bytes) else { return nil }
-            headEnd = bytes.prefix(Self.headLimit).indices.dropLast(3).first { place in
-                bytes[place] == end[0] && bytes[place..<place + 4].elementsEqual(end)
+            guard readMore(&bytes) else { return nil }
+            headEnd = bytes.prefix(Self.headLimit).indices.dropLast(3).first { index in
+                bytes[index] == headTerminator[0] && bytes[index..<index + 4].elementsEqual(headTerminator)
             }
         }
         guard let headEnd else { return nil }
@@ -73,16 +73,16 @@ final class BlockingConnection {
         let total = headEnd + 4 + (lengths.first ?? 0)
         bytes.reserveCapacity(total)
         while bytes.count < total {
-            guard take(&bytes) else { return nil }
+            guard readMore(&bytes) else { return nil }
         }
-        unused = bytes[total...]
-        return ReceivedMessage(start: lines[0], body: Array(bytes[headEnd + 4..<total]))
+        leftover = bytes[total...]
+        return ReceivedMessage(startLine: lines[0], body: Array(bytes[headEnd + 4..<total]))
     }
 
-    private func take(_ bytes: inout [UInt8]) -> Bool {
-        if !unused.isEmpty {
-            bytes += unused
-            unused = []
+    private func readMore(_ bytes: inout [UInt8]) -> Bool {
+        if !leftover.isEmpty {
+            bytes += leftover
+            leftover = []
             return true
         }
         let count = recv(socket.raw, &buffer, buffer.count, 0)

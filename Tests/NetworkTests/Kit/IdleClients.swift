@@ -6,14 +6,14 @@ import Testing
 struct IdleClients {
     /// The TCP options that a client negotiates. The raw value is the setting in `/proc/sys/net/ipv4/` to turn off.
     enum TCPVariant: String, CaseIterable {
-        case usual = ""
+        case standard = ""
         case withoutTimestamps = "tcp_timestamps"
         case withoutSelectiveAcknowledgements = "tcp_sack"
         case withoutWindowScaling = "tcp_window_scaling"
 
         /// Runs `body` with the sysctl set so that new connections use this variant.
-        func use<Result>(_ body: () throws -> Result) throws -> Result {
-            if self == .usual { return try body() }
+        func apply<Result>(_ body: () throws -> Result) throws -> Result {
+            if self == .standard { return try body() }
             try write("0")
             defer { try? write("1") }
             return try body()
@@ -28,17 +28,17 @@ struct IdleClients {
     }
 
     private var connections: [BlockingConnection] = []
-    private var asked: UInt32 = 0
+    private var requestCount: UInt32 = 0
     /// The longest time that one round of requests has taken so far.
-    private(set) var longest = Nanoseconds.zero
+    private(set) var maxLatency = Nanoseconds.zero
 
     /// Distributes `count` connections over the addresses and TCP variants. Half of them have a smaller receive buffer,
     /// and so a different window scale.
-    init(_ count: Int, to addresses: [SocketAddress], _ dialects: [TCPVariant] = [.usual]) throws {
-        for (number, dialect) in dialects.enumerated() {
-            try dialect.use {
-                for client in stride(from: number, to: count, by: dialects.count) {
-                    let address = addresses[client / dialects.count % addresses.count]
+    init(_ count: Int, to addresses: [SocketAddress], _ variants: [TCPVariant] = [.standard]) throws {
+        for (number, variant) in variants.enumerated() {
+            try variant.apply {
+                for client in stride(from: number, to: count, by: variants.count) {
+                    let address = addresses[client / variants.count % addresses.count]
                     let window: Int32? = client / 2 % 2 == 0 ? nil : 16 << 10
                     connections.append(try #require(BlockingConnection(to: address, window: window)))
                 }
@@ -48,20 +48,21 @@ struct IdleClients {
 
     /// Sends a uniquely numbered request on every connection, then checks all responses. Returns a description of each
     /// failure.
-    mutating func ask() -> [String] {
-        let began = Instant.now()
+    mutating func requestOnAll() -> [String] {
+        let start = Instant.now()
         let requests = connections.map { connection in
-            asked += 1
-            let request = NumberedRequest(.small, asked)
+            requestCount += 1
+            let request = NumberedRequest(.small, requestCount)
             return (connection, request, connection.send(request.bytes))
         }
         let problems = requests.compactMap { connection, request, isSent -> String? in
-            guard isSent, let answer = connection.receive() else {
+            guard isSent, let response = connection.receive() else {
                 return "\(request.path) got no answer\(connection.hasTimedOut ? " in time" : "")"
             }
-            return NumberedRequest.isSame(answer.body, request.answer) ? nil : "\(request.path) got \(answer.start)"
+            return NumberedRequest.bytesEqual(response.body, request.responseBody)
+                ? nil : "\(request.path) got \(response.startLine)"
         }
-        longest = max(longest, .now() - began)
+        maxLatency = max(maxLatency, .now() - start)
         return problems
     }
 }

@@ -3,18 +3,18 @@ import Posix
 /// A client that sends numbered requests on demand, on one persistent connection.
 struct KeepAliveClient {
     enum Outcome {
-        case answered
+        case responded
         /// The client saw the connection close or reset.
-        case ended
-        case wrong
+        case closed
+        case wrongResponse
         /// Neither a response nor a close arrived before the timeout.
-        case silent
+        case timedOut
     }
 
     private let connection: BlockingConnection
     private var number: UInt32
     private var request = NumberedRequest(.small, 0)
-    private(set) var waited = Nanoseconds.zero
+    private(set) var waitTime = Nanoseconds.zero
 
     init?(to address: SocketAddress, number: UInt32) {
         guard let connection = BlockingConnection(to: address) else { return nil }
@@ -22,7 +22,7 @@ struct KeepAliveClient {
         self.number = number
     }
 
-    mutating func ask(_ kind: NumberedRequest.Kind) -> Outcome {
+    mutating func roundTrip(_ kind: NumberedRequest.Kind) -> Outcome {
         send(kind)
         return receive()
     }
@@ -35,11 +35,11 @@ struct KeepAliveClient {
     }
 
     mutating func receive() -> Outcome {
-        let began = Instant.now()
-        defer { waited = .now() - began }
-        if let answer = connection.receive() {
-            return NumberedRequest.isSame(answer.body, request.answer) ? .answered : .wrong
+        let start = Instant.now()
+        defer { waitTime = .now() - start }
+        if let response = connection.receive() {
+            return NumberedRequest.bytesEqual(response.body, request.responseBody) ? .responded : .wrongResponse
         }
-        return connection.hasTimedOut ? .silent : .ended
+        return connection.hasTimedOut ? .timedOut : .closed
     }
 }

@@ -10,13 +10,13 @@ struct NeighbourQuery {
     typealias HardwareAddress = [UInt8]
 
     /// The number of queries after which a mark is reused. All replies to its previous use have arrived long before.
-    static let marks = 120
+    static let markCount = 120
 
     let target: IPAddress
     /// The MAC address of the sender, to which the replies go.
-    let hardware: HardwareAddress
+    let senderMAC: HardwareAddress
 
-    static func protocolNumber(_ target: IPAddress) -> UInt16 { UInt16(target.isIPv4 ? ETH_P_ARP : ETH_P_IPV6) }
+    static func etherType(_ target: IPAddress) -> UInt16 { UInt16(target.isIPv4 ? ETH_P_ARP : ETH_P_IPV6) }
 
     /// The broadcast address for IPv4, or the target's solicited-node multicast address for IPv6 (RFC 2464).
     var destination: HardwareAddress {
@@ -27,11 +27,11 @@ struct NeighbourQuery {
         let source = source(mark).networkBytes
         if target.isIPv4 {
             let head: [UInt8] = [0, 1, 8, 0, 6, 4, 0, 1]
-            return head + hardware + source + [UInt8](repeating: 0, count: 6) + target.networkBytes
+            return head + senderMAC + source + [UInt8](repeating: 0, count: 6) + target.networkBytes
         }
         let group: [UInt8] = [0xff, 2] + [UInt8](repeating: 0, count: 9) + [1, 0xff] + target.networkBytes.suffix(3)
         let sourceLinkLayerAddress: [UInt8] = [1, 1]
-        let rest: [UInt8] = [0, 0, 0, 0] + target.networkBytes + sourceLinkLayerAddress + hardware
+        let rest: [UInt8] = [0, 0, 0, 0] + target.networkBytes + sourceLinkLayerAddress + senderMAC
         let length = UInt8(4 + rest.count)
         let checksum = NeighbourPacket.internetChecksum(
             source + group + [0, 0, 0, length, 0, 0, 0, 58] + [135, 0, 0, 0] + rest)
@@ -40,7 +40,7 @@ struct NeighbourQuery {
     }
 
     /// Returns the MAC address and the mark in a reply, or nil if the packet is not a reply to one of these queries.
-    func answer(_ packet: [UInt8]) -> (HardwareAddress, mark: Int)? {
+    func parseReply(_ packet: [UInt8]) -> (HardwareAddress, mark: Int)? {
         if target.isIPv4 {
             guard packet.count >= 28, packet[7] == 2, Array(packet[14..<18]) == target.networkBytes,
                 let mark = mark(Array(packet[24..<28]))
@@ -63,6 +63,6 @@ struct NeighbourQuery {
     }
 
     private func mark(_ source: [UInt8]) -> Int? {
-        (0..<Self.marks).first { self.source($0).networkBytes == source }
+        (0..<Self.markCount).first { self.source($0).networkBytes == source }
     }
 }

@@ -51,13 +51,13 @@ final class NetworkCluster {
         for node in network.nodes { try write("gw\(node).json5", nodeFile(node)) }
         backend = try launch(Self.binary, ["demo-backend", "--listen", Self.backend, "--name", "b1"], log: "backend")
         for node in network.nodes { try start(node) }
-        let first = try holder()
+        let first = try waitForHolder()
         if hasNumberedBackend { try waitUntilNumberedBackendIsUp(at: first) }
     }
 
     /// Starts a cluster for connection migration tests, with an IPv4 and an IPv6 virtual address. It uses `wan` timing,
     /// because an unplanned move would close the connections.
-    static func forLastingConnections(nodes: Int = 3) throws -> NetworkCluster {
+    static func forMigration(nodes: Int = 3) throws -> NetworkCluster {
         try NetworkCluster(
             nodes: nodes, timing: .wan, addresses: [service, service6].map(\.ip.description), hasNumberedBackend: true)
     }
@@ -71,9 +71,9 @@ final class NetworkCluster {
     }
 
     func start(_ node: Int) throws {
-        let entry = VirtualNetwork.entry(to: node)
-        let arguments = entry.arguments + [Self.binary, "run", "--config", "\(directory)/gw\(node).json5"]
-        processes[node] = try launch(entry.path, arguments, log: "gw\(node)")
+        let launcher = VirtualNetwork.launcher(for: node)
+        let arguments = launcher.arguments + [Self.binary, "run", "--config", "\(directory)/gw\(node).json5"]
+        processes[node] = try launch(launcher.path, arguments, log: "gw\(node)")
     }
 
     /// Sends a signal to the node's gateway process without waiting for its effect.
@@ -111,67 +111,67 @@ final class NetworkCluster {
                 nft -f \(directory)/churn\(node).nft || exit 1
             done
             """
-        let entry = VirtualNetwork.entry(to: node)
-        return try launch(entry.path, entry.arguments + ["sh", "-c", script], log: "churn")
+        let launcher = VirtualNetwork.launcher(for: node)
+        return try launch(launcher.path, launcher.arguments + ["sh", "-c", script], log: "churn")
     }
 
     /// Simulates the death of a node's machine: disconnects it, kills its processes and removes its addresses.
     func crash(_ node: Int) throws {
-        try network.cut(node)
+        try network.disconnect(node)
         kill(try guardProcess(of: node), SIGKILL)
         signal(SIGKILL, node)
-        waitForEnd(node)
-        try network.forgetAddresses(of: node)
+        waitForExit(node)
+        try network.flushAddresses(of: node)
     }
 
     /// Transfers leadership away from `node` with the CLI.
-    func transfer(from node: Int) throws { try order(["leader", "transfer"], at: node) }
+    func transfer(from node: Int) throws { try runWithRetries(["leader", "transfer"], at: node) }
 
     /// Runs a CLI command on a node's machine, and repeats it until it succeeds.
-    func order(_ words: [String], at node: Int) throws {
-        let isDone = eventually { (try? beginOrder(words, at: node).wait()) == .exited(status: 0) ? true : nil }
-        try #require(isDone == true, "\(words)\n\(logs())")
+    func runWithRetries(_ arguments: [String], at node: Int) throws {
+        let isDone = eventually { (try? spawn(arguments, at: node).wait()) == .exited(status: 0) ? true : nil }
+        try #require(isDone == true, "\(arguments)\n\(logs())")
     }
 
-    func beginOrder(_ words: [String], at node: Int) throws -> ChildProcess {
-        let entry = VirtualNetwork.entry(to: node)
-        let order = entry.arguments + [Self.binary] + words + ["--admin", "127.0.0.1:8091"]
-        return try launch(entry.path, order, log: "orders")
+    func spawn(_ arguments: [String], at node: Int) throws -> ChildProcess {
+        let launcher = VirtualNetwork.launcher(for: node)
+        let commandLine = launcher.arguments + [Self.binary] + arguments + ["--admin", "127.0.0.1:8091"]
+        return try launch(launcher.path, commandLine, log: "orders")
     }
 
     /// Starts another process on a node's machine that listens on `port` on all addresses.
     func occupy(port: Int, at node: Int) throws -> ChildProcess {
-        let entry = VirtualNetwork.entry(to: node)
+        let launcher = VirtualNetwork.launcher(for: node)
         let program = [Self.binary, "demo-backend", "--listen", "0.0.0.0:\(port)", "--name", "other"]
-        let other = try launch(entry.path, entry.arguments + program, log: "other")
+        let occupier = try launch(launcher.path, launcher.arguments + program, log: "other")
         let address = try #require(SocketAddress("\(VirtualNetwork.address(of: node)):\(port)"))
         try #require(eventually { get(address, within: .seconds(1)) ? true : nil } == true, "\(log("other"))")
-        return other
+        return occupier
     }
 
     /// Applies a configuration with one listener on each of `ports`.
-    func serve(ports: [Int], asking node: Int) throws {
+    func setListeners(ports: [Int], via node: Int) throws {
         let listeners = ports.map { "{ name: \"web\($0)\", port: \($0) }" }.joined(separator: ", ")
         let text = gatewayFile(hasNumberedBackend: false)
             .replacing(#"{ name: "web", port: 8080 }"#, with: listeners)
         try write("ports.json5", text)
-        try order(["config", "apply", "\(directory)/ports.json5"], at: node)
+        try runWithRetries(["config", "apply", "\(directory)/ports.json5"], at: node)
     }
 
     /// Starts applying a configuration that spans several packets.
-    func beginLargeChange(at node: Int) throws -> ChildProcess {
+    func startLargeChange(at node: Int) throws -> ChildProcess {
         try write("large.json5", "// \(String(repeating: "x", count: 8000))\n" + gatewayFile(hasNumberedBackend: false))
-        return try beginOrder(["config", "apply", "\(directory)/large.json5"], at: node)
+        return try spawn(["config", "apply", "\(directory)/large.json5"], at: node)
     }
 
     /// Returns the output of `gwnode status --format json --stale` on the node's machine, or nil if the command cannot
     /// be run.
     func status(of node: Int) -> String? {
-        let entry = VirtualNetwork.entry(to: node)
-        let question =
-            entry.arguments + [Self.binary, "status", "--format", "json", "--stale", "--admin", "127.0.0.1:8091"]
-        guard let answer = try? Program.run("nsenter", question) else { return nil }
-        return answer.output
+        let launcher = VirtualNetwork.launcher(for: node)
+        let arguments =
+            launcher.arguments + [Self.binary, "status", "--format", "json", "--stale", "--admin", "127.0.0.1:8091"]
+        guard let outcome = try? Program.run("nsenter", arguments) else { return nil }
+        return outcome.output
     }
 
     /// Returns the count `kind` from `movedConnections` in the node's own status.
@@ -202,21 +202,21 @@ final class NetworkCluster {
 
     /// Reads the current value from `/metrics`. The values in the status can be a second old.
     private func metric(_ name: String, of node: Int) -> Int? {
-        let entry = VirtualNetwork.entry(to: node)
-        let question = entry.arguments + ["curl", "-sf", "http://127.0.0.1:8091/metrics"]
-        let line = (try? Program.run("nsenter", question).output)?
+        let launcher = VirtualNetwork.launcher(for: node)
+        let arguments = launcher.arguments + ["curl", "-sf", "http://127.0.0.1:8091/metrics"]
+        let line = (try? Program.run("nsenter", arguments).output)?
             .split(separator: "\n").first { $0.hasPrefix("gwnode_\(name) ") }
         return line?.split(separator: " ").last.flatMap { Int($0) }
     }
 
     /// Waits for a node that was sent a signal to exit.
-    func waitForEnd(_ node: Int) { _ = processes.removeValue(forKey: node)?.wait() }
+    func waitForExit(_ node: Int) { _ = processes.removeValue(forKey: node)?.wait() }
 
     /// Waits until exactly one node holds the virtual address and serves the client, and returns that node.
-    func holder(otherThan former: Int? = nil) throws -> Int {
+    func waitForHolder(otherThan oldHolder: Int? = nil) throws -> Int {
         let found = eventually(every: 20) { () -> Int? in
             guard let holders = try? network.holders(of: Self.virtualAddress), holders.count == 1,
-                holders[0] != former, isServing(), (try? network.neighbour(of: Self.virtualAddress)) == holders[0]
+                holders[0] != oldHolder, isServing(), (try? network.neighbour(of: Self.virtualAddress)) == holders[0]
             else { return nil }
             return holders[0]
         }
@@ -232,25 +232,25 @@ final class NetworkCluster {
     }
 
     /// Returns the leader according to `node`.
-    func leader(asking node: Int) throws -> Int {
-        let entry = VirtualNetwork.entry(to: node)
-        let question = entry.arguments + [Self.binary, "status", "--format", "json", "--admin", "127.0.0.1:8091"]
+    func leader(via node: Int) throws -> Int {
+        let launcher = VirtualNetwork.launcher(for: node)
+        let arguments = launcher.arguments + [Self.binary, "status", "--format", "json", "--admin", "127.0.0.1:8091"]
         let found = eventually { () -> Int? in
             let name = "leader-\(UInt64.random(in: 0 ... .max))"
-            guard (try? launch(entry.path, question, log: name).wait()) != nil else { return nil }
+            guard (try? launch(launcher.path, arguments, log: name).wait()) != nil else { return nil }
             return log(name).firstMatch(of: /"leader"\s*:\s*([0-9]+)/).flatMap { Int($0.1) }
         }
         return try #require(found, "gw\(node) knows a leader\n\(logs())")
     }
 
     /// Waits until `node` reports that its cluster is healthy.
-    func waitUntilWell(_ node: Int) throws {
-        let entry = VirtualNetwork.entry(to: node)
-        let question = entry.arguments + [Self.binary, "status", "--admin", "127.0.0.1:8091"]
-        let isWell = eventually(every: 25) {
-            (try? launch(entry.path, question, log: "status").wait()) == .exited(status: 0) ? true : nil
+    func waitUntilHealthy(_ node: Int) throws {
+        let launcher = VirtualNetwork.launcher(for: node)
+        let arguments = launcher.arguments + [Self.binary, "status", "--admin", "127.0.0.1:8091"]
+        let isHealthy = eventually(every: 25) {
+            (try? launch(launcher.path, arguments, log: "status").wait()) == .exited(status: 0) ? true : nil
         }
-        try #require(isWell == true, "gw\(node) finds all well\n\(logs())")
+        try #require(isHealthy == true, "gw\(node) finds all well\n\(logs())")
     }
 
     /// Returns whether a request to the virtual address succeeds. The timeout is too short for a lost SYN to be
@@ -311,11 +311,11 @@ final class NetworkCluster {
 }
 
 /// Returns whether `GET /` on a new connection gets a 200 response within `timeout`.
-func get(_ address: SocketAddress, within limit: Nanoseconds) -> Bool {
-    let deadline = Instant.now() + limit
+func get(_ address: SocketAddress, within timeout: Nanoseconds) -> Bool {
+    let deadline = Instant.now() + timeout
     func wait(_ descriptor: Int32, _ events: Int32) -> Bool {
-        var waiting = pollfd(fd: descriptor, events: Int16(events), revents: 0)
-        return poll(&waiting, 1, Int32((deadline - Instant.now()).milliseconds.rounded(.up))) == 1
+        var pollEntry = pollfd(fd: descriptor, events: Int16(events), revents: 0)
+        return poll(&pollEntry, 1, Int32((deadline - Instant.now()).milliseconds.rounded(.up))) == 1
     }
     guard let socket = try? Socket.startConnecting(to: address), wait(socket.raw, POLLOUT) else { return false }
     let request = Array("GET / HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n".utf8)

@@ -7,17 +7,17 @@ import Testing
 /// An in-process backend that records numbered requests, to check that no unsafe request is executed twice.
 final class NumberedBackend: Sendable {
     private struct State {
-        var carriedOut: Set<UInt32> = []
+        var executed: Set<UInt32> = []
         var problems: [String] = []
-        var silent = 0
-        var isSilent = false
+        var silentRequestCount = 0
+        var withholdsResponses = false
     }
 
     private let state = Mutex(State())
     private let acceptor: Acceptor
 
     init() throws {
-        acceptor = try Acceptor(at: NetworkCluster.numberedBackend, options: .addressMayComeLater)
+        acceptor = try Acceptor(at: NetworkCluster.numberedBackend, options: .freeBind)
         try acceptor.serve { [self] in serve(BlockingConnection(FileDescriptor(owning: $0))) }
     }
 
@@ -27,37 +27,37 @@ final class NumberedBackend: Sendable {
     var problems: [String] { state.withLock { $0.problems } }
 
     /// The number of requests of the kind `silent` received so far.
-    var silent: Int { state.withLock { $0.silent } }
+    var silentRequestCount: Int { state.withLock { $0.silentRequestCount } }
     /// The numbers of the POST requests received so far.
-    var carriedOut: Set<UInt32> { state.withLock { $0.carriedOut } }
+    var executed: Set<UInt32> { state.withLock { $0.executed } }
 
     /// If true, the backend executes requests but does not respond.
-    var isSilent: Bool {
-        get { state.withLock { $0.isSilent } }
-        set { state.withLock { $0.isSilent = newValue } }
+    var withholdsResponses: Bool {
+        get { state.withLock { $0.withholdsResponses } }
+        set { state.withLock { $0.withholdsResponses = newValue } }
     }
 
     private func serve(_ connection: BlockingConnection) {
         while let message = connection.receive() {
-            let words = message.start.split(separator: " ")
-            guard words.count == 3, let request = NumberedRequest(path: words[1]) else {
-                return report("a request that nobody made: \(message.start)")
+            let parts = message.startLine.split(separator: " ")
+            guard parts.count == 3, let request = NumberedRequest(path: parts[1]) else {
+                return report("a request that nobody made: \(message.startLine)")
             }
-            if !request.uploaded.isEmpty {
-                let isNew = state.withLock { $0.carriedOut.insert(request.number).inserted }
+            if !request.requestBody.isEmpty {
+                let isNew = state.withLock { $0.executed.insert(request.number).inserted }
                 if !isNew { report("\(request.path) came twice") }
-                if !NumberedRequest.isSame(message.body, request.uploaded) {
+                if !NumberedRequest.bytesEqual(message.body, request.requestBody) {
                     report("\(request.path) has another body")
                 }
             }
             if request.kind == .silent {
-                state.withLock { $0.silent += 1 }
+                state.withLock { $0.silentRequestCount += 1 }
                 continue
             }
-            if isSilent { continue }
-            let answer = request.answer
-            let head = "HTTP/1.1 200 OK\r\nContent-Length: \(answer.count)\r\n\r\n"
-            guard connection.send(Array(head.utf8) + answer) else { return }
+            if withholdsResponses { continue }
+            let body = request.responseBody
+            let head = "HTTP/1.1 200 OK\r\nContent-Length: \(body.count)\r\n\r\n"
+            guard connection.send(Array(head.utf8) + body) else { return }
         }
     }
 

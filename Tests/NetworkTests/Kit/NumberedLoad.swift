@@ -16,20 +16,20 @@ final class NumberedLoad: Sendable {
         var timings: [[TimeSpan]]
     }
 
-    private static let pauseMilliseconds: Int32 = 100
+    private static let intervalMilliseconds: Int32 = 100
 
     /// Whether a connection may close and lose its in-flight request. The client then reconnects instead of reporting a
     /// problem.
-    private let mayEnd: Bool
+    private let allowsReconnect: Bool
     private let state: Mutex<State>
-    private let answered = Atomic(0)
+    private let responseCount = Atomic(0)
     private let isStopping = Atomic(false)
     private let mayConnect = Atomic(true)
     private let threads = Mutex<[Posix.Thread]>([])
 
     /// Starts the clients, distributed over the addresses.
-    init(clients count: Int, to addresses: [SocketAddress], mayEnd: Bool = false) throws {
-        self.mayEnd = mayEnd
+    init(clients count: Int, to addresses: [SocketAddress], allowsReconnect: Bool = false) throws {
+        self.allowsReconnect = allowsReconnect
         state = Mutex(State(timings: Array(repeating: [], count: count)))
         for client in 0..<count {
             let address = addresses[client % addresses.count]
@@ -43,11 +43,11 @@ final class NumberedLoad: Sendable {
 
     /// Returns true if there have been as many responses as there are clients since the last call that returned true,
     /// or if a request has failed.
-    func isAnsweredAgain() -> Bool {
-        guard answered.load(ordering: .relaxed) >= state.withLock({ $0.timings.count }) || !problems.isEmpty else {
+    func hasProgressed() -> Bool {
+        guard responseCount.load(ordering: .relaxed) >= state.withLock({ $0.timings.count }) || !problems.isEmpty else {
             return false
         }
-        answered.store(0, ordering: .relaxed)
+        responseCount.store(0, ordering: .relaxed)
         return true
     }
 
@@ -70,9 +70,9 @@ final class NumberedLoad: Sendable {
         while !isStopping.load(ordering: .relaxed) {
             count += 1
             let request = NumberedRequest(Self.kind(client, count), UInt32(client) << 20 | count)
-            let began = Instant.now()
-            guard connection.send(request.bytes), let answer = connection.receive() else {
-                if mayEnd, !connection.hasTimedOut,
+            let start = Instant.now()
+            guard connection.send(request.bytes), let response = connection.receive() else {
+                if allowsReconnect, !connection.hasTimedOut,
                     let next = eventually({
                         mayConnect.load(ordering: .relaxed) ? BlockingConnection(to: address) : nil
                     })
@@ -80,16 +80,18 @@ final class NumberedLoad: Sendable {
                     connection = next
                     continue
                 }
-                report("\(request.path) on \(address) got no answer after \(Instant.now() - began)")
+                report("\(request.path) on \(address) got no answer after \(Instant.now() - start)")
                 break
             }
-            if !answer.start.hasPrefix("HTTP/1.1 200 ") || !NumberedRequest.isSame(answer.body, request.answer) {
-                report("\(request.path) got another answer: \(answer.start)")
+            if !response.startLine.hasPrefix("HTTP/1.1 200 ")
+                || !NumberedRequest.bytesEqual(response.body, request.responseBody)
+            {
+                report("\(request.path) got another answer: \(response.startLine)")
                 break
             }
-            answered.add(1, ordering: .relaxed)
-            if request.kind == .small { timings.append(TimeSpan(from: began, to: .now())) }
-            _ = poll(nil, 0, Self.pauseMilliseconds)
+            responseCount.add(1, ordering: .relaxed)
+            if request.kind == .small { timings.append(TimeSpan(from: start, to: .now())) }
+            _ = poll(nil, 0, Self.intervalMilliseconds)
         }
         state.withLock { $0.timings[client] = timings }
     }

@@ -50,35 +50,35 @@ struct NumberedRequest {
         let head = "\(method) \(path) HTTP/1.1\r\nHost: test\r\n"
         switch kind {
         case .small, .big, .silent: return Array((head + "\r\n").utf8)
-        case .upload, .order: return Array((head + "Content-Length: \(uploaded.count)\r\n\r\n").utf8) + uploaded
+        case .upload, .order: return Array((head + "Content-Length: \(requestBody.count)\r\n\r\n").utf8) + requestBody
         }
     }
 
     /// The body of a POST, or empty for a GET. A request with a body must be executed at most once.
-    var uploaded: ArraySlice<UInt8> {
+    var requestBody: ArraySlice<UInt8> {
         switch kind {
         case .small, .big, .silent: []
-        case .upload: part(Self.uploadBytes)
-        case .order: part(Self.orderBytes)
+        case .upload: patternSlice(Self.uploadBytes)
+        case .order: patternSlice(Self.orderBytes)
         }
     }
 
-    var answer: ArraySlice<UInt8> {
+    var responseBody: ArraySlice<UInt8> {
         switch kind {
         case .small, .upload, .order, .silent: ArraySlice(path.utf8)
-        case .big: part(Self.bigBytes)
+        case .big: patternSlice(Self.bigBytes)
         }
     }
 
-    static func isSame(_ some: [UInt8], _ others: ArraySlice<UInt8>) -> Bool {
-        guard some.count == others.count else { return false }
-        return others.withUnsafeBytes { others in
-            others.isEmpty || memcmp(some, others.baseAddress!, others.count) == 0
+    static func bytesEqual(_ actual: [UInt8], _ expected: ArraySlice<UInt8>) -> Bool {
+        guard actual.count == expected.count else { return false }
+        return expected.withUnsafeBytes { expected in
+            expected.isEmpty || memcmp(actual, expected.baseAddress!, expected.count) == 0
         }
     }
 
     /// Returns `count` bytes that depend on the request's number, so that few requests have the same body.
-    private func part(_ count: Int) -> ArraySlice<UInt8> {
+    private func patternSlice(_ count: Int) -> ArraySlice<UInt8> {
         let first = Int(number % 251)
         return Self.pattern[first..<first + count]
     }

@@ -16,27 +16,27 @@ final class OwnershipObserver: Sendable {
 
     private struct Observations {
         var violations: [Violation] = []
-        var answers = 0
-        var current: HardwareAddress?
-        var answeredAt: Instant?
+        var replyCount = 0
+        var currentOwner: HardwareAddress?
+        var lastReplyAt: Instant?
         var longestSilence = Nanoseconds.zero
     }
 
-    private static let pauseMilliseconds: Int32 = 2
+    private static let intervalMilliseconds: Int32 = 2
 
-    private let findings: Mutex<Observations>
+    private let observations: Mutex<Observations>
     private let isStopping = Atomic(false)
     private let thread = Mutex<Posix.Thread?>(nil)
 
     init(interface: String, address: String) throws {
-        findings = Mutex(Observations())
+        observations = Mutex(Observations())
         let target = try #require(IPAddress(address))
         let raw = socket(AF_PACKET, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_NONBLOCK.rawValue), 0)
         try #require(raw >= 0)
         let socket = FileDescriptor(owning: raw)
         var link = sockaddr_ll()
         link.sll_family = UInt16(AF_PACKET)
-        link.sll_protocol = NeighbourQuery.protocolNumber(target).bigEndian
+        link.sll_protocol = NeighbourQuery.etherType(target).bigEndian
         link.sll_ifindex = Int32(if_nametoindex(interface))
         var length = socklen_t(MemoryLayout<sockaddr_ll>.size)
         let result = withUnsafeMutablePointer(to: &link) {
@@ -45,26 +45,26 @@ final class OwnershipObserver: Sendable {
             }
         }
         try #require(result == 0)
-        let hardware = withUnsafeBytes(of: link.sll_addr) { Array($0.prefix(6)) }
+        let mac = withUnsafeBytes(of: link.sll_addr) { Array($0.prefix(6)) }
         let descriptor = socket.take()
         let bound = link
         let started = try Posix.Thread(name: "observer") { [self] in
-            watch(FileDescriptor(owning: descriptor), bound, NeighbourQuery(target: target, hardware: hardware))
+            watch(FileDescriptor(owning: descriptor), bound, NeighbourQuery(target: target, senderMAC: mac))
         }
         thread.withLock { $0 = started }
     }
 
     /// The MAC address of the machine that replied last.
-    var current: HardwareAddress? { findings.withLock { $0.current } }
+    var currentOwner: HardwareAddress? { observations.withLock { $0.currentOwner } }
     /// The number of replies received so far.
-    var answers: Int { findings.withLock { $0.answers } }
-    var violations: [Violation] { findings.withLock { $0.violations } }
+    var replyCount: Int { observations.withLock { $0.replyCount } }
+    var violations: [Violation] { observations.withLock { $0.violations } }
 
     /// Returns the longest gap between two replies since the last call.
     func takeLongestSilence() -> Nanoseconds {
-        findings.withLock { findings in
-            defer { findings.longestSilence = .zero }
-            return findings.longestSilence
+        observations.withLock { observations in
+            defer { observations.longestSilence = .zero }
+            return observations.longestSilence
         }
     }
 
@@ -73,30 +73,32 @@ final class OwnershipObserver: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    private func watch(_ socket: consuming FileDescriptor, _ link: sockaddr_ll, _ question: NeighbourQuery) {
+    private func watch(_ socket: consuming FileDescriptor, _ link: sockaddr_ll, _ query: NeighbourQuery) {
         var mark = 0
-        var answered = [Set<HardwareAddress>](repeating: [], count: NeighbourQuery.marks)
+        var responders = [Set<HardwareAddress>](repeating: [], count: NeighbourQuery.markCount)
         while !isStopping.load(ordering: .acquiring) {
-            mark = (mark + 1) % NeighbourQuery.marks
-            answered[mark] = []
-            Self.send(question.packet(mark), to: question.destination, socket.raw, link)
-            _ = poll(nil, 0, Self.pauseMilliseconds)
+            mark = (mark + 1) % NeighbourQuery.markCount
+            responders[mark] = []
+            Self.send(query.packet(mark), to: query.destination, socket.raw, link)
+            _ = poll(nil, 0, Self.intervalMilliseconds)
             while let packet = Self.receive(socket.raw) {
-                if let (owner, mark) = question.answer(packet) { note(owner, &answered[mark]) }
+                if let (owner, mark) = query.parseReply(packet) { record(owner, &responders[mark]) }
             }
         }
     }
 
-    private func note(_ owner: HardwareAddress, _ answered: inout Set<HardwareAddress>) {
-        answered.insert(owner)
-        let owners = answered
-        findings.withLock { findings in
+    private func record(_ owner: HardwareAddress, _ responders: inout Set<HardwareAddress>) {
+        responders.insert(owner)
+        let owners = responders
+        observations.withLock { observations in
             let now = Instant.now()
-            if let last = findings.answeredAt { findings.longestSilence = max(findings.longestSilence, now - last) }
-            findings.answeredAt = now
-            findings.answers += 1
-            findings.current = owner
-            if owners.count > 1 { findings.violations.append(Violation(owners: owners)) }
+            if let last = observations.lastReplyAt {
+                observations.longestSilence = max(observations.longestSilence, now - last)
+            }
+            observations.lastReplyAt = now
+            observations.replyCount += 1
+            observations.currentOwner = owner
+            if owners.count > 1 { observations.violations.append(Violation(owners: owners)) }
         }
     }
 

@@ -12,7 +12,7 @@ final class VirtualNetwork {
 
     init(nodes count: Int) throws {
         nodes = 1...count
-        try Self.succeed("mount", "-t", "tmpfs", "tmpfs", "/run")
+        try Self.runChecked("mount", "-t", "tmpfs", "tmpfs", "/run")
         // Give the bridge a fixed MAC address. Otherwise it uses the lowest address of its ports, which changes
         // unannounced when a node is replaced.
         try Self.ip("link", "add", "switch0", "address", "02:00:00:77:00:fe", "type", "bridge")
@@ -25,7 +25,7 @@ final class VirtualNetwork {
 
     deinit {
         // Rules for a deleted interface would apply again to a new interface with the same name.
-        _ = try? Self.succeed("nft", "flush ruleset")
+        _ = try? Self.runChecked("nft", "flush ruleset")
         for node in nodes {
             // The kernel destroys a namespace asynchronously, but deletes a veth pair immediately when asked by name.
             try? Self.ip("link", "delete", "cable\(node)")
@@ -38,35 +38,35 @@ final class VirtualNetwork {
     static func address(of node: Int) -> String { "10.77.0.\(node)" }
 
     /// Returns the program and leading arguments that run a command on a node's machine.
-    static func entry(to node: Int) -> (path: String, arguments: [String]) {
+    static func launcher(for node: Int) -> (path: String, arguments: [String]) {
         (Program.find("nsenter")!, ["--net=/run/netns/gw\(node)", "--"])
     }
 
     /// Simulates pulling a node's cable: its interface loses the carrier.
-    func cut(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "down") }
+    func disconnect(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "down") }
 
     /// Removes all addresses from a node's interface. The guard of a disconnected machine may have been killed before
     /// it removed the virtual addresses.
-    func forgetAddresses(of node: Int) throws { _ = try Self.on(node, "address", "flush", "dev", "eth0") }
+    func flushAddresses(of node: Int) throws { _ = try Self.ipOnNode(node, "address", "flush", "dev", "eth0") }
 
-    func mend(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "up") }
+    func reconnect(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "up") }
 
     /// Detaches a node's link from the bridge. The interface keeps its carrier, but no packets get through.
     func isolate(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "nomaster") }
 
     enum Loss: String {
         /// Drops TCP and UDP packets from the other nodes. Clients still reach the node.
-        case raftIn = "ip daddr != 10.77.0.254 ip saddr != 10.77.0.254 ip protocol { tcp, udp } drop"
+        case inboundRaft = "ip daddr != 10.77.0.254 ip saddr != 10.77.0.254 ip protocol { tcp, udp } drop"
         /// Drops all packets to the node.
-        case everythingIn = "drop"
+        case allInbound = "drop"
         /// Drops large packets, as a switch with a smaller MTU would.
         case largePackets = "meta length > 1400 drop"
-        case someOfEverything = "numgen random mod 100 < 20 drop"
+        case randomFifth = "numgen random mod 100 < 20 drop"
     }
 
     /// Drops packets to a node before they reach its machine.
-    func lose(_ loss: Loss, to node: Int) throws {
-        try Self.succeed(
+    func dropPackets(_ loss: Loss, to node: Int) throws {
+        try Self.runChecked(
             "nft",
             """
             table netdev loss\(node) {
@@ -79,9 +79,9 @@ final class VirtualNetwork {
     }
 
     /// Drops the packets that a node sends from `addresses`, at the bridge's end of its link.
-    func loseWhatIsSent(by node: Int, from addresses: [SocketAddress]) throws {
+    func dropPacketsSent(by node: Int, from addresses: [SocketAddress]) throws {
         let rules = addresses.map { "\($0.ip.isIPv4 ? "ip" : "ip6") saddr \($0.ip) drop" }
-        try Self.succeed(
+        try Self.runChecked(
             "nft",
             """
             table netdev mute\(node) {
@@ -93,14 +93,14 @@ final class VirtualNetwork {
             """)
     }
 
-    func loseNothing(by node: Int) throws { try Self.succeed("nft", "delete table netdev mute\(node)") }
+    func stopDropping(by node: Int) throws { try Self.runChecked("nft", "delete table netdev mute\(node)") }
 
-    func loseNothing(to node: Int) throws { try Self.succeed("nft", "delete table netdev loss\(node)") }
+    func stopDropping(to node: Int) throws { try Self.runChecked("nft", "delete table netdev loss\(node)") }
 
-    func hardware(of node: Int) throws -> [UInt8] {
-        let words = try Self.on(node, "link", "show", "dev", "eth0").split(separator: " ")
-        let label = try #require(words.firstIndex(of: "link/ether"))
-        return words[label + 1].split(separator: ":").compactMap { UInt8($0, radix: 16) }
+    func macAddress(of node: Int) throws -> [UInt8] {
+        let fields = try Self.ipOnNode(node, "link", "show", "dev", "eth0").split(separator: " ")
+        let label = try #require(fields.firstIndex(of: "link/ether"))
+        return fields[label + 1].split(separator: ":").compactMap { UInt8($0, radix: 16) }
     }
 
     /// Returns whether a node's machine has `address` on its interface. Uses netlink, because tests call this too often
@@ -122,7 +122,7 @@ final class VirtualNetwork {
     func neighbour(of address: String) throws -> Int? {
         let entry = try Program.run("ip", ["neighbour", "show", address, "dev", "switch0"]).output
         return try nodes.first { node in
-            let link = try Self.on(node, "link", "show", "dev", "eth0").split(separator: " ")
+            let link = try Self.ipOnNode(node, "link", "show", "dev", "eth0").split(separator: " ")
             guard let label = link.firstIndex(of: "link/ether") else { return false }
             return entry.contains(link[label + 1])
         }
@@ -132,23 +132,25 @@ final class VirtualNetwork {
         try Self.ip("netns", "add", "gw\(node)")
         try Self.ip("link", "add", "cable\(node)", "type", "veth", "peer", "name", "eth0", "netns", "gw\(node)")
         try Self.ip("link", "set", "cable\(node)", "master", "switch0", "up")
-        _ = try Self.on(node, "address", "add", "\(Self.address(of: node))/24", "dev", "eth0")
-        _ = try Self.on(node, "-6", "address", "add", "fd77::\(node)/64", "dev", "eth0", "nodad")
-        _ = try Self.on(node, "link", "set", "eth0", "up")
-        _ = try Self.on(node, "link", "set", "lo", "up")
+        _ = try Self.ipOnNode(node, "address", "add", "\(Self.address(of: node))/24", "dev", "eth0")
+        _ = try Self.ipOnNode(node, "-6", "address", "add", "fd77::\(node)/64", "dev", "eth0", "nodad")
+        _ = try Self.ipOnNode(node, "link", "set", "eth0", "up")
+        _ = try Self.ipOnNode(node, "link", "set", "lo", "up")
     }
 
     /// Runs `ip` on a node's machine and returns its output.
-    private static func on(_ node: Int, _ arguments: String...) throws -> String {
-        try succeed("ip", ["-netns", "gw\(node)"] + arguments)
+    private static func ipOnNode(_ node: Int, _ arguments: String...) throws -> String {
+        try runChecked("ip", ["-netns", "gw\(node)"] + arguments)
     }
 
-    private static func ip(_ arguments: String...) throws { try succeed("ip", arguments) }
+    private static func ip(_ arguments: String...) throws { try runChecked("ip", arguments) }
 
-    private static func succeed(_ program: String, _ arguments: String...) throws { try succeed(program, arguments) }
+    private static func runChecked(_ program: String, _ arguments: String...) throws {
+        try runChecked(program, arguments)
+    }
 
     @discardableResult
-    private static func succeed(_ program: String, _ arguments: [String]) throws -> String {
+    private static func runChecked(_ program: String, _ arguments: [String]) throws -> String {
         let outcome = try Program.run(program, arguments)
         try #require(outcome.succeeded, "\(program) \(arguments): \(outcome.output)")
         return outcome.output

@@ -6,18 +6,18 @@ import Raft
 struct CoreCluster {
     struct Node {
         var core: Raft
-        var tickets: [WriteTicket] = []
+        var pendingWrites: [WriteTicket] = []
         var diskIsStalled = false
         /// Detects a stalled disk, as the real driver does.
-        var writes = OutstandingWrites(limit: RaftTiming.lan.diskStall)
+        var writes = OutstandingWrites(stallTimeout: RaftTiming.lan.diskStallTimeout)
         var isStopped = false
         var applied: [LogEntry] = []
-        var served: [ServedRead] = []
+        var servedReads: [ServedRead] = []
         var failedReads: [FailedRead] = []
         var failedProposals: [FailedProposal] = []
-        var restored: [RaftSnapshot] = []
+        var restoredSnapshots: [RaftSnapshot] = []
         /// If false, the node rejects every snapshot that it receives as unreadable.
-        var readsSnapshots = true
+        var canReadSnapshots = true
     }
 
     struct SentMessage {
@@ -29,7 +29,7 @@ struct CoreCluster {
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     var nodes: [NodeID: Node] = [:]
     /// Messages that match this predicate are stored in `held` instead of being delivered.
-    var holds: (SentMessage) -> Bool = { _ in false }
+    var shouldHold: (SentMessage) -> Bool = { _ in false }
     private(set) var held: [SentMessage] = []
     /// Every message that was sent, including held ones.
     private(set) var sent: [SentMessage] = []
@@ -42,19 +42,19 @@ struct CoreCluster {
         recovered: [NodeID: RecoveredState] = [:]
     ) {
         for id in ids {
-            let founding = RecoveredState(foundingMembership: Membership(voters: voters ?? ids))
-            add(id, recovered: recovered[id] ?? founding, limits: limits)
+            let initialState = RecoveredState(initialMembership: Membership(voters: voters ?? ids))
+            add(id, recovered: recovered[id] ?? initialState, limits: limits)
         }
     }
 
     mutating func add(
-        _ id: NodeID, recovered: RecoveredState, continuing: RaftResumeState? = nil, limits: RaftLimits = RaftLimits()
+        _ id: NodeID, recovered: RecoveredState, resuming: RaftResumeState? = nil, limits: RaftLimits = RaftLimits()
     ) {
         // Send commit notices without delay, because time advances only in `run`.
         var timing = RaftTiming.lan
-        timing.commitNotice = .zero
+        timing.commitNoticeDelay = .zero
         let settings = RaftSettings(id: id, timing: timing, limits: limits, seed: id.number * 77 + sequence)
-        nodes[id] = Node(core: Raft(settings, recovered: recovered, continuing: continuing, at: now))
+        nodes[id] = Node(core: Raft(settings, recovered: recovered, resuming: resuming, at: now))
     }
 
     subscript(_ number: UInt64) -> Raft {
@@ -74,7 +74,7 @@ struct CoreCluster {
             now = now + .milliseconds(1)
             for id in nodes.keys.sorted() where !nodes[id]!.isStopped && ticking?.contains(id) != false {
                 if now >= nodes[id]!.core.nextDeadline { nodes[id]!.core.tick(at: now) }
-                if nodes[id]!.writes.noticeStall(at: now) != nil { nodes[id]!.core.stepDown(at: now) }
+                if nodes[id]!.writes.detectStall(at: now) != nil { nodes[id]!.core.stepDown(at: now) }
             }
             settle()
         }
@@ -117,22 +117,22 @@ struct CoreCluster {
     }
 
     /// Delivers the held messages and stops holding new ones.
-    mutating func release() {
+    mutating func releaseHeld() {
         let messages = held
         held = []
-        holds = { _ in false }
+        shouldHold = { _ in false }
         for sent in messages { nodes[sent.to]?.core.step(sent.message, from: sent.from, at: now) }
         settle()
     }
 
-    mutating func forgetSent() { sent = [] }
+    mutating func clearSent() { sent = [] }
 
     mutating func unstallDisk(of number: UInt64) {
         let id = NodeID(number)
         nodes[id]!.diskIsStalled = false
-        let tickets = nodes[id]!.tickets
-        nodes[id]!.tickets = []
-        for ticket in tickets {
+        let pendingWrites = nodes[id]!.pendingWrites
+        nodes[id]!.pendingWrites = []
+        for ticket in pendingWrites {
             nodes[id]!.writes.finished(through: ticket.id)
             nodes[id]!.core.persisted(ticket.id, at: now)
         }
@@ -160,18 +160,20 @@ struct CoreCluster {
         nodes[NodeID(number)]!.applied.contains { $0.proposal == id }
     }
 
-    func hasServed(_ id: ReadID, at number: UInt64) -> Bool { nodes[NodeID(number)]!.served.contains { $0.id == id } }
+    func hasServed(_ id: ReadID, at number: UInt64) -> Bool {
+        nodes[NodeID(number)]!.servedReads.contains { $0.id == id }
+    }
 
     /// Partitions a node from the others in both directions.
     mutating func isolate(_ number: UInt64) {
-        holds = { $0.from == NodeID(number) || $0.to == NodeID(number) }
+        shouldHold = { $0.from == NodeID(number) || $0.to == NodeID(number) }
     }
 
     private mutating func act(on ready: Ready, at id: NodeID) {
         for envelope in ready.messages {
             let message = SentMessage(from: id, to: envelope.to, message: envelope.message)
             sent.append(message)
-            if holds(message) {
+            if shouldHold(message) {
                 held.append(message)
             } else if nodes[envelope.to]?.isStopped == false {
                 nodes[envelope.to]!.core.step(envelope.message, from: id, at: now)
@@ -179,7 +181,7 @@ struct CoreCluster {
         }
         if let ticket = ready.write {
             if nodes[id]!.diskIsStalled {
-                nodes[id]!.tickets.append(ticket)
+                nodes[id]!.pendingWrites.append(ticket)
                 nodes[id]!.writes.add(ticket.id, at: now)
             } else {
                 nodes[id]!.core.persisted(ticket.id, at: now)
@@ -188,14 +190,14 @@ struct CoreCluster {
         nodes[id]!.applied += ready.committed
         if let last = ready.committed.last { nodes[id]!.core.applied(through: last.index, at: now) }
         if let snapshot = ready.restore {
-            if nodes[id]!.readsSnapshots {
-                nodes[id]!.restored.append(snapshot)
+            if nodes[id]!.canReadSnapshots {
+                nodes[id]!.restoredSnapshots.append(snapshot)
                 nodes[id]!.core.restored(snapshot, at: now)
             } else {
-                nodes[id]!.core.refused(snapshot, at: now)
+                nodes[id]!.core.rejected(snapshot, at: now)
             }
         }
-        nodes[id]!.served += ready.servedReads
+        nodes[id]!.servedReads += ready.servedReads
         nodes[id]!.failedReads += ready.failedReads
         nodes[id]!.failedProposals += ready.failedProposals
         if let term = ready.surrenderedLease { nodes[id]!.core.leaseWithdrawn(term, at: now) }

@@ -6,46 +6,46 @@ import Testing
 @Suite struct DiskSpaceThresholdsTests {
     private let command = [UInt8](repeating: 1, count: 1000)
 
-    @Test func aFullLeaderRefusesCommandsAndGoesOnLeading() {
+    @Test func leaderWithAFullDiskRejectsProposalsButKeepsLeading() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster[1].room = 1 << 20
+        cluster[1].freeLogBytes = 1 << 20
         let id = cluster.propose(command, at: 1)
         #expect(cluster.nodes[NodeID(1)]!.failedProposals == [FailedProposal(id: id, reason: .diskFull)])
         cluster.run(.seconds(1))
         #expect(cluster[1].role == .leader)
-        cluster[1].room = .max
+        cluster[1].freeLogBytes = .max
         let next = cluster.propose(command, at: 1)
         cluster.run(.milliseconds(50))
         #expect(cluster.hasApplied(next, at: 2))
     }
 
-    @Test func aFullFollowerTakesNothingMoreUntilThereIsRoom() {
+    @Test func followerWithAFullDiskAppendsNothingUntilSpaceIsFreed() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster[3].room = 1 << 20
+        cluster[3].freeLogBytes = 1 << 20
         let last = cluster[3].last
         let id = cluster.propose(command, at: 1)
         #expect(cluster.hasApplied(id, at: 1) && !cluster.hasApplied(id, at: 3))
         #expect(cluster[3].last == last)
-        cluster[3].room = .max
+        cluster[3].freeLogBytes = .max
         cluster.run(.milliseconds(200))
         #expect(cluster.hasApplied(id, at: 3))
     }
 
     @Test("equal machines fill up together: they can still elect a leader, also one after the other")
-    func fullNodesElectLeaders() {
+    func nodesWithFullDisksStillElectLeaders() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        for id in CoreCluster.ids { cluster[id.number].room = 1 << 20 }
+        for id in CoreCluster.ids { cluster[id.number].freeLogBytes = 1 << 20 }
         for next in [UInt64(2), 3, 1] {
             cluster.isolate(cluster.leader!.number)
             cluster.run(.seconds(1))
-            cluster.holds = { _ in false }
+            cluster.shouldHold = { _ in false }
             cluster.run(.seconds(1))
             let leader = cluster.leader!.number
             #expect(cluster[leader].commit == cluster[leader].last.index, "round \(next)")
         }
-        #expect(cluster[1].room < 1 << 20)
+        #expect(cluster[1].freeLogBytes < 1 << 20)
     }
 }

@@ -13,7 +13,7 @@ import Testing
         }
         return RecoveredState(
             hardState: HardState(term: Term(term)), entries: log,
-            foundingMembership: Membership(voters: CoreCluster.ids))
+            initialMembership: Membership(voters: CoreCluster.ids))
     }
 
     @Test func threeFreshNodesElectOneLeader() throws {
@@ -24,7 +24,7 @@ import Testing
         #expect(cluster.nodes.values.allSatisfy { $0.core.term == Term(1) })
     }
 
-    @Test func aSingleNodeLeadsItself() {
+    @Test func singleNodeElectsItself() {
         var cluster = CoreCluster([NodeID(1)])
         #expect(cluster.electAny() == NodeID(1))
         let id = cluster.propose(at: 1)
@@ -43,22 +43,22 @@ import Testing
     }
 
     @Test("rejected pre-vote must spread the higher term (openraft#1796)")
-    func refusedPreVoteSpreadsTheTerm() {
+    func rejectedPreVoteSpreadsTheHigherTerm() {
         var cluster = CoreCluster(recovered: [NodeID(2): recovered(term: 9)])
         cluster.run(.milliseconds(60), ticking: [])
         cluster.deliver(.preVoteRequest(request(term: 3)), from: 1, to: 2)
         let reply = cluster[2].ready().messages.first?.message
-        guard case .preVoteReply(let refusal) = reply else {
+        guard case .preVoteReply(let rejection) = reply else {
             Issue.record("no reply: \(String(describing: reply))")
             return
         }
-        #expect(!refusal.granted && refusal.term == Term(9))
-        cluster.deliver(.preVoteReply(refusal), from: 2, to: 1)
+        #expect(!rejection.granted && rejection.term == Term(9))
+        cluster.deliver(.preVoteReply(rejection), from: 2, to: 1)
         #expect(cluster[1].term == Term(9))
     }
 
     @Test("granting a pre-vote must not reset the timer (hashicorp/raft#609)")
-    func preVoteLeavesTheTimer() {
+    func preVoteDoesNotResetTheElectionTimer() {
         var cluster = CoreCluster()
         cluster.run(.milliseconds(48), ticking: [])
         let deadline = cluster[2].nextDeadline
@@ -74,9 +74,9 @@ import Testing
         var cluster = CoreCluster(ids)
         cluster.elect(1)
         // Node 1 is connected only to node 3, which is connected to every node.
-        cluster.holds = { sent in
-            let ends: Set = [sent.from.number, sent.to.number]
-            return ends.contains(1) && !ends.contains(3)
+        cluster.shouldHold = { sent in
+            let endpoints: Set = [sent.from.number, sent.to.number]
+            return endpoints.contains(1) && !endpoints.contains(3)
         }
         cluster.run(.milliseconds(400))
         #expect(cluster[1].role != .leader)
@@ -84,10 +84,10 @@ import Testing
     }
 
     @Test("duplicate vote counted twice: it counts once")
-    func doubledVoteCountsOnce() {
+    func duplicateVoteCountsOnce() {
         let ids = (1...5).map { NodeID($0) }
         var cluster = CoreCluster(ids)
-        cluster.holds = { sent in
+        cluster.shouldHold = { sent in
             if case .voteReply = sent.message { return true }
             return false
         }
@@ -102,7 +102,7 @@ import Testing
         #expect(cluster[1].role == .candidate)
     }
 
-    @Test func aVoteForAFormerSelfDoesNotCount() {
+    @Test func voteForAnEarlierAttemptIsIgnored() {
         var cluster = CoreCluster()
         cluster.isolate(1)
         cluster.run(.milliseconds(80), ticking: [NodeID(1)])
@@ -112,11 +112,11 @@ import Testing
         #expect(cluster[1].role == .preCandidate)
     }
 
-    @Test func oneVoteATerm() {
+    @Test func grantsOneVotePerTerm() {
         var cluster = CoreCluster()
         cluster.run(.milliseconds(60), ticking: [])
-        cluster.forgetSent()
-        cluster.holds = { _ in true }
+        cluster.clearSent()
+        cluster.shouldHold = { _ in true }
         cluster.deliver(.voteRequest(request(term: 5)), from: 1, to: 2)
         cluster.deliver(.voteRequest(request(term: 5)), from: 3, to: 2)
         cluster.settle()
@@ -126,11 +126,11 @@ import Testing
         #expect(granted == [NodeID(1)])
     }
 
-    @Test func aVoteIsToldOnlyWhenItIsDurable() {
+    @Test func voteIsSentOnlyOnceDurable() {
         var cluster = CoreCluster()
         cluster.run(.milliseconds(60), ticking: [])
-        cluster.forgetSent()
-        cluster.holds = { _ in true }
+        cluster.clearSent()
+        cluster.shouldHold = { _ in true }
         cluster.nodes[NodeID(2)]!.diskIsStalled = true
         cluster.deliver(.voteRequest(request(term: 5)), from: 1, to: 2)
         cluster.settle()
@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test("stalled leader disk (hashicorp/raft#503): with one a node does not win, nor make the terms pass by")
-    func stalledDiskWinsNothing() {
+    func candidateWithStalledDiskNeitherWinsNorAdvancesTerms() {
         var cluster = CoreCluster()
         cluster.nodes[NodeID(1)]!.diskIsStalled = true
         cluster.run(.milliseconds(600), ticking: [NodeID(1)])
@@ -149,7 +149,7 @@ import Testing
         #expect(cluster[1].role == .leader)
     }
 
-    @Test func aVoterThatHearsItsLeaderRefuses() {
+    @Test func voterWithALiveLeaderIgnoresVoteRequests() {
         var cluster = CoreCluster()
         cluster.elect(1)
         let last = LogPosition(term: Term(99), index: LogIndex(99))
@@ -157,7 +157,7 @@ import Testing
         #expect(cluster[2].term == cluster[1].term)
     }
 
-    @Test func proofOfDeathStartsAnElectionAtOnce() {
+    @Test func leaderProcessExitStartsAnElectionImmediately() {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.nodes[NodeID(1)]!.isStopped = true
@@ -165,11 +165,11 @@ import Testing
         cluster.run(.milliseconds(2))
         #expect(cluster.leader == NodeID(2))
         #expect(cluster[2].commit < cluster[2].last.index)
-        cluster.run(RaftTiming.lan.leaseGuard)
+        cluster.run(RaftTiming.lan.leaseWaitTime)
         #expect(cluster[2].commit == cluster[2].last.index)
     }
 
-    @Test func absurdNumbersAreIgnored() {
+    @Test func outOfRangeTermsAndIndexesAreIgnored() {
         var cluster = CoreCluster()
         let huge = LogPosition(term: Term(.max), index: LogIndex(.max))
         cluster.deliver(.voteRequest(request(term: .max, last: huge)), from: 1, to: 2)

@@ -5,7 +5,7 @@ import Testing
 /// Tests how followers react to the release notice that a leader's guard sends.
 @Suite struct GuardNoticeTests {
     @Test("a leader whose guard vouches for its death is followed at once, and its lease is not waited for")
-    func processGone() throws {
+    func processGoneNoticeElectsWithoutWaitingForTheLease() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         let term = cluster[1].term
@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test("one voter that heard of it is enough")
-    func oneWitness() throws {
+    func oneNotifiedVoterIsEnough() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         let term = cluster[1].term
@@ -30,7 +30,7 @@ import Testing
     }
 
     @Test("an expired lease at the guard starts the election when voters may vote, not before, and frees no lease")
-    func leaseExpired() throws {
+    func leaseExpiredNoticeStartsAnElectionButFreesNoLease() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         let lease = try #require(cluster[1].lease)
@@ -43,12 +43,12 @@ import Testing
             cluster.run(.milliseconds(1), ticking: [NodeID(2), NodeID(3)])
             try #require(cluster.now < lease.validUntil + .seconds(1))
         }
-        #expect(try #require(cluster[2].lease).claimableFrom >= lease.validUntil + RaftTiming.lan.margin)
-        #expect(cluster.now < lease.validUntil + RaftTiming.lan.electionMinimum)
+        #expect(try #require(cluster[2].lease).claimableFrom >= lease.validUntil + RaftTiming.lan.leaseMargin)
+        #expect(cluster.now < lease.validUntil + RaftTiming.lan.minElectionTimeout)
     }
 
     @Test("a notice of another term or of another node changes nothing")
-    func strangers() {
+    func noticeForAnotherTermOrNodeIsIgnored() {
         var cluster = CoreCluster()
         cluster.elect(1)
         let before = cluster[2].nextDeadline

@@ -4,13 +4,13 @@ import Testing
 
 @Suite struct LeadershipTransferTests {
     @Test("transfer cancelled by pre-vote: not by followers that still hear their leader")
-    func transferIsNotRefused() throws {
+    func followersWithALiveLeaderAcceptATransfer() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        let began = cluster.now
+        let startedAt = cluster.now
         try cluster[1].transferLeadership(to: NodeID(3), at: cluster.now)
         cluster.settle()
-        #expect(cluster[3].role == .leader && cluster.now == began)
+        #expect(cluster[3].role == .leader && cluster.now == startedAt)
         let id = cluster.propose(at: 1)
         #expect(cluster.hasApplied(id, at: 1), "a released lease lets the new leader commit at once")
     }
@@ -19,18 +19,18 @@ import Testing
     func targetCatchesUpFirst() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.holds = { $0.to == NodeID(2) && $0.message.lane == .bulk }
+        cluster.shouldHold = { $0.to == NodeID(2) && $0.message.lane == .bulk }
         let before = cluster.propose(at: 1)
         try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)
         cluster.settle()
         #expect(cluster[1].role == .leader)
         cluster.propose(at: 1)
         #expect(cluster.nodes[NodeID(1)]!.failedProposals.map(\.reason) == [.handingOver])
-        cluster.release()
+        cluster.releaseHeld()
         #expect(cluster[2].role == .leader && cluster.hasApplied(before, at: 2))
     }
 
-    @Test func aTargetThatDoesNotCatchUpEndsTheTransfer() throws {
+    @Test func transferIsAbortedIfTheTargetDoesNotCatchUp() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.isolate(2)
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test("reads served mid-transfer: none under a lease that is being handed on")
-    func noLeasedReadDuringHandover() {
+    func noLeaseReadDuringHandover() {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster[1].stepDown(at: cluster.now)
@@ -52,20 +52,20 @@ import Testing
         #expect(cluster[1].ready().servedReads.isEmpty)
     }
 
-    @Test func steppingDownElectsAnotherAtOnce() {
+    @Test func steppingDownElectsAnotherNodeImmediately() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        let began = cluster.now
+        let startedAt = cluster.now
         cluster[1].stepDown(at: cluster.now)
         cluster.settle()
         #expect(cluster.leader != nil && cluster.leader != NodeID(1))
-        #expect(cluster.now == began)
+        #expect(cluster.now == startedAt)
     }
 
-    @Test func aLostOrderToCampaignIsMadeUpFor() {
+    @Test func electsALeaderEvenIfTimeoutNowIsLost() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.holds = { sent in if case .campaignNow = sent.message { true } else { false } }
+        cluster.shouldHold = { sent in if case .timeoutNow = sent.message { true } else { false } }
         cluster[1].stepDown(at: cluster.now)
         cluster.settle()
         #expect(cluster.leader == nil)
@@ -73,7 +73,7 @@ import Testing
         #expect(cluster.leader != nil && cluster.leader != NodeID(1))
     }
 
-    @Test func impossibleTargetsAreRefused() {
+    @Test func invalidTransfersAreRejected() {
         var cluster = CoreCluster()
         cluster.elect(1)
         #expect(throws: LeadershipTransferError.noTarget) {

@@ -3,18 +3,18 @@ import Raft
 import Testing
 
 @Suite struct LeaseTests {
-    @Test func leaseEndsCountedFromTheSendingOfAnAcknowledgedHeartbeat() throws {
+    @Test func leaseRunsFromWhenTheAcknowledgedHeartbeatWasSent() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.holds = { $0.to == NodeID(1) }
-        let valid = try #require(cluster[1].lease).validUntil
+        cluster.shouldHold = { $0.to == NodeID(1) }
+        let validUntil = try #require(cluster[1].lease).validUntil
         cluster.run(.milliseconds(30), ticking: [NodeID(1)])
-        #expect(cluster[1].lease?.validUntil == valid)
-        #expect(valid <= cluster.now + .milliseconds(10))
+        #expect(cluster[1].lease?.validUntil == validUntil)
+        #expect(validUntil <= cluster.now + .milliseconds(10))
     }
 
     @Test("process paused past its lease: it does not act on it")
-    func stoppedPastItsLease() {
+    func leaderPausedPastItsLeaseStepsDown() {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.nodes[NodeID(1)]!.isStopped = true
@@ -36,13 +36,13 @@ import Testing
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)
         let claimable = try #require(cluster[2].lease).claimableFrom
-        #expect(claimable >= oldLease.validUntil + RaftTiming.lan.margin)
+        #expect(claimable >= oldLease.validUntil + RaftTiming.lan.leaseMargin)
         while cluster[2].commit < cluster[2].last.index { cluster.run(.milliseconds(1)) }
         #expect(cluster.now >= claimable)
         #expect(cluster[1].lease?.isHeld(at: cluster.now) != true)
     }
 
-    @Test func aRestartedVoterKeepsALeaseItHasForgotten() throws {
+    @Test func restartedVoterStillHonorsTheLeadersLease() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.isolate(1)
@@ -51,7 +51,7 @@ import Testing
             recovered: RecoveredState(
                 hardState: HardState(term: cluster[1].term, vote: NodeID(1)),
                 entries: [LogEntry(term: cluster[1].term, index: LogIndex(1), payload: .noop)],
-                foundingMembership: Membership(voters: CoreCluster.ids)))
+                initialMembership: Membership(voters: CoreCluster.ids)))
         let last = cluster[1].last
         let request = VoteRequest(term: Term(50), attempt: 1, last: last, releasedThrough: .zero)
         cluster.deliver(.voteRequest(request), from: 3, to: 2)
@@ -74,14 +74,14 @@ import Testing
         #expect(claimable <= cluster.now, "a released lease is not waited for")
     }
 
-    @Test func aLeaderThatMayNotClaimYetReleasesNothing() {
+    @Test func leaderWaitingForTheOldLeaseSendsNoRelease() {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.isolate(1)
         for id in [UInt64(2), 3] { cluster[id].leaderProcessGone(NodeID(1), at: cluster.now) }
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)
-        cluster.forgetSent()
+        cluster.clearSent()
         cluster[2].stepDown(at: cluster.now)
         cluster.settle()
         #expect(cluster[2].role == .follower)
@@ -91,7 +91,7 @@ import Testing
         #expect(!released)
     }
 
-    @Test func aSurrenderedLeaseDoesNotComeBackInItsTerm() {
+    @Test func surrenderedLeaseIsNotRenewedInTheSameTerm() {
         var cluster = CoreCluster()
         cluster.elect(1)
         let term = cluster[1].term
@@ -104,20 +104,20 @@ import Testing
     }
 
     @Test(arguments: [RaftTiming.fast, .lan, .calm, .cautious, .wan])
-    func profilesAreConsistent(timing: RaftTiming) throws { try timing.validate() }
+    func timingProfilesAreValid(timing: RaftTiming) throws { try timing.validate() }
 
-    @Test func periodsThatDoNotFitAreRefused() {
+    @Test func inconsistentTimingIsRejected() {
         var timing = RaftTiming.lan
-        timing.lease = .milliseconds(49)
+        timing.leaseDuration = .milliseconds(49)
         #expect(throws: RaftTiming.ValidationError.leaseTooLongForElection) { try timing.validate() }
         timing = .lan
-        timing.heartbeat = .milliseconds(30)
+        timing.heartbeatInterval = .milliseconds(30)
         #expect(throws: RaftTiming.ValidationError.heartbeatTooLongForLease) { try timing.validate() }
         timing = .lan
-        timing.electionMaximum = timing.electionMinimum
+        timing.maxElectionTimeout = timing.minElectionTimeout
         #expect(throws: RaftTiming.ValidationError.electionRangeEmpty) { try timing.validate() }
         timing = .lan
-        timing.heartbeat = .zero
+        timing.heartbeatInterval = .zero
         #expect(throws: RaftTiming.ValidationError.zeroPeriod) { try timing.validate() }
     }
 }

@@ -3,10 +3,10 @@ import Raft
 import Testing
 
 @Suite struct LinearizableReadTests {
-    @Test func aLeasedReadCostsNoRound() {
+    @Test func leaseReadSendsNoMessages() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.forgetSent()
+        cluster.clearSent()
         let id = cluster.read(at: 1)
         #expect(cluster.hasServed(id, at: 1))
         #expect(cluster.sent.isEmpty)
@@ -24,11 +24,11 @@ import Testing
     @Test func aFollowersReadWaitsUntilItHasApplied() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.holds = { $0.to == NodeID(3) && $0.message.lane == .bulk }
+        cluster.shouldHold = { $0.to == NodeID(3) && $0.message.lane == .bulk }
         let write = cluster.propose(at: 1)
         let read = cluster.read(at: 3)
         #expect(!cluster.hasServed(read, at: 3))
-        cluster.release()
+        cluster.releaseHeld()
         cluster.run(.milliseconds(15))
         #expect(cluster.hasServed(read, at: 3) && cluster.hasApplied(write, at: 3))
     }
@@ -36,33 +36,33 @@ import Testing
     @Test("ReadIndex before a current-term commit (etcd#7331): no read before it")
     func noReadBeforeTheTermsFirstCommit() {
         var cluster = CoreCluster()
-        cluster.holds = { $0.message.lane == .bulk }
+        cluster.shouldHold = { $0.message.lane == .bulk }
         cluster.run(.milliseconds(150), ticking: [NodeID(1)])
         #expect(cluster[1].role == .leader && cluster[1].commit == .zero)
         let read = cluster.read(at: 1)
         cluster.run(.milliseconds(30))
         #expect(!cluster.hasServed(read, at: 1))
-        cluster.release()
+        cluster.releaseHeld()
         #expect(cluster.hasServed(read, at: 1))
     }
 
     @Test func withoutALeaseAQuorumConfirmsFirst() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.holds = { $0.to == NodeID(1) }
+        cluster.shouldHold = { $0.to == NodeID(1) }
         cluster.run(.milliseconds(45), ticking: [NodeID(1)])
         #expect(cluster[1].role == .leader && cluster[1].lease?.isHeld(at: cluster.now) == false)
         let read = cluster.read(at: 1)
         #expect(!cluster.hasServed(read, at: 1))
         // Only replies to heartbeats that were sent after the read was requested can confirm it.
-        cluster.release()
+        cluster.releaseHeld()
         #expect(cluster.hasServed(read, at: 1))
     }
 
-    @Test func answersToEarlierHeartbeatsDoNotConfirm() throws {
+    @Test func repliesToEarlierHeartbeatsDoNotConfirmARead() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.holds = { $0.to == NodeID(1) }
+        cluster.shouldHold = { $0.to == NodeID(1) }
         cluster.run(.milliseconds(45), ticking: [NodeID(1)])
         let old = try #require(cluster.held.last { $0.from == NodeID(2) })
         let read = cluster.read(at: 1)
@@ -73,8 +73,8 @@ import Testing
         // Wait until any lease that the old reply could establish has expired.
         cluster.run(.milliseconds(4), ticking: [])
         let stamp = HeartbeatStamp(round: reply.stamp.round, sentAt: .zero)
-        let answer = HeartbeatReply(term: reply.term, stamp: stamp, matched: reply.matched)
-        cluster.deliver(.heartbeatReply(answer), from: 2, to: 1)
+        let staleReply = HeartbeatReply(term: reply.term, stamp: stamp, matched: reply.matched)
+        cluster.deliver(.heartbeatReply(staleReply), from: 2, to: 1)
         cluster.settle()
         #expect(!cluster.hasServed(read, at: 1))
     }
@@ -98,7 +98,7 @@ import Testing
 
     @Test func tooManyReadsAreRefused() {
         var limits = RaftLimits()
-        limits.pendingReads = 2
+        limits.maxPendingReads = 2
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
         cluster.isolate(1)

@@ -10,13 +10,13 @@ import Testing
     }
 
     private func join(_ cluster: inout CoreCluster, _ number: UInt64) throws {
-        cluster.add(NodeID(number), recovered: RecoveredState(foundingMembership: Membership(voters: [])))
+        cluster.add(NodeID(number), recovered: RecoveredState(initialMembership: Membership(voters: [])))
         try change(&cluster, .addLearner(NodeID(number)))
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
         try change(&cluster, .promote(NodeID(number)))
     }
 
-    @Test func threeGrowToFiveAndShrinkToThreeOthers() throws {
+    @Test func growsToFiveVotersAndShrinksToThree() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         for number in UInt64(4)...5 { try join(&cluster, number) }
@@ -29,21 +29,21 @@ import Testing
         #expect(cluster.hasApplied(id, at: 4) && !cluster.hasApplied(id, at: 2))
     }
 
-    @Test func aNodeThatJoinsBecomesAVoterByItself() throws {
+    @Test func joiningNodeIsPromotedOnceCaughtUp() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         for _ in 0..<50 { cluster.propose(at: 1) }
         cluster.isolate(4)
-        cluster.add(NodeID(4), recovered: RecoveredState(foundingMembership: Membership(voters: [])))
+        cluster.add(NodeID(4), recovered: RecoveredState(initialMembership: Membership(voters: [])))
         try change(&cluster, .addVoter(NodeID(4)))
         cluster.run(.milliseconds(200), ticking: [NodeID(1)])
         #expect(cluster[1].membership.joining == [NodeID(4)], "a node that does not answer gets no vote")
-        cluster.release()
+        cluster.releaseHeld()
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
         #expect(cluster[4].membership == Membership(voters: (1...4).map { NodeID($0) }))
     }
 
-    @Test func aRemovedNodeLearnsIt() throws {
+    @Test func removedNodeLearnsOfItsRemoval() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         try change(&cluster, .remove(NodeID(3)))
@@ -51,14 +51,14 @@ import Testing
         #expect(!cluster[3].status.isMember && cluster[3].nextDeadline == .distantFuture)
         #expect(cluster[2].status.isMember)
         cluster.run(.milliseconds(400))
-        cluster.forgetSent()
+        cluster.clearSent()
         cluster.run(.milliseconds(50))
         #expect(!cluster.sent.contains { $0.to == NodeID(3) })
     }
 
     @Test func tooManyMembersAreRefused() throws {
         var limits = RaftLimits()
-        limits.members = 3
+        limits.maxMembers = 3
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
         #expect(throws: MembershipChangeError.tooManyMembers) {
@@ -69,15 +69,15 @@ import Testing
     @Test func aNodeThatWaitsToJoinStaysPassive() {
         var cluster = CoreCluster([NodeID(1), NodeID(2), NodeID(3), NodeID(9)], voters: CoreCluster.ids)
         cluster.nodes[NodeID(9)] = nil
-        cluster.add(NodeID(9), recovered: RecoveredState(foundingMembership: Membership(voters: [])))
+        cluster.add(NodeID(9), recovered: RecoveredState(initialMembership: Membership(voters: [])))
         cluster.run(.milliseconds(300), ticking: [NodeID(9)])
         #expect(cluster[9].role == .follower && cluster[9].nextDeadline == .distantFuture)
     }
 
-    @Test func learnersFollowWithoutAVote() throws {
+    @Test func learnersReplicateButDoNotCountForQuorum() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.add(NodeID(4), recovered: RecoveredState(foundingMembership: Membership(voters: [])))
+        cluster.add(NodeID(4), recovered: RecoveredState(initialMembership: Membership(voters: [])))
         try change(&cluster, .addLearner(NodeID(4)))
         let id = cluster.propose(at: 4)
         #expect(cluster.hasApplied(id, at: 4))
@@ -94,7 +94,7 @@ import Testing
         cluster.isolate(3)
         try change(&cluster, .remove(NodeID(3)))
         let term = cluster[1].term
-        cluster.release()
+        cluster.releaseHeld()
         cluster.run(.milliseconds(500))
         #expect(cluster[1].role == .leader && cluster[1].term == term)
     }
@@ -103,10 +103,10 @@ import Testing
     func leaderRemovesItself() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        let began = cluster.now
+        let startedAt = cluster.now
         try change(&cluster, .remove(NodeID(1)))
         #expect(cluster[1].role == .follower)
-        #expect(cluster.leader != nil && cluster.now == began)
+        #expect(cluster.leader != nil && cluster.now == startedAt)
         let leader = try #require(cluster.leader)
         #expect(cluster.nodes[leader]!.core.membership.voters.map(\.number) == [2, 3])
         cluster.run(.milliseconds(300))
@@ -118,7 +118,7 @@ import Testing
         var cluster = CoreCluster([NodeID(1), NodeID(2)])
         cluster.elect(1)
         // Node 2 receives the joint configuration but not the final one. Then the cluster loses its leader.
-        cluster.holds = { sent in
+        cluster.shouldHold = { sent in
             guard case .appendRequest(let request) = sent.message else { return false }
             return request.entries.contains { entry in
                 if case .membership(let membership) = entry.payload { !membership.isJoint } else { false }
@@ -126,10 +126,10 @@ import Testing
         }
         try change(&cluster, .remove(NodeID(1)))
         #expect(cluster[1].membership.voters == [NodeID(2)] && cluster[2].membership.isJoint)
-        cluster.holds = { _ in true }
+        cluster.shouldHold = { _ in true }
         cluster.run(.milliseconds(150))
         #expect(cluster.leader == nil)
-        cluster.holds = { _ in false }
+        cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(500))
         #expect(cluster.leader == NodeID(2))
         #expect(cluster[2].membership == Membership(voters: [NodeID(2)]))
@@ -137,14 +137,14 @@ import Testing
         #expect(cluster.hasApplied(id, at: 2))
     }
 
-    @Test func aMembershipThatIsTruncatedIsUndone() throws {
+    @Test func truncatedMembershipChangeIsRolledBack() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.isolate(1)
         try change(&cluster, .remove(NodeID(3)))
         #expect(cluster[1].membership.isJoint)
         cluster.elect(2)
-        cluster.release()
+        cluster.releaseHeld()
         cluster.run(.milliseconds(100))
         #expect(cluster[1].membership == Membership(voters: CoreCluster.ids))
     }
@@ -152,7 +152,7 @@ import Testing
     @Test func aNewLeaderFinishesAJointChange() throws {
         var cluster = CoreCluster((1...5).map { NodeID($0) })
         cluster.elect(1)
-        cluster.holds = { sent in
+        cluster.shouldHold = { sent in
             guard case .appendRequest(let request) = sent.message else { return false }
             return request.entries.contains { entry in
                 if case .membership(let membership) = entry.payload { !membership.isJoint } else { false }
@@ -160,7 +160,7 @@ import Testing
         }
         try change(&cluster, .remove(NodeID(5)))
         cluster.nodes[NodeID(1)]!.isStopped = true
-        cluster.holds = { _ in false }
+        cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(500))
         let leader = try #require(cluster.leader)
         #expect(leader != NodeID(1))
@@ -171,22 +171,22 @@ import Testing
     @Test("raft-dev 2015: no change before an entry of the present term is committed, and one at a time")
     func oneChangeAtATime() throws {
         var cluster = CoreCluster()
-        cluster.holds = { $0.message.lane == .bulk }
+        cluster.shouldHold = { $0.message.lane == .bulk }
         cluster.run(.milliseconds(150), ticking: [NodeID(1)])
-        #expect(throws: MembershipChangeError.changeUnderWay) {
+        #expect(throws: MembershipChangeError.changeInProgress) {
             try cluster[1].changeMembership(.addLearner(NodeID(4)), at: cluster.now)
         }
-        cluster.release()
+        cluster.releaseHeld()
         cluster.elect(1)
         cluster.isolate(1)
         try cluster[1].changeMembership(.addLearner(NodeID(4)), at: cluster.now)
-        #expect(throws: MembershipChangeError.changeUnderWay) {
+        #expect(throws: MembershipChangeError.changeInProgress) {
             try cluster[1].changeMembership(.addLearner(NodeID(5)), at: cluster.now)
         }
     }
 
     @Test("a node that is leaving campaigns, though its snapshot is older than its vote (dissertation, section 4.2.2)")
-    func leavingNodeHelpsAfterARestart() {
+    func leavingNodeHelpsCommitItsRemovalAfterARestart() {
         let (one, two) = (NodeID(1), NodeID(2))
         let changes = [
             Membership(voters: [one, two]), Membership(voters: [two], outgoingVoters: [one, two]),
@@ -203,7 +203,7 @@ import Testing
                 node,
                 RecoveredState(
                     hardState: HardState(term: Term(1)), snapshot: snapshot, entries: entries,
-                    foundingMembership: before)
+                    initialMembership: before)
             )
         }
         var cluster = CoreCluster([one, two], recovered: Dictionary(uniqueKeysWithValues: recovered))
@@ -211,7 +211,7 @@ import Testing
         #expect(cluster[2].role == .leader && cluster[2].commit > entries[2].index)
     }
 
-    @Test func impossibleChangesAreRefused() throws {
+    @Test func invalidChangesAreRejected() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         let refusals: [(MembershipChange, MembershipChangeError)] = [
@@ -232,7 +232,7 @@ import Testing
         }
     }
 
-    @Test func aLearnerThatTrailsIsNotPromoted() throws {
+    @Test func laggingLearnerIsNotPromoted() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         try change(&cluster, .addLearner(NodeID(4)))

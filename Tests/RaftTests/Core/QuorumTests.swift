@@ -9,7 +9,7 @@ import Testing
         arguments: [
             ([5], 5), ([5, 3], 3), ([5, 3, 9], 5), ([9, 9, 1, 1], 1), ([7, 7, 7, 1, 1], 7), ([1, 2, 3, 4, 5], 3),
         ] as [([UInt64], UInt64)])
-    func majorityValue(values: [UInt64], expected: UInt64) {
+    func majorityValueMatchesASortedList(values: [UInt64], expected: UInt64) {
         let membership = Membership(voters: nodes(values.indices.map { UInt64($0) + 1 }))
         #expect(membership.majorityValue { values[Int($0.number) - 1] } == expected)
     }
@@ -26,7 +26,7 @@ import Testing
         #expect(!membership.hasMajority { $0.number > 2 })
     }
 
-    @Test func nobodyIsNoMajority() {
+    @Test func emptyMembershipHasNoMajority() {
         let membership = Membership(voters: [])
         #expect(!membership.hasMajority { _ in true })
         #expect(membership.majorityValue { $0.number } == nil)

@@ -7,7 +7,7 @@ struct ReplayTests {
         RecoveredState(
             hardState: HardState(term: Term(1)),
             entries: (1...5).map { LogEntry(term: Term(1), index: LogIndex($0), payload: .noop) }, commit: commit,
-            foundingMembership: Membership(voters: CoreCluster.ids))
+            initialMembership: Membership(voters: CoreCluster.ids))
     }
 
     private func position(_ term: UInt64, _ index: UInt64) -> LogPosition {
@@ -22,7 +22,7 @@ struct ReplayTests {
     }
 
     @Test(arguments: [nil, (2, 3), (1, 6)] as [(UInt64, UInt64)?])
-    func aRecordThatIsMissingOrOfAnotherLogCommitsNothing(record: (UInt64, UInt64)?) {
+    func missingOrMismatchedCommitRecordCommitsNothing(record: (UInt64, UInt64)?) {
         var cluster = CoreCluster(recovered: [NodeID(1): recovered(commit: record.map(position))])
         cluster.settle()
         #expect(cluster[1].isCommitUnknown && cluster[1].applied == .zero && cluster[1].unappliedEntries.count == 5)
@@ -54,7 +54,7 @@ struct ReplayTests {
     @Test func aSteadyStreamOfChangesIsServedOneWriteLate() {
         var served = ServedState<UInt64>()
         let states = (1...4 as ClosedRange<UInt64>).map { index in
-            _ = served.follow(
+            _ = served.update(
                 index, lastChange: LogIndex(index), recordedCommit: LogIndex(index - 1), isReplaying: false)
             return served.current
         }

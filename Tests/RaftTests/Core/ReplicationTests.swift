@@ -7,7 +7,8 @@ import Testing
         LogEntry(term: Term(term), index: LogIndex(index), payload: .noop)
     }
 
-    private func append(term: UInt64, after: (UInt64, UInt64), _ entries: [LogEntry], commit: UInt64 = 0) -> RaftMessage {
+    private func append(term: UInt64, after: (UInt64, UInt64), _ entries: [LogEntry], commit: UInt64 = 0) -> RaftMessage
+    {
         .appendRequest(
             AppendRequest(
                 term: Term(term), previous: LogPosition(term: Term(after.1), index: LogIndex(after.0)),
@@ -25,7 +26,7 @@ import Testing
         for node in 1...3 { #expect(cluster.hasApplied(id, at: UInt64(node))) }
     }
 
-    @Test func manyProposalsOfATurnAreOneMessageAPeer() {
+    @Test func proposalsOfOneTurnAreBatchedPerPeer() {
         var cluster = CoreCluster()
         cluster.elect(1)
         for sequence in 0..<50 {
@@ -40,13 +41,13 @@ import Testing
     @Test("previous-term entry committed by counting (nats-server#7955): never (Raft paper, figure 8)")
     func earlierTermIsNotCommittedByCounting() {
         let log = [entry(1, 1), entry(2, 2)]
-        let founding = Membership(voters: (1...5).map { NodeID($0) })
+        let membership = Membership(voters: (1...5).map { NodeID($0) })
         let recovered = RecoveredState(
-            hardState: HardState(term: Term(3)), entries: log, foundingMembership: founding)
-        let ids = founding.voters
+            hardState: HardState(term: Term(3)), entries: log, initialMembership: membership)
+        let ids = membership.voters
         var cluster = CoreCluster(ids, recovered: [NodeID(1): recovered, NodeID(2): recovered])
         // Hold back every append that contains the new term's no-op entry, so that followers can get only old entries.
-        cluster.holds = { sent in
+        cluster.shouldHold = { sent in
             guard case .appendRequest(let request) = sent.message else { return false }
             return request.entries.contains { $0.term > Term(2) }
         }
@@ -66,7 +67,7 @@ import Testing
     }
 
     @Test("stale or reordered acknowledgements take nothing back")
-    func staleAcknowledgements() throws {
+    func staleAcknowledgementsAreIgnored() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
         for _ in 0..<5 { cluster.propose(at: 1) }
@@ -75,8 +76,8 @@ import Testing
         cluster.deliver(.appendReply(AppendReply(term: term, outcome: .matched(LogIndex(1)))), from: 2, to: 1)
         let conflict = AppendReply.Outcome.conflict(rejected: LogIndex(1), hint: .zero)
         cluster.deliver(.appendReply(AppendReply(term: term, outcome: conflict)), from: 2, to: 1)
-        let absurd = AppendReply(term: term, outcome: .matched(LogIndex(999)))
-        cluster.deliver(.appendReply(absurd), from: 2, to: 1)
+        let outOfRange = AppendReply(term: term, outcome: .matched(LogIndex(999)))
+        cluster.deliver(.appendReply(outOfRange), from: 2, to: 1)
         #expect(cluster[1].status.peers.first { $0.id == NodeID(2) }?.matched == before)
         #expect(cluster[1].ready().messages.allSatisfy { $0.message.lane == .control })
     }
@@ -90,7 +91,7 @@ import Testing
     }
 
     @Test("async write ABA: a finished write does not vouch for entries that were replaced meanwhile and came back")
-    func finishedWriteOfReplacedEntries() throws {
+    func completedWriteDoesNotMakeReplacedEntriesDurable() throws {
         var cluster = CoreCluster()
         cluster.deliver(append(term: 1, after: (0, 0), [entry(1, 1), entry(2, 1)]), from: 1, to: 2)
         let firstReady = cluster[2].ready()
@@ -162,16 +163,16 @@ import Testing
         #expect(cluster.hasApplied(id, at: 1))
     }
 
-    @Test func conflictingSuffixIsReplacedAndItsProposerTold() {
+    @Test func conflictingSuffixIsReplacedAndItsProposalsFail() {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.isolate(1)
         let lost = cluster.propose(at: 1)
         cluster.elect(2)
-        let kept = cluster.propose(at: 2)
-        cluster.release()
+        let committed = cluster.propose(at: 2)
+        cluster.releaseHeld()
         cluster.run(.milliseconds(100))
-        #expect(cluster.hasApplied(kept, at: 1) && !cluster.hasApplied(lost, at: 1))
+        #expect(cluster.hasApplied(committed, at: 1) && !cluster.hasApplied(lost, at: 1))
         #expect(cluster.nodes[NodeID(1)]!.failedProposals.contains { $0.id == lost && $0.reason == .superseded })
     }
 
@@ -181,51 +182,51 @@ import Testing
         func recovered(_ entries: [LogEntry], _ term: UInt64) -> RecoveredState {
             RecoveredState(
                 hardState: HardState(term: Term(term)), entries: entries,
-                foundingMembership: Membership(voters: CoreCluster.ids))
+                initialMembership: Membership(voters: CoreCluster.ids))
         }
         var cluster = CoreCluster(recovered: [
             NodeID(1): recovered(other, 3), NodeID(2): recovered(long, 2), NodeID(3): recovered(other, 3),
         ])
         cluster.elect(1)
-        let refusals = cluster.sent.filter { sent in
+        let rejections = cluster.sent.filter { sent in
             guard case .appendReply(let reply) = sent.message, case .conflict = reply.outcome else { return false }
             return true
         }
         #expect(cluster[2].last == cluster[1].last)
-        #expect(refusals.count <= 2)
+        #expect(rejections.count <= 2)
     }
 
-    @Test func tooMuchUncommittedIsRefused() {
+    @Test func proposalsBeyondTheSizeLimitsAreRejected() {
         var limits = RaftLimits()
-        limits.uncommittedBytes = 1000
-        limits.proposalBytes = 600
+        limits.maxUncommittedBytes = 1000
+        limits.maxProposalBytes = 600
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
-        cluster.holds = { _ in true }
+        cluster.shouldHold = { _ in true }
         for _ in 0..<3 { cluster.propose(Array(repeating: 0, count: 500), at: 1) }
         cluster.propose(Array(repeating: 0, count: 601), at: 1)
         #expect(cluster.nodes[NodeID(1)]!.failedProposals.map(\.reason) == [.overloaded, .tooLarge])
     }
 
-    @Test func theWindowBoundsWhatIsUnderWay() {
+    @Test func windowLimitsAppendsInFlight() {
         var limits = RaftLimits()
-        limits.messageEntries = 1
-        limits.messagesInFlight = 4
+        limits.maxEntriesPerAppend = 1
+        limits.maxInFlightAppends = 4
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
-        cluster.holds = { $0.to == NodeID(2) }
-        cluster.forgetSent()
+        cluster.shouldHold = { $0.to == NodeID(2) }
+        cluster.clearSent()
         for _ in 0..<10 { cluster.propose(at: 1) }
         let appends = cluster.sent.filter { $0.to == NodeID(2) && $0.message.lane == .bulk }
         #expect(appends.count == 4)
     }
 
-    @Test func aLostTailIsSentAgain() {
+    @Test func lostTailIsRetransmitted() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.holds = { $0.to == NodeID(2) && $0.message.lane == .bulk }
+        cluster.shouldHold = { $0.to == NodeID(2) && $0.message.lane == .bulk }
         let id = cluster.propose(at: 1)
-        cluster.holds = { _ in false }
+        cluster.shouldHold = { _ in false }
         #expect(!cluster.hasApplied(id, at: 2))
         cluster.run(.milliseconds(70))
         #expect(cluster.hasApplied(id, at: 2))

@@ -8,7 +8,7 @@ import Testing
     private var limits: RaftLimits {
         var limits = RaftLimits()
         limits.snapshotChunkBytes = 10
-        limits.snapshotChunksInFlight = 2
+        limits.maxInFlightSnapshotChunks = 2
         limits.retainedEntries = 0
         return limits
     }
@@ -19,10 +19,10 @@ import Testing
 
     /// Returns a cluster whose leader has compacted entries that node 3 never received. `state` is the snapshot's size
     /// in bytes.
-    private func trailing(state: Int = 95) -> CoreCluster {
+    private func clusterWithLaggingFollower(state: Int = 95) -> CoreCluster {
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
-        cluster.holds = { $0.from == NodeID(3) || $0.to == NodeID(3) }
+        cluster.shouldHold = { $0.from == NodeID(3) || $0.to == NodeID(3) }
         for _ in 0..<20 { cluster.propose(at: 1) }
         compact(&cluster, 1, state: state)
         return cluster
@@ -35,11 +35,11 @@ import Testing
     }
 
     @Test(arguments: [0, 1, 10, 95])
-    func aMemberThatTrailsTooFarGetsTheSnapshotInChunks(bytes: Int) {
-        var cluster = trailing(state: bytes)
-        cluster.holds = { _ in false }
+    func laggingFollowerReceivesTheSnapshotInChunks(bytes: Int) {
+        var cluster = clusterWithLaggingFollower(state: bytes)
+        cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
-        #expect(cluster.nodes[NodeID(3)]!.restored.map(\.state.count) == [bytes])
+        #expect(cluster.nodes[NodeID(3)]!.restoredSnapshots.map(\.state.count) == [bytes])
         #expect(cluster[3].applied == cluster[1].commit)
         let id = cluster.propose(at: 1)
         #expect(cluster.hasApplied(id, at: 3))
@@ -47,26 +47,26 @@ import Testing
 
     @Test("follower restarts mid-snapshot: the leader begins again where the follower says")
     func followerRestartsMidSnapshot() {
-        var cluster = trailing()
+        var cluster = clusterWithLaggingFollower()
         var chunks = 0
-        cluster.holds = { sent in
+        cluster.shouldHold = { sent in
             guard case .snapshotChunk = sent.message else { return false }
             chunks += 1
             return chunks > 4
         }
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
         #expect(chunks > 4)
-        cluster.add(NodeID(3), recovered: RecoveredState(foundingMembership: Self.members), limits: limits)
-        cluster.holds = { _ in false }
+        cluster.add(NodeID(3), recovered: RecoveredState(initialMembership: Self.members), limits: limits)
+        cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(200), ticking: [NodeID(1)])
         #expect(cluster[3].applied == cluster[1].commit)
     }
 
     @Test("big snapshot blocks heartbeats: one under way delays none")
-    func heartbeatsGoOnDuringASnapshot() {
-        var cluster = trailing(state: 5000)
-        cluster.holds = { $0.message.lane == .bulk }
-        cluster.forgetSent()
+    func heartbeatsContinueDuringASnapshotTransfer() {
+        var cluster = clusterWithLaggingFollower(state: 5000)
+        cluster.shouldHold = { $0.message.lane == .bulk }
+        cluster.clearSent()
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
         let heartbeats = cluster.sent.filter { sent in
             if case .heartbeat = sent.message, sent.to == NodeID(3) { true } else { false }
@@ -76,11 +76,11 @@ import Testing
     }
 
     @Test("conflicting entry kept at the snapshot index (hashicorp/raft#697): the log from it on is dropped")
-    func contradictingLogIsDropped() {
+    func logThatConflictsWithTheSnapshotIsDropped() {
         let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(2), membership: Self.members, state: [1])
         let recovered = RecoveredState(
             hardState: HardState(term: Term(2)), snapshot: snapshot,
-            entries: [entry(1, 1), entry(2, 1), entry(3, 1)], foundingMembership: Self.members)
+            entries: [entry(1, 1), entry(2, 1), entry(3, 1)], initialMembership: Self.members)
         let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
         #expect(core.last == LogPosition(term: Term(2), index: LogIndex(2)))
     }
@@ -89,7 +89,7 @@ import Testing
         let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
         let recovered = RecoveredState(
             hardState: HardState(term: Term(1)), snapshot: snapshot,
-            entries: [entry(1, 1), entry(2, 1), entry(3, 1)], foundingMembership: Self.members)
+            entries: [entry(1, 1), entry(2, 1), entry(3, 1)], initialMembership: Self.members)
         let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
         #expect(core.last.index == LogIndex(3) && core.commit == LogIndex(2) && core.applied == LogIndex(2))
     }
@@ -97,7 +97,7 @@ import Testing
     @Test func aGapAfterTheSnapshotEndsTheLog() {
         let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
         let recovered = RecoveredState(
-            snapshot: snapshot, entries: [entry(4, 1), entry(5, 1)], foundingMembership: Self.members)
+            snapshot: snapshot, entries: [entry(4, 1), entry(5, 1)], initialMembership: Self.members)
         let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
         #expect(core.last.index == LogIndex(2))
     }
@@ -126,17 +126,17 @@ import Testing
 
     @Test("membership missing from the snapshot: it is part of it, as it was at its index")
     func membershipTravelsWithTheSnapshot() throws {
-        var cluster = trailing()
+        var cluster = clusterWithLaggingFollower()
         try cluster[1].changeMembership(.addLearner(NodeID(4)), at: cluster.now)
         cluster.settle()
         compact(&cluster, 1, state: 30)
-        cluster.holds = { _ in false }
+        cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
         #expect(cluster[3].membership.learners == [NodeID(4)])
-        #expect(cluster.nodes[NodeID(3)]!.restored.last?.membership.learners == [NodeID(4)])
+        #expect(cluster.nodes[NodeID(3)]!.restoredSnapshots.last?.membership.learners == [NodeID(4)])
     }
 
-    @Test func aMemberThatHasTheEntriesNeedsNoInstalling() {
+    @Test func followerThatHasTheEntriesSkipsTheSnapshot() {
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
         for _ in 0..<5 { cluster.propose(at: 1) }
@@ -145,11 +145,11 @@ import Testing
             term: cluster[1].term, last: last, membership: Self.members, totalBytes: 1, offset: 0, bytes: [7])
         cluster.deliver(.snapshotChunk(chunk), from: 1, to: 3)
         cluster.settle()
-        #expect(cluster.nodes[NodeID(3)]!.restored.isEmpty)
+        #expect(cluster.nodes[NodeID(3)]!.restoredSnapshots.isEmpty)
         #expect(cluster[3].last == last)
     }
 
-    @Test func absurdChunksAreIgnored() {
+    @Test func malformedChunksAreIgnored() {
         var cluster = CoreCluster()
         let last = LogPosition(term: Term(1), index: LogIndex(50))
         func chunk(total: UInt64, offset: UInt64, bytes: Int) -> RaftMessage {
@@ -165,44 +165,44 @@ import Testing
         #expect(cluster[2].last == .zero && cluster[2].ready().restore == nil)
     }
 
-    @Test func entriesAreRetainedForMembersThatTrailALittle() {
+    @Test func slightlyLaggingFollowerCatchesUpFromRetainedEntries() {
         var limits = limits
         limits.retainedEntries = 10
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
-        cluster.holds = { $0.from == NodeID(3) || $0.to == NodeID(3) }
+        cluster.shouldHold = { $0.from == NodeID(3) || $0.to == NodeID(3) }
         for _ in 0..<8 { cluster.propose(at: 1) }
         compact(&cluster, 1, state: 30)
-        cluster.release()
+        cluster.releaseHeld()
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
-        #expect(cluster.nodes[NodeID(3)]!.restored.isEmpty)
+        #expect(cluster.nodes[NodeID(3)]!.restoredSnapshots.isEmpty)
         #expect(cluster[3].applied == cluster[1].commit)
     }
 
-    @Test("a snapshot that can not be read is not stored: the node keeps what it had, and asks again")
+    @Test("a snapshot that cannot be read is not stored: the node keeps what it had, and asks again")
     func anUnreadableSnapshotChangesNothing() {
-        var cluster = trailing()
+        var cluster = clusterWithLaggingFollower()
         let before = (cluster[3].last, cluster[3].applied, cluster[3].snapshotIndex)
-        cluster.nodes[NodeID(3)]!.readsSnapshots = false
-        cluster.holds = { _ in false }
+        cluster.nodes[NodeID(3)]!.canReadSnapshots = false
+        cluster.shouldHold = { _ in false }
         cluster.run(.seconds(1), ticking: [NodeID(1)])
         #expect((cluster[3].last, cluster[3].applied, cluster[3].snapshotIndex) == before)
         #expect(cluster[1].role == .leader && cluster[3].status.leader == NodeID(1))
         // Until the follower asks again, the leader sends only empty final chunks instead of repeating the whole
         // snapshot.
-        cluster.forgetSent()
+        cluster.clearSent()
         cluster.run(.seconds(1), ticking: [NodeID(1)])
         let bytes = cluster.sent.reduce(0) { sum, sent in
             if case .snapshotChunk(let chunk) = sent.message { sum + chunk.bytes.count } else { sum }
         }
         #expect(bytes == 0)
-        cluster.nodes[NodeID(3)]!.readsSnapshots = true
+        cluster.nodes[NodeID(3)]!.canReadSnapshots = true
         cluster.run(.seconds(10), ticking: [NodeID(1)])
         #expect(cluster[3].applied == cluster[1].commit)
     }
 
-    @Test func whatIsCommittedBeforeASnapshotIsReadIsAppliedBeforeIt() {
-        var cluster = trailing(state: 5)
+    @Test func entriesCommittedBeforeASnapshotAreAppliedBeforeIt() {
+        var cluster = clusterWithLaggingFollower(state: 5)
         // The snapshot and the entries that it covers arrive in one turn.
         let snapshot = cluster[1].snapshot(ofAppliedState: [1])
         let term = cluster[1].term

@@ -8,45 +8,45 @@ struct HostTurnSchedulerTests {
 
     private func lease(until end: Instant) -> Lease { Lease(term: Term(3), validUntil: end, claimableFrom: .zero) }
 
-    private func watch(isSettled: Bool = true) -> HostTurnScheduler {
-        var watch = HostTurnScheduler()
-        watch.saw(lease(until: deadline), 4, HostTurnResult(deadline: deadline, isSettled: isSettled), at: now)
-        return watch
+    private func makeScheduler(isIdle: Bool = true) -> HostTurnScheduler {
+        var scheduler = HostTurnScheduler()
+        scheduler.recordTurn(lease(until: deadline), 4, HostTurnResult(deadline: deadline, isIdle: isIdle), at: now)
+        return scheduler
     }
 
-    @Test func aLongerLeaseIsToldOnceAndWithoutATurn() {
-        var watch = watch()
+    @Test func leaseExtensionIsReportedOnceWithoutATurn() {
+        var scheduler = makeScheduler()
         let longer = lease(until: deadline + .milliseconds(10))
-        #expect(watch.isCalm(longer, 4, at: now + .milliseconds(10)))
-        var told: [Lease] = []
+        #expect(scheduler.canSkipTurn(longer, 4, at: now + .milliseconds(10)))
+        var notified: [Lease] = []
         for _ in 0..<2 {
-            watch.extend(longer) { lease in
-                told.append(lease)
+            scheduler.extendLease(longer) { lease in
+                notified.append(lease)
                 return lease.validUntil
             }
         }
-        #expect(told == [longer])
-        #expect(watch.deadline == longer.validUntil)
+        #expect(notified == [longer])
+        #expect(scheduler.deadline == longer.validUntil)
     }
 
-    @Test func aHostThatIsNotSettledSeesEveryTurn() {
-        #expect(!HostTurnScheduler().isCalm(nil, 0, at: now))
-        #expect(!watch(isSettled: false).isCalm(lease(until: deadline), 4, at: now))
+    @Test func busyHostGetsEveryTurn() {
+        #expect(!HostTurnScheduler().canSkipTurn(nil, 0, at: now))
+        #expect(!makeScheduler(isIdle: false).canSkipTurn(lease(until: deadline), 4, at: now))
     }
 
-    @Test func whateverChangesNeedsATurn() {
+    @Test func anyOtherChangeRequiresATurn() {
         let lease = lease(until: deadline)
-        let watch = watch()
-        #expect(watch.isCalm(lease, 4, at: now))
-        #expect(!watch.isCalm(nil, 4, at: now), "the lease is gone")
-        #expect(!watch.isCalm(lease, 4, at: deadline), "the host has something to do")
-        #expect(!watch.isCalm(lease, 5, at: now), "a connection was lost")
+        let scheduler = makeScheduler()
+        #expect(scheduler.canSkipTurn(lease, 4, at: now))
+        #expect(!scheduler.canSkipTurn(nil, 4, at: now), "the lease is gone")
+        #expect(!scheduler.canSkipTurn(lease, 4, at: deadline), "the host has something to do")
+        #expect(!scheduler.canSkipTurn(lease, 5, at: now), "a connection was lost")
     }
 
-    @Test func whatHeartbeatsChangeIsShownFromTimeToTime() {
-        var watch = HostTurnScheduler()
-        watch.saw(nil, 4, HostTurnResult(deadline: .distantFuture, isSettled: true), at: now)
-        #expect(watch.isCalm(nil, 4, at: now + .milliseconds(249)))
-        #expect(!watch.isCalm(nil, 4, at: now + HostTurnScheduler.refreshPause))
+    @Test func idleHostStillGetsPeriodicTurns() {
+        var scheduler = HostTurnScheduler()
+        scheduler.recordTurn(nil, 4, HostTurnResult(deadline: .distantFuture, isIdle: true), at: now)
+        #expect(scheduler.canSkipTurn(nil, 4, at: now + .milliseconds(249)))
+        #expect(!scheduler.canSkipTurn(nil, 4, at: now + HostTurnScheduler.refreshInterval))
     }
 }

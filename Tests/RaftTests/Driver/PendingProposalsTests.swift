@@ -10,83 +10,83 @@ struct PendingProposalsTests {
     private final class ResultRecorder: Sendable {
         let all = Mutex<[ProposalResult]>([])
         var values: [ProposalResult] { all.withLock { $0 } }
-        func take(_ answer: ProposalResult) { all.withLock { $0.append(answer) } }
+        func record(_ result: ProposalResult) { all.withLock { $0.append(result) } }
     }
 
-    private let answers = ResultRecorder()
+    private let results = ResultRecorder()
     private let start = Instant(nanoseconds: 1000)
 
-    private func make() -> PendingProposals<Int> { PendingProposals(node: NodeID(1), boot: 5) }
+    private func makePending() -> PendingProposals<Int> { PendingProposals(node: NodeID(1), boot: 5) }
 
-    private func add(_ pending: inout PendingProposals<Int>, _ after: UInt64 = 100) -> ProposalID {
-        let answers = answers
-        return pending.add([1], deadline: start + Nanoseconds(after)) { answers.take($0) }!
+    private func add(_ pending: inout PendingProposals<Int>, _ timeout: UInt64 = 100) -> ProposalID {
+        let results = results
+        return pending.add([1], deadline: start + Nanoseconds(timeout)) { results.record($0) }!
     }
 
-    @Test func anAppliedProposalIsAnsweredOnce() {
-        var pending = make()
+    @Test func appliedProposalCompletesOnce() {
+        var pending = makePending()
         let id = add(&pending)
         pending.applied(id, 7)
         pending.applied(id, 8)
         pending.failAll(.stopping)
-        #expect(answers.values == [.success(7)])
+        #expect(results.values == [.success(7)])
     }
 
     @Test func aDurableChangeIsConfirmedOnceItsCommitIndexIsOnDisk() {
-        var pending = make()
+        var pending = makePending()
         for index in 1...3 {
             pending.applied(add(&pending, UInt64(index) * 100), index, awaitingRecordOf: LogIndex(UInt64(index)))
         }
         pending.restored()
-        #expect(answers.values.isEmpty)
+        #expect(results.values.isEmpty)
         pending.recorded(through: LogIndex(1))
-        #expect(answers.values == [.success(1)])
+        #expect(results.values == [.success(1)])
         // The other two proposals are committed too, so a stalled disk or a shutdown must not report them as failed.
         #expect(pending.takeDue(at: start + Nanoseconds(200)).isEmpty)
-        #expect(answers.values == [.success(1), .success(2)])
+        #expect(results.values == [.success(1), .success(2)])
         pending.failAll(.stopping)
-        #expect(answers.values == [.success(1), .success(2), .success(3)])
+        #expect(results.values == [.success(1), .success(2), .success(3)])
     }
 
-    @Test func silenceEndsAtTheDeadline() {
-        var pending = make()
+    @Test func proposalTimesOutAtItsDeadline() {
+        var pending = makePending()
         let id = add(&pending)
         #expect(pending.nextDeadline == start + Nanoseconds(100))
         #expect(pending.takeDue(at: start + Nanoseconds(99)).isEmpty)
-        #expect(answers.values.isEmpty)
+        #expect(results.values.isEmpty)
         #expect(pending.takeDue(at: start + Nanoseconds(100)).isEmpty)
         pending.applied(id, 7)
-        #expect(answers.values == [.failure(.timedOut)])
+        #expect(results.values == [.failure(.timedOut)])
         #expect(pending.nextDeadline == .distantFuture)
     }
 
-    @Test func aRefusalWithoutALeaderIsTriedAgain() {
-        var pending = make()
+    @Test func proposalIsRetriedWhileThereIsNoLeader() {
+        var pending = makePending()
         let id = add(&pending)
-        pending.failed(id, .notLeader(leader: nil), again: start + Nanoseconds(10), limit: 9)
+        pending.failed(id, .notLeader(leader: nil), retryAt: start + Nanoseconds(10), limit: 9)
         #expect(pending.takeDue(at: start + Nanoseconds(9)).isEmpty)
         #expect(pending.takeDue(at: start + Nanoseconds(10)).map(\.id) == [id])
-        pending.failed(id, .handingOver, again: start + Nanoseconds(200), limit: 9)
+        pending.failed(id, .handingOver, retryAt: start + Nanoseconds(200), limit: 9)
         #expect(pending.takeDue(at: start + Nanoseconds(100)).isEmpty)
-        #expect(answers.values == [.failure(.noLeader)])
+        #expect(results.values == [.failure(.noLeader)])
     }
 
-    @Test func otherRefusalsAreFinal() {
-        var pending = make()
+    @Test func otherFailuresAreNotRetried() {
+        var pending = makePending()
         for reason in [ProposalFailure.overloaded, .tooLarge, .superseded] {
-            pending.failed(add(&pending), reason, again: start, limit: 9)
+            pending.failed(add(&pending), reason, retryAt: start, limit: 9)
         }
-        let tooLarge = ProposalError.beyondLimit(.tooLong(what: "change", limit: 9, offset: 0))
-        #expect(answers.values == [.failure(.overloaded), .failure(tooLarge), .failure(.unknownOutcome)])
+        let tooLarge = ProposalError.beyondLimit(.tooLong(label: "change", limit: 9, offset: 0))
+        #expect(results.values == [.failure(.overloaded), .failure(tooLarge), .failure(.unknownOutcome)])
     }
 
-    @Test func aSnapshotLeavesTheOutcomeOpenOnlyOfWhatWasProposed() {
-        var pending = make()
+    @Test func snapshotRestoreFailsOnlyProposalsInFlight() {
+        var pending = makePending()
         _ = add(&pending)
         let refused = add(&pending)
-        pending.failed(refused, .notLeader(leader: nil), again: start + Nanoseconds(10), limit: 9)
+        pending.failed(refused, .notLeader(leader: nil), retryAt: start + Nanoseconds(10), limit: 9)
         pending.restored()
-        #expect(answers.values == [.failure(.unknownOutcome)])
+        #expect(results.values == [.failure(.unknownOutcome)])
         #expect(pending.takeDue(at: start + Nanoseconds(10)).map(\.id) == [refused])
     }
 }

@@ -5,23 +5,23 @@ import Testing
 
 @Suite(.serialized, .timeLimit(.minutes(20)))
 struct RaftNodeTests {
-    @Test func proposalsAtAnyNodeAreAppliedAtAll() async throws {
+    @Test func proposalAtAnyNodeIsAppliedEverywhere() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let leader = try cluster.leader()
         let follower = try cluster.follower()
         #expect(await cluster.propose([1], at: leader) == .success(0))
         #expect(await cluster.propose([2], at: follower) == .success(1))
-        let everywhere = cluster.board.wait { cluster.members.allSatisfy { cluster.commands(at: $0) == [[1], [2]] } }
+        let everywhere = cluster.waiter.wait { cluster.members.allSatisfy { cluster.commands(at: $0) == [[1], [2]] } }
         #expect(everywhere)
     }
 
     @Test func aCommandThatNoNodeCouldReadNeverEntersTheLog() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
-        let refusal = ProposalError.beyondLimit(.tooLong(what: "command", limit: 1, offset: 0))
+        let refusal = ProposalError.beyondLimit(.tooLong(label: "command", limit: 1, offset: 0))
         for node in cluster.members {
-            #expect(await cluster.propose(JournalHost.beyondLimit, at: node) == .failure(refusal))
+            #expect(await cluster.propose(JournalHost.oversizedCommand, at: node) == .failure(refusal))
         }
         #expect(await cluster.propose([1], at: try cluster.leader()) == .success(0))
     }
@@ -30,26 +30,26 @@ struct RaftNodeTests {
         let cluster = TestCluster(3)
         try cluster.start()
         let follower = try cluster.follower()
-        #expect(await cluster.propose(JournalHost.durable, at: follower) == .success(0))
+        #expect(await cluster.propose(JournalHost.durableCommand, at: follower) == .success(0))
         cluster.stopAll()
         try cluster.start(follower)
-        #expect(cluster.board.wait { cluster.commands(at: follower) == [JournalHost.durable] })
+        #expect(cluster.waiter.wait { cluster.commands(at: follower) == [JournalHost.durableCommand] })
     }
 
     @Test func aStateThatNoFollowerWouldAcceptIsNotSaved() async throws {
         let cluster = TestCluster(1)
         cluster.options = { options in
             options.snapshot.entries = 2
-            options.limits.snapshotBytes = 8
+            options.limits.maxSnapshotBytes = 8
         }
         try cluster.start()
         let node = NodeID(1)
         for value in 0..<4 {
             #expect(await cluster.propose([UInt8](repeating: 1, count: 9), at: node) == .success(value))
         }
-        let isReported = cluster.board.wait {
-            cluster.journals[node]!.complaints.withLock {
-                $0.contains { $0.what.contains("state of more than 8 bytes") }
+        let isReported = cluster.waiter.wait {
+            cluster.journals[node]!.problems.withLock {
+                $0.contains { $0.summary.contains("state of more than 8 bytes") }
             }
         }
         #expect(isReported)
@@ -67,16 +67,16 @@ struct RaftNodeTests {
         #expect(cluster.commands(at: follower) == [[7]])
     }
 
-    @Test func aClusterAtRestExtendsItsLeaseWithoutTurnsOfTheHost() throws {
+    @Test func idleClusterExtendsItsLeaseWithoutHostTurns() throws {
         let cluster = TestCluster(3)
         try cluster.start()
-        let areExtended = cluster.board.wait {
-            cluster.journals.values.contains { $0.extensions.withLock { $0 >= 10 } }
+        let areExtended = cluster.waiter.wait {
+            cluster.journals.values.contains { $0.leaseExtensions.withLock { $0 >= 10 } }
         }
         #expect(areExtended)
     }
 
-    @Test func aSingleNodeServesAndComesBack() async throws {
+    @Test func singleNodeKeepsItsStateAcrossARestart() async throws {
         let cluster = TestCluster(1)
         try cluster.start()
         #expect(await cluster.propose([1], at: NodeID(1)) == .success(0))
@@ -96,7 +96,7 @@ struct RaftNodeTests {
         let next = try cluster.leader()
         #expect(await cluster.propose([99], at: next) == .success(20))
         let expected = (0..<20).map { [UInt8($0)] } + [[99]]
-        #expect(cluster.board.wait { cluster.members.allSatisfy { cluster.commands(at: $0) == expected } })
+        #expect(cluster.waiter.wait { cluster.members.allSatisfy { cluster.commands(at: $0) == expected } })
     }
 
     @Test func anotherNodeTakesOverFromADeadLeader() async throws {
@@ -109,7 +109,7 @@ struct RaftNodeTests {
         #expect(second != first)
         #expect(await cluster.propose([2], at: second) == .success(1))
         try cluster.start(first)
-        #expect(cluster.board.wait { cluster.commands(at: first) == [[1], [2]] })
+        #expect(cluster.waiter.wait { cluster.commands(at: first) == [[1], [2]] })
     }
 
     @Test func leadershipIsHandedOverAtAGracefulStop() async throws {
@@ -122,19 +122,19 @@ struct RaftNodeTests {
         #expect(await cluster.propose([2], at: second) == .success(1))
     }
 
-    @Test func aNodeThatWasAwayCatchesUpByLog() async throws {
+    @Test func restartedNodeCatchesUpFromTheLog() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
-        let away = try cluster.follower()
-        cluster.stop(away)
+        let follower = try cluster.follower()
+        cluster.stop(follower)
         let leader = try cluster.leader()
         for value in 0..<50 { #expect(await cluster.propose([UInt8(value)], at: leader) == .success(value)) }
-        try cluster.start(away)
-        #expect(cluster.board.wait { cluster.commands(at: away).count == 50 })
-        #expect(cluster.journals[away]!.restored.withLock { $0 } == 0)
+        try cluster.start(follower)
+        #expect(cluster.waiter.wait { cluster.commands(at: follower).count == 50 })
+        #expect(cluster.journals[follower]!.restoreCount.withLock { $0 } == 0)
     }
 
-    @Test func aNodeThatWasAwayForLongCatchesUpBySnapshot() async throws {
+    @Test func farBehindNodeCatchesUpFromASnapshot() async throws {
         let cluster = TestCluster(3)
         cluster.options = { options in
             options.snapshot.entries = 20
@@ -142,35 +142,35 @@ struct RaftNodeTests {
             options.limits.snapshotChunkBytes = 100
         }
         try cluster.start()
-        let away = try cluster.follower()
-        cluster.stop(away)
+        let follower = try cluster.follower()
+        cluster.stop(follower)
         let leader = try cluster.leader()
         for value in 0..<100 { #expect(await cluster.propose([UInt8(value)], at: leader) == .success(value)) }
-        try cluster.start(away)
-        #expect(cluster.board.wait { cluster.commands(at: away).count == 100 })
-        #expect(cluster.journals[away]!.restored.withLock { $0 } >= 1)
+        try cluster.start(follower)
+        #expect(cluster.waiter.wait { cluster.commands(at: follower).count == 100 })
+        #expect(cluster.journals[follower]!.restoreCount.withLock { $0 } >= 1)
         // The installed snapshot must also be on the node's disk.
-        #expect(await cluster.propose([200], at: away) == .success(100))
-        cluster.stop(away)
-        try cluster.start(away)
-        #expect(await cluster.propose([201], at: away) == .success(101))
-        #expect(cluster.commands(at: away).count == 102)
+        #expect(await cluster.propose([200], at: follower) == .success(100))
+        cluster.stop(follower)
+        try cluster.start(follower)
+        #expect(await cluster.propose([201], at: follower) == .success(101))
+        #expect(cluster.commands(at: follower).count == 102)
     }
 
     @Test func aRestartedFollowerCatchesUpWithoutAnotherWrite() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let leader = try cluster.leader()
-        let away = try cluster.follower()
+        let follower = try cluster.follower()
         #expect(await cluster.propose([1], at: leader) == .success(0))
-        #expect(cluster.board.wait { cluster.commands(at: away) == [[1]] })
-        cluster.stop(away)
-        try cluster.start(away)
+        #expect(cluster.waiter.wait { cluster.commands(at: follower) == [[1]] })
+        cluster.stop(follower)
+        try cluster.start(follower)
         // The leader knows that the log of the restarted node matches, and has nothing new to send.
-        #expect(cluster.board.wait(seconds: 10) { cluster.commands(at: away) == [[1]] })
+        #expect(cluster.waiter.wait(seconds: 10) { cluster.commands(at: follower) == [[1]] })
     }
 
-    @Test func withoutQuorumProposalsEndInTime() async throws {
+    @Test func requestsTimeOutWithoutAQuorum() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let leader = try cluster.leader()
@@ -180,7 +180,7 @@ struct RaftNodeTests {
         #expect(await cluster.read(at: leader, seconds: 1) != .success(LogIndex(0)))
     }
 
-    @Test func proposalsInFlightAreAnsweredWhenTheNodeStops() async throws {
+    @Test func proposalsInFlightFailWhenTheNodeStops() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let leader = try cluster.leader()
@@ -191,8 +191,8 @@ struct RaftNodeTests {
         }
         node.perform { _ in }
         cluster.stop(leader)
-        let ended = await result
-        #expect(ended == .failure(.stopping) || ended == .failure(.noLeader))
+        let outcome = await result
+        #expect(outcome == .failure(.stopping) || outcome == .failure(.noLeader))
         let late = await withCheckedContinuation { continuation in
             node.propose([1], timeout: .seconds(60)) { continuation.resume(returning: $0) }
         }
@@ -204,7 +204,7 @@ struct RaftNodeTests {
         try cluster.start()
         for (id, node) in cluster.nodes { node.publish(info: [UInt8(id.number), 1]) }
         for (id, node) in cluster.nodes { node.publish(info: [UInt8(id.number), 2]) }
-        let known = cluster.board.wait {
+        let known = cluster.waiter.wait {
             cluster.members.allSatisfy { id in
                 let infos = cluster.journals[id]!.infos.withLock { $0 }
                 return cluster.members.allSatisfy { $0 == id || infos[$0] == [UInt8($0.number), 2] }
@@ -213,51 +213,53 @@ struct RaftNodeTests {
         #expect(known)
     }
 
-    @Test func notesReachOneNodeInTheirOrder() async throws {
+    @Test func peerMessagesReachOnlyTheirTargetInOrder() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let sender = try cluster.leader()
         let receiver = try cluster.follower()
         cluster.nodes[sender]!.publish(info: [0])
         // Once the info has arrived, the lane that carries peer messages is connected.
-        #expect(cluster.board.wait { cluster.journals[receiver]!.infos.withLock { $0[sender] == [0] } })
-        let notes = (1...3).map { [UInt8](repeating: $0, count: 1 << 20) }
-        for note in notes { cluster.nodes[sender]!.send(note: note, to: receiver) }
-        #expect(cluster.board.wait { cluster.journals[receiver]!.notes.withLock { $0[sender] == notes } })
-        for (id, journal) in cluster.journals where id != receiver { #expect(journal.notes.withLock { $0.isEmpty }) }
+        #expect(cluster.waiter.wait { cluster.journals[receiver]!.infos.withLock { $0[sender] == [0] } })
+        let messages = (1...3).map { [UInt8](repeating: $0, count: 1 << 20) }
+        for message in messages { cluster.nodes[sender]!.send(peerMessage: message, to: receiver) }
+        #expect(cluster.waiter.wait { cluster.journals[receiver]!.peerMessages.withLock { $0[sender] == messages } })
+        for (id, journal) in cluster.journals where id != receiver {
+            #expect(journal.peerMessages.withLock { $0.isEmpty })
+        }
     }
 
-    @Test func aRemovedNodeIsToldSoAndStopsAlsoWhenItComesBack() async throws {
+    @Test func removedNodeStopsEvenAfterARestart() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let leader = try cluster.leader()
-        let gone = try cluster.follower()
+        let removed = try cluster.follower()
         _ = try await cluster.propose([1], at: leader).get()
         let refusal = await withCheckedContinuation { continuation in
-            cluster.nodes[leader]!.changeMembership(.remove(gone)) { continuation.resume(returning: $0) }
+            cluster.nodes[leader]!.changeMembership(.remove(removed)) { continuation.resume(returning: $0) }
         }
         try #require(refusal == nil)
-        let others = cluster.nodes.filter { $0.key != gone }.map(\.value)
-        let isOut = cluster.board.wait {
-            others.allSatisfy { $0.status?.raft.committedMembership.contains(gone) == false }
+        let others = cluster.nodes.filter { $0.key != removed }.map(\.value)
+        let isRemoved = cluster.waiter.wait {
+            others.allSatisfy { $0.status?.raft.committedMembership.contains(removed) == false }
         }
-        try #require(isOut)
-        for node in others { node.connect(to: cluster.book.filter { $0.id != gone }, removed: [gone]) }
+        try #require(isRemoved)
+        for node in others { node.connect(to: cluster.addressBook.filter { $0.id != removed }, removed: [removed]) }
         for _ in 1...2 {
-            let hasStopped = cluster.board.wait { cluster.journals[gone]!.failure.withLock { $0 == .removed } }
+            let hasStopped = cluster.waiter.wait { cluster.journals[removed]!.failure.withLock { $0 == .removed } }
             #expect(hasStopped)
-            cluster.stop(gone)
-            try cluster.start(gone)
-            for node in others { node.connect(to: cluster.book.filter { $0.id != gone }, removed: [gone]) }
+            cluster.stop(removed)
+            try cluster.start(removed)
+            for node in others { node.connect(to: cluster.addressBook.filter { $0.id != removed }, removed: [removed]) }
         }
         _ = try await cluster.propose([2], at: leader).get()
     }
 
     /// A byte offset inside the term-and-vote record at the start of a log segment.
-    private static let placeOfFirstTerm = 90
+    private static let firstHardStateOffset = 90
 
     @Test("corruption on a minority (Jepsen NATS 2.12.1): the damaged node refuses to start, the others lose nothing")
-    func aDamagedNodeRefusesToStartAndTheOthersGoOn() async throws {
+    func corruptedNodeRefusesToStartAndTheOthersContinue() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let leader = try cluster.leader()
@@ -266,8 +268,8 @@ struct RaftNodeTests {
         cluster.stop(damaged)
         let disk = FileSystem()
         let path = "\(cluster.directory.path)/\(damaged)/wal/00000000000000000001.wal"
-        let byte = try disk.contents(of: path)[Self.placeOfFirstTerm]
-        try disk.write([byte ^ 4], to: disk.open(path), at: Self.placeOfFirstTerm)
+        let byte = try disk.contents(of: path)[Self.firstHardStateOffset]
+        try disk.write([byte ^ 4], to: disk.open(path), at: Self.firstHardStateOffset)
         let error = #expect(throws: RaftNodeError.self) { try TestCluster.Node(cluster.makeOptions(damaged)) }
         #expect("\(error!)".contains("\(path): damaged at byte"))
         #expect(await cluster.propose([99], at: leader) == .success(10))
@@ -304,7 +306,7 @@ struct RaftNodeTests {
     }
 
     @Test("a node whose data directory was set back has forgotten what it acknowledged, and is kept out")
-    func aNodeThatWasSetBackIsKeptOut() async throws {
+    func nodeWithARolledBackDirectoryIsRefused() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let victim = try cluster.follower()
@@ -314,70 +316,70 @@ struct RaftNodeTests {
         try copyDirectory(data, to: "\(cluster.directory.path)/copy")
         let restarted = Instant.now()
         try cluster.start(victim)
-        let haveMet = cluster.board.wait {
+        let haveReconnected = cluster.waiter.wait {
             others.allSatisfy { id in
                 let peer = cluster.nodes[id]!.status?.peers.first { $0.id == victim }
                 return peer?.lastReceived.map { $0 > restarted } == true
             }
         }
-        try #require(haveMet)
+        try #require(haveReconnected)
         #expect(await cluster.propose([1], at: try cluster.leader()) == .success(0))
-        #expect(cluster.board.wait { cluster.commands(at: victim) == [[1]] })
+        #expect(cluster.waiter.wait { cluster.commands(at: victim) == [[1]] })
         cluster.stop(victim)
         try copyDirectory("\(cluster.directory.path)/copy", to: data)
         try cluster.start(victim)
-        let isKeptOut = cluster.board.wait {
+        let isRefused = cluster.waiter.wait {
             others.allSatisfy { id in
                 cluster.nodes[id]!.status?.peers.contains { $0.id == victim && $0.refusal != nil } == true
             }
         }
-        #expect(isKeptOut)
+        #expect(isRefused)
         #expect(await cluster.propose([2], at: try cluster.leader()) == .success(1))
     }
 
-    @Test("an entry that a node can not read is never skipped: the node stops, and the others go on")
+    @Test("an entry that a node cannot read is never skipped: the node stops, and the others go on")
     func anUnreadableEntryStopsTheNode() async throws {
         let cluster = TestCluster(3)
         try cluster.start()
         let leader = try cluster.leader()
-        let old = try cluster.follower()
-        cluster.journals[old]!.unknown.withLock { $0 = [7] }
+        let outdated = try cluster.follower()
+        cluster.journals[outdated]!.unknownCommand.withLock { $0 = [7] }
         #expect(await cluster.propose([1], at: leader) == .success(0))
         #expect(await cluster.propose([7], at: leader) == .success(1))
         #expect(await cluster.propose([2], at: leader) == .success(2))
-        #expect(cluster.board.wait { cluster.journals[old]!.failure.withLock { $0 != nil } })
-        #expect("\(cluster.journals[old]!.failure.withLock { $0! })".contains("cannot read"))
-        #expect(cluster.commands(at: old) == [[1]])
+        #expect(cluster.waiter.wait { cluster.journals[outdated]!.failure.withLock { $0 != nil } })
+        #expect("\(cluster.journals[outdated]!.failure.withLock { $0! })".contains("cannot read"))
+        #expect(cluster.commands(at: outdated) == [[1]])
     }
 
-    @Test func aNodeThatCanNotReadASnapshotGoesOnWithWhatItHad() async throws {
+    @Test func nodeKeepsItsStateIfItCannotReadASnapshot() async throws {
         let cluster = TestCluster(3)
         cluster.options = { options in
             options.snapshot.entries = 20
             options.limits.retainedEntries = 5
         }
         try cluster.start()
-        let old = try cluster.follower()
+        let outdated = try cluster.follower()
         let leader = try cluster.leader()
         #expect(await cluster.propose([0], at: leader) == .success(0))
-        #expect(cluster.board.wait { cluster.commands(at: old) == [[0]] })
-        cluster.stop(old)
+        #expect(cluster.waiter.wait { cluster.commands(at: outdated) == [[0]] })
+        cluster.stop(outdated)
         for value in 1..<50 {
             #expect(await cluster.propose([UInt8(value)], at: try cluster.leader()) == .success(value))
         }
-        TestCluster.readsSnapshots.withLock { $0 = false }
-        defer { TestCluster.readsSnapshots.withLock { $0 = true } }
-        try cluster.start(old)
-        let complains = cluster.board.wait {
-            cluster.journals[old]!.complaints.withLock { $0 }.contains {
-                $0.what.contains("cannot load the leader's snapshot")
+        TestCluster.canReadSnapshots.withLock { $0 = false }
+        defer { TestCluster.canReadSnapshots.withLock { $0 = true } }
+        try cluster.start(outdated)
+        let reportsProblem = cluster.waiter.wait {
+            cluster.journals[outdated]!.problems.withLock { $0 }.contains {
+                $0.summary.contains("cannot load the leader's snapshot")
             }
         }
-        #expect(complains)
-        #expect(cluster.journals[old]!.failure.withLock { $0 } == nil)
-        cluster.stop(old)
-        TestCluster.readsSnapshots.withLock { $0 = true }
-        try cluster.start(old)
-        #expect(cluster.board.wait { cluster.commands(at: old).count == 50 })
+        #expect(reportsProblem)
+        #expect(cluster.journals[outdated]!.failure.withLock { $0 } == nil)
+        cluster.stop(outdated)
+        TestCluster.canReadSnapshots.withLock { $0 = true }
+        try cluster.start(outdated)
+        #expect(cluster.waiter.wait { cluster.commands(at: outdated).count == 50 })
     }
 }

@@ -5,34 +5,34 @@ import Testing
 @Suite struct StuckFollowerDetectorTests {
     /// Runs the cluster for about `seconds` and returns the followers that a new detector on the leader reports as
     /// stuck.
-    private func stuck(_ cluster: inout CoreCluster, seconds: Int) -> [NodeID] {
-        var watch = StuckFollowerDetector()
+    private func stuckFollowers(_ cluster: inout CoreCluster, seconds: Int) -> [NodeID] {
+        var detector = StuckFollowerDetector()
         var stuck: [NodeID] = []
         for _ in 0...seconds {
-            stuck = watch.stuck(cluster[1].status, at: cluster.now)
+            stuck = detector.stuck(cluster[1].status, at: cluster.now)
             cluster.run(.seconds(1), ticking: [NodeID(1)])
         }
         return stuck
     }
 
     @Test("heartbeats are not progress: who answers and takes no entries is named")
-    func whoTakesNoEntriesIsNamed() {
+    func responsiveFollowerThatAppendsNothingIsStuck() {
         var cluster = CoreCluster()
         cluster.elect(1)
-        #expect(stuck(&cluster, seconds: 5) == [])
-        cluster.holds = { $0.message.lane == .bulk && $0.to == NodeID(3) }
+        #expect(stuckFollowers(&cluster, seconds: 5) == [])
+        cluster.shouldHold = { $0.message.lane == .bulk && $0.to == NodeID(3) }
         cluster.propose(at: 1)
-        #expect(stuck(&cluster, seconds: 2) == [])
-        #expect(stuck(&cluster, seconds: 5) == [NodeID(3)])
-        cluster.holds = { _ in false }
-        #expect(stuck(&cluster, seconds: 5) == [])
+        #expect(stuckFollowers(&cluster, seconds: 2) == [])
+        #expect(stuckFollowers(&cluster, seconds: 5) == [NodeID(3)])
+        cluster.shouldHold = { _ in false }
+        #expect(stuckFollowers(&cluster, seconds: 5) == [])
     }
 
-    @Test func whoIsSilentIsNotStuck() {
+    @Test func unreachableFollowerIsNotStuck() {
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.isolate(3)
         cluster.propose(at: 1)
-        #expect(stuck(&cluster, seconds: 5) == [])
+        #expect(stuckFollowers(&cluster, seconds: 5) == [])
     }
 }

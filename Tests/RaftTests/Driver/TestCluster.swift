@@ -11,44 +11,46 @@ final class JournalHost: ConsensusHost {
     final class Journal: Sendable {
         let commands = Mutex<[[UInt8]]>([])
         let infos = Mutex<[NodeID: [UInt8]]>([:])
-        let notes = Mutex<[NodeID: [[UInt8]]]>([:])
-        let restored = Mutex<Int>(0)
+        let peerMessages = Mutex<[NodeID: [[UInt8]]]>([:])
+        let restoreCount = Mutex<Int>(0)
         let failure = Mutex<RaftNodeError?>(nil)
-        let complaints = Mutex<[ConsensusProblem]>([])
+        let problems = Mutex<[ConsensusProblem]>([])
         /// The number of times that the lease was extended without a host turn.
-        let extensions = Mutex(0)
+        let leaseExtensions = Mutex(0)
         /// A command that this node fails to apply, as if it came from a newer version.
-        let unknown = Mutex<[UInt8]>([])
+        let unknownCommand = Mutex<[UInt8]>([])
     }
 
     private let journal: Journal
-    private let board: ConditionWaiter
+    private let waiter: ConditionWaiter
     private let node: RaftNode<JournalHost>
 
-    init(journal: Journal, board: ConditionWaiter, node: RaftNode<JournalHost>) {
+    init(journal: Journal, waiter: ConditionWaiter, node: RaftNode<JournalHost>) {
         self.journal = journal
-        self.board = board
+        self.waiter = waiter
         self.node = node
         journal.commands.withLock { $0 = [] }
     }
 
     /// A command that every node rejects as exceeding a decoding limit.
-    static let beyondLimit = Array("beyond a limit".utf8)
+    static let oversizedCommand = Array("beyond a limit".utf8)
     /// A command that is confirmed only once its commit index is on disk.
-    static let durable = Array("durable".utf8)
+    static let durableCommand = Array("durable".utf8)
 
     private(set) var lastDurableChange = LogIndex.zero
 
-    static func check(_ command: [UInt8]) throws(BinaryDecodingError) {
-        if command == beyondLimit { throw .tooLong(what: "command", limit: 1, offset: 0) }
+    static func validate(_ command: [UInt8]) throws(BinaryDecodingError) {
+        if command == oversizedCommand { throw .tooLong(label: "command", limit: 1, offset: 0) }
     }
 
-    func presumeCommitted(_ entries: [LogEntry]) {}
+    func assumeCommitted(_ entries: [LogEntry]) {}
 
     /// Returns the number of commands applied before this one.
     func apply(_ command: [UInt8], at position: LogPosition) throws(UnreadableEntryError) -> Int {
-        if journal.unknown.withLock({ $0 == command }) { throw UnreadableEntryError("unknown command \(command)") }
-        if command == Self.durable { lastDurableChange = position.index }
+        if journal.unknownCommand.withLock({ $0 == command }) {
+            throw UnreadableEntryError("unknown command \(command)")
+        }
+        if command == Self.durableCommand { lastDurableChange = position.index }
         return journal.commands.withLock { commands in
             commands.append(command)
             return commands.count - 1
@@ -66,7 +68,7 @@ final class JournalHost: ConsensusHost {
     }
 
     func restore(_ state: [UInt8], through index: LogIndex) throws(SnapshotRestoreError) {
-        guard TestCluster.readsSnapshots.withLock({ $0 }) else { throw SnapshotRestoreError("unknown version 2") }
+        guard TestCluster.canReadSnapshots.withLock({ $0 }) else { throw SnapshotRestoreError("unknown version 2") }
         do throws(BinaryDecodingError) {
             var reader = BinaryReader(state)
             var commands: [[UInt8]] = []
@@ -75,29 +77,31 @@ final class JournalHost: ConsensusHost {
             }
             try reader.finish()
             journal.commands.withLock { $0 = commands }
-            journal.restored.withLock { $0 += 1 }
+            journal.restoreCount.withLock { $0 += 1 }
         } catch {
             throw SnapshotRestoreError("\(error)")
         }
     }
 
     func turn(_ view: HostTurnContext) -> HostTurnResult {
-        journal.complaints.withLock { $0 = view.complaints }
-        board.notify()
-        return HostTurnResult(deadline: .distantFuture, isSettled: true)
+        journal.problems.withLock { $0 = view.problems }
+        waiter.notify()
+        return HostTurnResult(deadline: .distantFuture, isIdle: true)
     }
 
-    func extended(_ lease: Lease) -> Instant {
-        journal.extensions.withLock { $0 += 1 }
-        board.notify()
+    func leaseExtended(_ lease: Lease) -> Instant {
+        journal.leaseExtensions.withLock { $0 += 1 }
+        waiter.notify()
         return .distantFuture
     }
 
     func surrendered(lease term: Term) { node.leaseWithdrawn(term) }
 
     func received(info: [UInt8], from node: NodeID, at now: Instant) { journal.infos.withLock { $0[node] = info } }
-    func received(visitor: Int32, _ word: UInt64) { _ = FileDescriptor(owning: visitor) }
-    func received(note: [UInt8], from node: NodeID) { journal.notes.withLock { $0[node, default: []].append(note) } }
+    func received(hostConnection: Int32, _ tag: UInt64) { _ = FileDescriptor(owning: hostConnection) }
+    func received(peerMessage: [UInt8], from node: NodeID) {
+        journal.peerMessages.withLock { $0[node, default: []].append(peerMessage) }
+    }
 }
 
 /// A cluster of real Raft nodes in this process, connected over loopback. Each node's data directory survives its
@@ -106,9 +110,9 @@ final class TestCluster {
     typealias Node = RaftNode<JournalHost>
 
     /// If false, every host rejects snapshots as having an unknown format version.
-    static let readsSnapshots = Mutex(true)
+    static let canReadSnapshots = Mutex(true)
 
-    let board = ConditionWaiter()
+    let waiter = ConditionWaiter()
     let directory = TemporaryDirectory()
     let members: [NodeID]
     var options: (inout RaftNodeOptions) -> Void = { _ in }
@@ -123,7 +127,7 @@ final class TestCluster {
     func makeOptions(_ id: NodeID) -> RaftNodeOptions {
         var result = RaftNodeOptions(
             cluster: "test", id: id, listen: addresses[id] ?? freeAddress(),
-            dataDirectory: "\(directory.path)/\(id)", founding: Membership(voters: members), peers: [])
+            dataDirectory: "\(directory.path)/\(id)", initialMembership: Membership(voters: members), peers: [])
         result.timing = .cautious
         options(&result)
         return result
@@ -137,16 +141,16 @@ final class TestCluster {
             nodes[id] = node
             journals[id] = journal
             addresses[id] = node.listenAddress
-            let board = board
-            try node.start(makeHost: { JournalHost(journal: journal, board: board, node: $0) }) { error in
+            let waiter = waiter
+            try node.start(makeHost: { JournalHost(journal: journal, waiter: waiter, node: $0) }) { error in
                 journal.failure.withLock { $0 = error }
-                board.notify()
+                waiter.notify()
             }
         }
-        for node in nodes.values { node.connect(to: book) }
+        for node in nodes.values { node.connect(to: addressBook) }
     }
 
-    var book: [PeerAddress] { addresses.map { PeerAddress(id: $0.key, address: $0.value.description) } }
+    var addressBook: [PeerAddress] { addresses.map { PeerAddress(id: $0.key, address: $0.value.description) } }
 
     func stop(_ id: NodeID, graceful: Bool = false) {
         nodes.removeValue(forKey: id)?.stop(graceful: graceful)
@@ -159,7 +163,7 @@ final class TestCluster {
     /// Waits until a node is the leader and returns its ID.
     func leader(sourceLocation: SourceLocation = #_sourceLocation) throws -> NodeID {
         var found: NodeID?
-        let isElected = board.wait {
+        let isElected = waiter.wait {
             found = nodes.first { $0.value.status?.raft.role == .leader }?.key
             return found != nil
         }

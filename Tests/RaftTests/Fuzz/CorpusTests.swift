@@ -6,7 +6,7 @@ import Testing
 /// Replays the inputs in Tests/Corpus/fuzz, each of which once reached new code or triggered a bug.
 struct CorpusTests {
     @Test(arguments: FuzzTarget.allCases)
-    func theCorpusIsRead(target: FuzzTarget) throws {
+    func replaysTheCorpus(target: FuzzTarget) throws {
         let disk = FileSystem()
         let directory = Self.corpus + "/" + target.rawValue
         let names = try disk.names(in: directory)

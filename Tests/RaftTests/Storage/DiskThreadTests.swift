@@ -14,12 +14,12 @@ import Testing
         }
 
         let memory = MemoryDisk()
-        private let isOpen = Mutex(false)
-        private let board = ConditionWaiter()
+        private let isUnblocked = Mutex(false)
+        private let waiter = ConditionWaiter()
 
-        func letGo() {
-            isOpen.withLock { $0 = true }
-            board.notify()
+        func unblock() {
+            isUnblocked.withLock { $0 = true }
+            waiter.notify()
         }
 
         func createDirectory(_ path: String) throws(SystemError) { try memory.createDirectory(path) }
@@ -30,7 +30,7 @@ import Testing
         }
         func open(_ path: String) throws(SystemError) -> File { File(file: try memory.open(path), isSnapshot: false) }
         func write(_ bytes: [UInt8], to file: File, at offset: Int) throws(SystemError) {
-            if file.isSnapshot { _ = board.wait(seconds: 60) { isOpen.withLock { $0 } } }
+            if file.isSnapshot { _ = waiter.wait(seconds: 60) { isUnblocked.withLock { $0 } } }
             try memory.write(bytes, to: file.file, at: offset)
         }
         func sync(_ file: File) throws(SystemError) { try memory.sync(file.file) }
@@ -41,33 +41,33 @@ import Testing
 
     /// Records the completions that a disk thread reports, in order.
     private final class CompletionRecorder: Sendable {
-        let board = ConditionWaiter()
+        let waiter = ConditionWaiter()
         private let lines = Mutex<[String]>([])
 
-        func note<D: Disk>(_ completion: DiskThread<D>.Completion) {
+        func record<D: Disk>(_ completion: DiskThread<D>.Completion) {
             let line =
                 switch completion {
                 case .written(let ticket): "written \(ticket.number)"
                 case .snapshotSaved(let snapshot): "saved \(snapshot.index)"
                 case .snapshotPostponed: "postponed"
                 case .snapshotUnreadable: "unreadable"
-                case .room(let room): "room for \(room.log)"
+                case .diskSpace(let space): "room for \(space.logBytes)"
                 case .failed: "failed"
                 }
             lines.withLock { $0.append(line) }
-            board.notify()
+            waiter.notify()
         }
 
         var all: [String] { lines.withLock { $0 } }
 
-        func waits(for line: String) -> Bool { board.wait(seconds: 20) { all.contains(line) } }
+        func wait(for line: String) -> Bool { waiter.wait(seconds: 20) { all.contains(line) } }
     }
 
-    private func thread<D: Disk>(on disk: D, _ said: CompletionRecorder) throws -> DiskThread<D> {
+    private func makeThread<D: Disk>(on disk: D, _ completions: CompletionRecorder) throws -> DiskThread<D> {
         var recovered = NodeStorage<D>.Recovered()
         let owner = NodeStorage<D>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         let storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
-        return try DiskThread(storage) { said.note($0) }
+        return try DiskThread(storage) { completions.record($0) }
     }
 
     private func vote(_ term: UInt64) -> WriteTicket {
@@ -82,17 +82,17 @@ import Testing
     @Test("big snapshot blocks heartbeats: one that is being saved delays no vote and no entry")
     func aSnapshotDelaysNoVote() throws {
         let disk = BlockingSnapshotDisk()
-        let said = CompletionRecorder()
-        let thread = try thread(on: disk, said)
+        let completions = CompletionRecorder()
+        let thread = try makeThread(on: disk, completions)
         try thread.start()
         #expect(thread.submit(.write(vote(1))))
         #expect(thread.submit(.snapshot(snapshot, state: { [1, 2, 3] })))
         #expect(thread.submit(.write(vote(2))))
-        #expect(said.waits(for: "written 2"))
-        #expect(!said.all.contains("saved 5"))
-        disk.letGo()
-        #expect(said.waits(for: "saved 5"))
-        #expect(thread.submit(.forget(before: LogIndex(5))))
+        #expect(completions.wait(for: "written 2"))
+        #expect(!completions.all.contains("saved 5"))
+        disk.unblock()
+        #expect(completions.wait(for: "saved 5"))
+        #expect(thread.submit(.compact(before: LogIndex(5))))
         thread.stop()
         #expect(disk.memory.paths.contains { $0.hasSuffix("5.snapshot") })
     }
@@ -100,47 +100,47 @@ import Testing
     @Test("fsync failure: after the first one neither thread writes any more", arguments: 0..<2)
     func afterAFailureNothingIsWritten(operation: Int) throws {
         let disk = MemoryDisk()
-        let said = CompletionRecorder()
-        let thread = try thread(on: disk, said)
+        let completions = CompletionRecorder()
+        let thread = try makeThread(on: disk, completions)
         try thread.start()
         disk.fail(after: operation)
         #expect(thread.submit(.write(vote(1))))
-        #expect(said.waits(for: "failed"))
-        let operations = disk.operations
+        #expect(completions.wait(for: "failed"))
+        let operations = disk.operationCount
         #expect(thread.submit(.write(vote(2))))
         #expect(thread.submit(.snapshot(snapshot, state: { [1] })))
         thread.stop()
-        #expect(said.all == ["failed"] && disk.operations == operations)
+        #expect(completions.all == ["failed"] && disk.operationCount == operations)
     }
 
     @Test("fsync failure: one of a snapshot stops the writing of the log too")
     func aFailedSnapshotStopsTheLog() throws {
         let disk = MemoryDisk()
-        let said = CompletionRecorder()
-        let thread = try thread(on: disk, said)
+        let completions = CompletionRecorder()
+        let thread = try makeThread(on: disk, completions)
         try thread.start()
         disk.fail(after: 2)
         #expect(thread.submit(.snapshot(snapshot, state: { [1] })))
-        #expect(said.waits(for: "failed"))
+        #expect(completions.wait(for: "failed"))
         #expect(thread.submit(.write(vote(1))))
         thread.stop()
-        #expect(said.all == ["failed"])
+        #expect(completions.all == ["failed"])
     }
 
     @Test("disk full during snapshot: it is tried again later, and the log goes on")
-    func aSnapshotWithoutRoomIsPostponed() throws {
+    func snapshotIsPostponedIfTheDiskIsFull() throws {
         let disk = MemoryDisk()
-        let said = CompletionRecorder()
-        let thread = try thread(on: disk, said)
+        let completions = CompletionRecorder()
+        let thread = try makeThread(on: disk, completions)
         try thread.start()
         disk.fail(after: 1, error: ENOSPC)
         #expect(thread.submit(.snapshot(snapshot, state: { [1] })))
-        #expect(said.waits(for: "postponed"))
+        #expect(completions.wait(for: "postponed"))
         #expect(!disk.paths.contains { $0.hasSuffix(".snapshot" + temporarySuffix) })
         #expect(thread.submit(.write(vote(1))))
-        #expect(said.waits(for: "written 1"))
+        #expect(completions.wait(for: "written 1"))
         #expect(thread.submit(.snapshot(snapshot, state: { [1] })))
-        #expect(said.waits(for: "saved 5"))
+        #expect(completions.wait(for: "saved 5"))
         thread.stop()
     }
 }

@@ -7,7 +7,7 @@ import Testing
         try FileSystem().contents(of: "\(directory.path)/\(name)")
     }
 
-    @Test(arguments: [false, true]) func aFileWithRoomIsZerosUntilWritten(isPrepared: Bool) throws {
+    @Test(arguments: [false, true]) func preallocatedFileReadsAsZerosUntilWritten(isPrepared: Bool) throws {
         let directory = TemporaryDirectory()
         let disk = FileSystem()
         let path = "\(directory.path)/segment"
@@ -22,7 +22,7 @@ import Testing
         #expect(isAsWritten)
     }
 
-    @Test func whatWasPreparedIsNotTakenForAnythingElse() throws {
+    @Test func preparedFileIsUsedOnlyForTheSamePathAndSize() throws {
         let directory = TemporaryDirectory()
         let disk = FileSystem()
         let path = "\(directory.path)/segment"
@@ -39,7 +39,7 @@ import Testing
         #expect(try readBack(directory, "segment").count == 1000)
     }
 
-    @Test func whatCanNotBePreparedIsToldWhenItIsNeeded() throws {
+    @Test func preparationErrorSurfacesOnCreate() throws {
         let directory = TemporaryDirectory()
         let disk = FileSystem()
         let path = "\(directory.path)/missing/segment"

@@ -26,24 +26,24 @@ struct NewClusterTests {
     }
 
     /// Returns every state in which a crash at any operation of `body` can leave `disk`.
-    private func crashes(of disk: MemoryDisk, _ body: (MemoryDisk) throws -> Void) throws -> [MemoryDisk] {
-        let whole = disk.copy()
-        let before = whole.operations
-        try body(whole)
-        var left: [MemoryDisk] = []
-        for operation in 0...(whole.operations - before) {
+    private func crashedDisks(of disk: MemoryDisk, _ body: (MemoryDisk) throws -> Void) throws -> [MemoryDisk] {
+        let completed = disk.copy()
+        let before = completed.operationCount
+        try body(completed)
+        var results: [MemoryDisk] = []
+        for operation in 0...(completed.operationCount - before) {
             let stopped = disk.copy()
             stopped.stop(after: operation)
             try? body(stopped)
-            for tear in [MemoryDisk.TornWrite.nothingWritten, .everythingWritten] {
-                for arrived in [false, true] {
+            for tornWrite in [MemoryDisk.TornWrite.nothingWritten, .everythingWritten] {
+                for renamesPersisted in [false, true] {
                     let crashed = stopped.copy()
-                    crashed.losePower(tear, renamesArrived: arrived)
-                    left.append(crashed)
+                    crashed.losePower(tornWrite, renamesPersisted: renamesPersisted)
+                    results.append(crashed)
                 }
             }
         }
-        return left
+        return results
     }
 
     private func restore(_ disk: MemoryDisk) throws(StorageError) {
@@ -51,9 +51,9 @@ struct NewClusterTests {
             Self.snapshot, in: "/data", disk: disk, owner: Self.owner, cluster: Self.incarnation)
     }
 
-    @Test func aRestoredDirectoryIsWholeOrRefusedOrNothing() throws {
-        let disks = try crashes(of: MemoryDisk(), restore)
-        var whole = 0
+    @Test func interruptedRestoreIsCompleteRefusedOrEmpty() throws {
+        let disks = try crashedDisks(of: MemoryDisk(), restore)
+        var completeCount = 0
         for disk in disks {
             do throws(StorageError) {
                 let found = try recovered(disk)
@@ -65,7 +65,7 @@ struct NewClusterTests {
                 #expect(found.snapshot == Self.snapshot)
                 #expect(found.hardState == HardState(term: Term(7)) && found.entries.isEmpty)
                 #expect(found.peers.cluster == Self.incarnation)
-                whole += 1
+                completeCount += 1
             } catch {
                 guard case .mismatch(_, let problem) = error else {
                     Issue.record("\(error)")
@@ -74,7 +74,7 @@ struct NewClusterTests {
                 #expect(problem.contains("no file 'identity'"))
             }
         }
-        #expect(whole > 0)
+        #expect(completeCount > 0)
     }
 
     @Test func onlyAnEmptyDirectoryIsRestored() throws {
@@ -83,7 +83,7 @@ struct NewClusterTests {
         #expect(throws: StorageError.self) { try restore(disk) }
     }
 
-    @Test func aNodeThatStandsAloneHasItsIncarnationFirstAndAllItsEntries() throws {
+    @Test func forceNewClusterWritesTheIncarnationFirstAndKeepsAllEntries() throws {
         let disk = MemoryDisk()
         var start = Storage.Recovered()
         var storage = try open(disk, into: &start)
@@ -92,13 +92,13 @@ struct NewClusterTests {
             WriteTicket(
                 id: .init(1), hardState: HardState(term: Term(5), vote: NodeID(3)), snapshot: nil, entries: entries)
         ])
-        let stand = { (disk: MemoryDisk) throws in
+        let forceNewCluster = { (disk: MemoryDisk) throws in
             var found = Storage.Recovered()
             var storage = try open(disk, into: &found)
-            try storage.standAlone(after: found, running: [[1], [2]], boot: 9, cluster: Self.incarnation)
+            try storage.forceNewCluster(after: found, running: [[1], [2]], boot: 9, cluster: Self.incarnation)
         }
         var outcomes: Set<Int> = []
-        for disk in try crashes(of: disk, stand) {
+        for disk in try crashedDisks(of: disk, forceNewCluster) {
             let found = try recovered(disk)
             outcomes.insert(found.entries.count)
             #expect(Array(found.entries.prefix(3)) == entries)
@@ -111,7 +111,7 @@ struct NewClusterTests {
         #expect(outcomes == [3, 6])
     }
 
-    @Test func incarnationsAreTheSameForWhatIsTheSameOnly() {
+    @Test func incarnationDependsOnTokenStateAndMembers() {
         let nodes = [NodeID(1), NodeID(2)]
         let one = ClusterIncarnation(token: "a", stateChecksum: 1, members: nodes)
         #expect(one == ClusterIncarnation(token: "a", stateChecksum: 1, members: nodes.reversed()))
@@ -126,9 +126,9 @@ struct NewClusterTests {
         ("web@5f", "web@60", false), ("web@?", "web@5f", true), ("web", "web@?", true), ("web@?", "app@5f", false),
         ("web@0", "web@5f", false), ("web@05f", "web@5f", false), ("web@", "web", false),
     ])
-    func titlesGoTogether(one: String, other: String, goes: Bool) {
-        #expect(QualifiedClusterName(one).goes(with: QualifiedClusterName(other)) == goes)
-        #expect(QualifiedClusterName(other).goes(with: QualifiedClusterName(one)) == goes)
+    func qualifiedNameCompatibilityIsSymmetric(one: String, other: String, isCompatible: Bool) {
+        #expect(QualifiedClusterName(one).isCompatible(with: QualifiedClusterName(other)) == isCompatible)
+        #expect(QualifiedClusterName(other).isCompatible(with: QualifiedClusterName(one)) == isCompatible)
         #expect(QualifiedClusterName(one).description == one)
     }
 }

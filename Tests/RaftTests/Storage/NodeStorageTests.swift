@@ -13,7 +13,7 @@ struct NodeStorageTests {
         cluster: "test", node: NodeID(1), newIncarnation: 0x1234_5678_9abc_def0, created: "now")
 
     private struct ScriptRun {
-        var isMade = false
+        var didOpen = false
         /// The number of script steps that returned without an error.
         var acknowledged = 0
         var error: StorageError?
@@ -30,18 +30,18 @@ struct NodeStorageTests {
         return storage
     }
 
-    private func play(on disk: MemoryDisk) -> ScriptRun {
+    private func runScript(on disk: MemoryDisk) -> ScriptRun {
         var run = ScriptRun()
         var content = StorageScript.Content()
         do throws(StorageError) {
             var storage = try open(disk, into: &content)
-            run.isMade = true
+            run.didOpen = true
             for step in Self.script.steps {
                 switch step {
                 case .persist(let ticket): try storage.persist([ticket])
                 case .snapshot(let snapshot):
                     try storage.snapshots.save(snapshot)
-                    try storage.forget(before: snapshot.index)
+                    try storage.compact(before: snapshot.index)
                 }
                 run.acknowledged += 1
             }
@@ -51,7 +51,7 @@ struct NodeStorageTests {
 
     /// Returns whether `content` is the acknowledged state, plus none, all, or only the hard state of the interrupted
     /// step.
-    private func isRight(_ content: StorageScript.Content, after run: ScriptRun) -> Bool {
+    private func isAcceptable(_ content: StorageScript.Content, after run: ScriptRun) -> Bool {
         let before = Self.script.contents[run.acknowledged]
         let after = Self.script.contents[min(run.acknowledged + 1, Self.script.contents.count - 1)]
         var stateOnly = before
@@ -60,29 +60,31 @@ struct NodeStorageTests {
     }
 
     /// Opens the storage and checks its contents, then appends an entry and checks that it survives reopening.
-    private func check(_ disk: MemoryDisk, after run: ScriptRun, _ what: String) {
+    private func check(_ disk: MemoryDisk, after run: ScriptRun, _ label: String) {
         var content = StorageScript.Content()
         do throws(StorageError) {
             var storage = try open(disk, into: &content)
-            #expect(isRight(content, after: run), "\(what): \(content) after \(run)")
+            #expect(isAcceptable(content, after: run), "\(label): \(content) after \(run)")
             let next = (content.entries.last?.index ?? content.snapshot?.index ?? .zero).next
             let entry = LogEntry(term: Term(9), index: next, payload: .noop)
             let state = HardState(term: Term(9), vote: NodeID(2))
             try storage.persist([WriteTicket(id: .init(900), hardState: state, snapshot: nil, entries: [entry])])
         } catch {
-            Issue.record("\(what): \(error)")
+            Issue.record("\(label): \(error)")
             return
         }
-        var again = StorageScript.Content()
-        do throws(StorageError) { _ = try open(disk, into: &again) } catch { Issue.record("\(what), again: \(error)") }
-        #expect(again.hardState.term == Term(9), "\(what)")
-        #expect(again.entries.dropLast() == content.entries[...], "\(what)")
-        #expect(again.snapshot == content.snapshot, "\(what)")
+        var reopened = StorageScript.Content()
+        do throws(StorageError) { _ = try open(disk, into: &reopened) } catch {
+            Issue.record("\(label), again: \(error)")
+        }
+        #expect(reopened.hardState.term == Term(9), "\(label)")
+        #expect(reopened.entries.dropLast() == content.entries[...], "\(label)")
+        #expect(reopened.snapshot == content.snapshot, "\(label)")
     }
 
-    @Test func allIsThereAfterACleanRun() {
+    @Test func recoversEverythingAfterACleanRun() {
         let disk = MemoryDisk()
-        let run = play(on: disk)
+        let run = runScript(on: disk)
         #expect(run.error == nil)
         check(disk, after: run, "clean")
         let segments = disk.files.keys.filter { $0.hasSuffix(".wal") }.sorted()
@@ -91,32 +93,32 @@ struct NodeStorageTests {
     }
 
     @Test func aCrashBeforeAnyOperationRecoversWhatWasAcknowledged() {
-        let all = MemoryDisk()
-        _ = play(on: all)
-        for operation in 0..<all.operations {
+        let reference = MemoryDisk()
+        _ = runScript(on: reference)
+        for operation in 0..<reference.operationCount {
             let disk = MemoryDisk()
             disk.stop(after: operation)
-            let run = play(on: disk)
-            for tear in [MemoryDisk.TornWrite.nothingWritten, .everythingWritten] {
-                for arrived in [false, true] {
+            let run = runScript(on: disk)
+            for tornWrite in [MemoryDisk.TornWrite.nothingWritten, .everythingWritten] {
+                for renamesPersisted in [false, true] {
                     let crashed = disk.copy()
-                    crashed.losePower(tear, renamesArrived: arrived)
-                    check(crashed, after: run, "operation \(operation), \(tear), names \(arrived)")
+                    crashed.losePower(tornWrite, renamesPersisted: renamesPersisted)
+                    check(crashed, after: run, "operation \(operation), \(tornWrite), names \(renamesPersisted)")
                 }
             }
         }
     }
 
     @Test("torn write and zero tail: every prefix of the last write is cut off")
-    func everyTornPrefixIsCutOff() {
-        let all = MemoryDisk()
-        _ = play(on: all)
-        for operation in 0..<all.operations {
+    func recoversFromEveryTornPrefix() {
+        let reference = MemoryDisk()
+        _ = runScript(on: reference)
+        for operation in 0..<reference.operationCount {
             let disk = MemoryDisk()
             disk.stop(after: operation)
-            let run = play(on: disk)
-            guard disk.longestPending > 0 else { continue }
-            for length in 0...disk.longestPending {
+            let run = runScript(on: disk)
+            guard disk.longestUnsyncedWrite > 0 else { continue }
+            for length in 0...disk.longestUnsyncedWrite {
                 let crashed = disk.copy()
                 crashed.losePower(.prefix(length))
                 check(crashed, after: run, "operation \(operation), \(length) bytes")
@@ -125,14 +127,14 @@ struct NodeStorageTests {
     }
 
     @Test("torn write and zero tail: every set of missing sectors of the last write is cut off")
-    func everySetOfMissingSectorsIsCutOff() {
-        let all = MemoryDisk()
-        _ = play(on: all)
-        for operation in 0..<all.operations {
+    func recoversFromEverySetOfMissingSectors() {
+        let reference = MemoryDisk()
+        _ = runScript(on: reference)
+        for operation in 0..<reference.operationCount {
             let disk = MemoryDisk()
             disk.stop(after: operation)
-            let run = play(on: disk)
-            let sectors = min((disk.longestPending + 1023) / 512, 6)
+            let run = runScript(on: disk)
+            let sectors = min((disk.longestUnsyncedWrite + 1023) / 512, 6)
             guard sectors > 1 else { continue }
             for missing in 0..<UInt64(1) << UInt64(sectors) {
                 let crashed = disk.copy()
@@ -144,9 +146,9 @@ struct NodeStorageTests {
 
     @Test("fsync failure (Rebello et al. 2020): after the first failed operation nothing is written any more")
     func afterAFailureNothingIsWritten() throws {
-        let all = MemoryDisk()
-        _ = play(on: all)
-        for operation in 0..<all.operations {
+        let reference = MemoryDisk()
+        _ = runScript(on: reference)
+        for operation in 0..<reference.operationCount {
             let disk = MemoryDisk()
             disk.fail(after: operation)
             var content = StorageScript.Content()
@@ -156,68 +158,68 @@ struct NodeStorageTests {
                 do throws(StorageError) { try storage.persist([ticket]) } catch { failure = error }
             }
             guard let failure else { continue }
-            let operations = disk.operations
+            let operations = disk.operationCount
             let later = WriteTicket(id: .init(800), hardState: HardState(term: Term(8)), snapshot: nil, entries: [])
             #expect(throws: failure) { try storage.persist([later]) }
-            #expect(throws: failure) { try storage.forget(before: LogIndex(1)) }
-            #expect(disk.operations == operations, "operation \(operation)")
+            #expect(throws: failure) { try storage.compact(before: LogIndex(1)) }
+            #expect(disk.operationCount == operations, "operation \(operation)")
         }
     }
 
     /// After a failed sync, the page cache may show data that never reached the disk. A restarted node must make the
     /// data that it read durable before it reports that data to anyone.
     @Test("fsync failure (Rebello et al. 2020): what a failed sync left in memory is not taken for durable")
-    func whatAFailedSyncLeftInMemoryIsWrittenAgain() {
-        let all = MemoryDisk()
-        _ = play(on: all)
-        for operation in 0..<all.operations {
+    func pagesLeftByAFailedSyncAreRewritten() {
+        let reference = MemoryDisk()
+        _ = runScript(on: reference)
+        for operation in 0..<reference.operationCount {
             for dropsPages in [false, true] {
                 let disk = MemoryDisk()
                 disk.fail(after: operation, dropsPages: dropsPages)
-                let run = play(on: disk)
-                disk.goOn()
+                let run = runScript(on: disk)
+                disk.clearFaults()
                 var restarted = StorageScript.Content()
                 do throws(StorageError) { _ = try open(disk, into: &restarted) } catch {
                     Issue.record("operation \(operation), restart: \(error)")
                 }
-                #expect(isRight(restarted, after: run), "operation \(operation)")
-                disk.losePower(.nothingWritten, renamesArrived: false)
-                var again = StorageScript.Content()
-                do throws(StorageError) { _ = try open(disk, into: &again) } catch {
+                #expect(isAcceptable(restarted, after: run), "operation \(operation)")
+                disk.losePower(.nothingWritten, renamesPersisted: false)
+                var reopened = StorageScript.Content()
+                do throws(StorageError) { _ = try open(disk, into: &reopened) } catch {
                     Issue.record("operation \(operation), after the loss of power: \(error)")
                 }
-                #expect(again == restarted, "operation \(operation)")
+                #expect(reopened == restarted, "operation \(operation)")
             }
         }
     }
 
     /// A process dies, a new one recovers its unsynced data, and only then does the machine lose power.
-    @Test func whatARestartedProcessReadIsDurable() {
-        let all = MemoryDisk()
-        _ = play(on: all)
-        for operation in 0..<all.operations {
+    @Test func recoveredStateIsDurable() {
+        let reference = MemoryDisk()
+        _ = runScript(on: reference)
+        for operation in 0..<reference.operationCount {
             let disk = MemoryDisk()
             disk.stop(after: operation)
-            let run = play(on: disk)
-            disk.goOn()
+            let run = runScript(on: disk)
+            disk.clearFaults()
             var restarted = StorageScript.Content()
             do throws(StorageError) { _ = try open(disk, into: &restarted) } catch {
                 Issue.record("operation \(operation), restart: \(error)")
             }
-            #expect(isRight(restarted, after: run), "operation \(operation)")
-            disk.losePower(.nothingWritten, renamesArrived: false)
-            var again = StorageScript.Content()
-            do throws(StorageError) { _ = try open(disk, into: &again) } catch {
+            #expect(isAcceptable(restarted, after: run), "operation \(operation)")
+            disk.losePower(.nothingWritten, renamesPersisted: false)
+            var reopened = StorageScript.Content()
+            do throws(StorageError) { _ = try open(disk, into: &reopened) } catch {
                 Issue.record("operation \(operation), after the loss of power: \(error)")
             }
-            #expect(again == restarted, "operation \(operation)")
+            #expect(reopened == restarted, "operation \(operation)")
         }
     }
 
     @Test("disk full during snapshot but log purged (braft#461): the log stays until the snapshot is durable")
     func aFullDiskDuringASnapshotLosesNothing() throws {
         let disk = MemoryDisk()
-        let before = play(on: disk)
+        let before = runScript(on: disk)
         let expected = Self.script.contents[before.acknowledged]
         let snapshot = RaftSnapshot(
             index: try #require(expected.entries.last).index, term: Term(4),
@@ -230,7 +232,7 @@ struct NodeStorageTests {
             full.fail(after: operation, error: ENOSPC)
             let failure = #expect(throws: StorageError.self) { try storage.snapshots.save(snapshot) }
             #expect("\(failure!)".contains("No space left on device"))
-            full.losePower(.nothingWritten, renamesArrived: false)
+            full.losePower(.nothingWritten, renamesPersisted: false)
             check(full, after: before, "full at operation \(operation)")
         }
     }
@@ -253,27 +255,27 @@ struct NodeStorageTests {
                 crashing.stop(after: operations)
                 let replacing = WriteTicket(
                     id: .init(2), hardState: nil, snapshot: nil, entries: entries(5...7, term: 2))
-                let isDone = (try? storage.persist([replacing])) != nil
-                crashing.goOn()
-                crashing.losePower(.drawn(RandomSource(seed: seed)))
+                let didPersist = (try? storage.persist([replacing])) != nil
+                crashing.clearFaults()
+                crashing.losePower(.random(RandomSource(seed: seed)))
                 var found = StorageScript.Content()
                 _ = try open(crashing, into: &found)
-                #expect(found.entries == new || !isDone && found.entries == first.entries)
+                #expect(found.entries == new || !didPersist && found.entries == first.entries)
             }
         }
     }
 
     @Test("applied index and state not atomic (etcd v3.5): both come from one file, before a crash and after it")
-    func aSnapshotsStateBelongsToItsIndex() throws {
-        let all = MemoryDisk()
-        _ = play(on: all)
-        for operation in 0..<all.operations {
+    func snapshotStateMatchesItsIndex() throws {
+        let reference = MemoryDisk()
+        _ = runScript(on: reference)
+        for operation in 0..<reference.operationCount {
             for seed in UInt64(0)..<4 {
                 let disk = MemoryDisk()
                 disk.stop(after: operation)
-                _ = play(on: disk)
-                disk.goOn()
-                disk.losePower(.drawn(RandomSource(seed: seed)))
+                _ = runScript(on: disk)
+                disk.clearFaults()
+                disk.losePower(.random(RandomSource(seed: seed)))
                 var content = StorageScript.Content()
                 _ = try open(disk, into: &content)
                 guard let snapshot = content.snapshot else { continue }
@@ -284,7 +286,7 @@ struct NodeStorageTests {
     }
 
     @Test("a batch with sectors of zeros is not taken for a torn write when a bit of it is flipped")
-    func zerosByRightAreNotATornWrite() throws {
+    func legitimateZeroSectorsAreNotMistakenForATornWrite() throws {
         let disk = MemoryDisk()
         var content = StorageScript.Content()
         var storage = try open(disk, into: &content)
@@ -293,8 +295,8 @@ struct NodeStorageTests {
         let entry = LogEntry(term: Term(1), index: LogIndex(1), payload: .command(id, zeros))
         try storage.persist([WriteTicket(id: .init(1), hardState: nil, snapshot: nil, entries: [entry])])
         let path = try #require(disk.paths.last { $0.hasSuffix(".wal") })
-        let place = try #require(disk.files[path]?.lastIndex { $0 != 0 })
-        for offset in place - 1500...place {
+        let lastNonzero = try #require(disk.files[path]?.lastIndex { $0 != 0 })
+        for offset in lastNonzero - 1500...lastNonzero {
             let damaged = disk.copy()
             damaged.flip(bit: 3, ofByte: offset, in: path)
             var found = StorageScript.Content()
@@ -305,9 +307,9 @@ struct NodeStorageTests {
     }
 
     @Test("corruption on a minority (Jepsen NATS 2.12.1): a flipped bit is found, or harmless")
-    func aFlippedBitIsFoundOrHarmless() {
+    func flippedBitIsDetectedOrHarmless() {
         let disk = MemoryDisk()
-        let run = play(on: disk)
+        let run = runScript(on: disk)
         var refused = 0
         for (path, bytes) in disk.files.sorted(by: { $0.key < $1.key }) {
             for offset in bytes.indices {
@@ -331,12 +333,12 @@ struct NodeStorageTests {
     }
 
     @Test("newest log segment lost unnoticed: every missing file is noticed")
-    func aMissingFileIsNoticed() {
+    func missingFileIsDetected() {
         let disk = MemoryDisk()
-        _ = play(on: disk)
+        _ = runScript(on: disk)
         for path in disk.paths where path != Self.commitFile {
             let damaged = disk.copy()
-            damaged.lose(path)
+            damaged.loseFile(path)
             var content = StorageScript.Content()
             #expect(throws: StorageError.self, "\(path)") { _ = try open(damaged, into: &content) }
         }
@@ -352,7 +354,7 @@ struct NodeStorageTests {
             return recovered.commit
         }
         let (disk, position) = (MemoryDisk(), LogPosition(term: Term(2), index: LogIndex(7)))
-        _ = play(on: disk)
+        _ = runScript(on: disk)
         #expect(try commit(on: disk, writing: position) == .zero)
         #expect(try commit(on: disk) == position)
         for byte in 0..<disk.size(of: Self.commitFile) {
@@ -360,7 +362,7 @@ struct NodeStorageTests {
             damaged.flip(bit: byte % 8, ofByte: byte, in: Self.commitFile)
             #expect(try commit(on: damaged) == nil)
         }
-        disk.lose(Self.commitFile)
+        disk.loseFile(Self.commitFile)
         #expect(try commit(on: disk) == nil)
     }
 }

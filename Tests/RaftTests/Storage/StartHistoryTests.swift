@@ -5,69 +5,73 @@ import Simulation
 import Testing
 
 @Suite struct StartHistoryTests {
-    private func begin(_ mark: UInt64, on disk: MemoryDisk, isUpgrade: Bool = false) throws -> StartHistory {
-        try StartHistory.begin(mark, isUpgrade: isUpgrade, in: "/data", disk)
+    private func recordStart(_ mark: UInt64, on disk: MemoryDisk, isUpgrade: Bool = false) throws -> StartHistory {
+        try StartHistory.recordStart(mark, isUpgrade: isUpgrade, in: "/data", disk)
     }
 
-    @Test func eachStartIsKeptAndKnownAgain() throws {
+    @Test func everyStartIsPersistedAndRecognized() throws {
         let disk = MemoryDisk()
-        let first = try #require(begin(5, on: disk).newest)
+        let first = try #require(recordStart(5, on: disk).newest)
         let copy = disk.copy()
-        let second = try #require(begin(6, on: disk).newest)
+        let second = try #require(recordStart(6, on: disk).newest)
         disk.losePower(.nothingWritten)
-        let third = try begin(7, on: disk)
+        let third = try recordStart(7, on: disk)
         #expect(third.marks == [5, 6, 7])
-        #expect(third.has(first) && third.has(second))
+        #expect(third.contains(first) && third.contains(second))
         // The copy never contains the second start, however often it is started itself.
-        _ = try begin(8, on: copy)
-        let other = try begin(9, on: copy)
-        #expect(other.has(first) && !other.has(second))
+        _ = try recordStart(8, on: copy)
+        let other = try recordStart(9, on: copy)
+        #expect(other.contains(first) && !other.contains(second))
     }
 
-    @Test func aProcessThatTakesOverGoesOnWithTheStart() throws {
+    @Test func upgradeDoesNotCountAsANewStart() throws {
         let disk = MemoryDisk()
-        let before = try begin(5, on: disk)
-        #expect(try begin(6, on: disk, isUpgrade: true) == before)
+        let before = try recordStart(5, on: disk)
+        #expect(try recordStart(6, on: disk, isUpgrade: true) == before)
         // The previous process was a release that does not record starts.
-        #expect(try begin(6, on: MemoryDisk(), isUpgrade: true).marks == [6])
+        #expect(try recordStart(6, on: MemoryDisk(), isUpgrade: true).marks == [6])
     }
 
-    @Test func startsOfLongAgoAreBelieved() throws {
+    @Test func startsOlderThanTheHistoryAreTrusted() throws {
         let disk = MemoryDisk()
-        let first = try #require(begin(1, on: disk).newest)
+        let first = try #require(recordStart(1, on: disk).newest)
         var history = StartHistory()
-        for mark in 2...UInt64(StartHistory.limit + 5) { history = try begin(mark, on: disk) }
-        #expect(history.marks.count == StartHistory.limit && history.count == UInt64(StartHistory.limit + 5))
-        #expect(history.has(first) && history.has(.init(number: 1, mark: 999)))
-        #expect(!history.has(.init(number: history.count, mark: 999)))
-        #expect(!history.has(.init(number: history.count + 1, mark: 1)))
-        let claim = StartHistoryMessage(history: history, last: LogIndex(7))
-        #expect(try StartHistoryMessage(claim.encoded()) == claim)
+        for mark in 2...UInt64(StartHistory.maxMarks + 5) { history = try recordStart(mark, on: disk) }
+        #expect(history.marks.count == StartHistory.maxMarks && history.count == UInt64(StartHistory.maxMarks + 5))
+        #expect(history.contains(first) && history.contains(.init(number: 1, mark: 999)))
+        #expect(!history.contains(.init(number: history.count, mark: 999)))
+        #expect(!history.contains(.init(number: history.count + 1, mark: 1)))
+        let message = StartHistoryMessage(history: history, last: LogIndex(7))
+        #expect(try StartHistoryMessage(message.encoded()) == message)
         #expect(try StartHistoryMessage([5, 1]) == nil)
     }
 
-    @Test func whatIsRememberedOfPeersIsReadAgain() throws {
+    @Test func peerStartsArePersistedAndDetectRollbacks() throws {
         let disk = MemoryDisk()
         let owner = NodeStorage<MemoryDisk>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         var recovered = NodeStorage<MemoryDisk>.Recovered()
         var storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
         #expect(try PeerStartRegistry.load(from: "/data", disk) == PeerStartRegistry())
-        var memory = PeerStartRegistry()
-        let claim = StartHistoryMessage(history: StartHistory(marks: [3, 4]), last: LogIndex(9))
-        #expect(memory.meet(NodeID(2), incarnation: 8, claim) == .news)
-        #expect(memory.meet(NodeID(2), incarnation: 8, claim) == .known)
-        let isNews = memory.note(NodeID(2), holds: LogIndex(9))
-        #expect(isNews)
-        try storage.save(memory)
-        #expect(try PeerStartRegistry.load(from: "/data", disk) == memory)
+        var peerStarts = PeerStartRegistry()
+        let message = StartHistoryMessage(history: StartHistory(marks: [3, 4]), last: LogIndex(9))
+        #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .updated)
+        #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .known)
+        let didChange = peerStarts.recordCommit(NodeID(2), through: LogIndex(9))
+        #expect(didChange)
+        try storage.save(peerStarts)
+        #expect(try PeerStartRegistry.load(from: "/data", disk) == peerStarts)
         #expect(
-            memory.meet(NodeID(2), incarnation: 8, StartHistoryMessage(history: claim.history, last: LogIndex(8))) == .setBack)
+            peerStarts.register(
+                NodeID(2), incarnation: 8, StartHistoryMessage(history: message.history, last: LogIndex(8)))
+                == .rolledBack)
         // A different incarnation of the data directory is not a rollback. `PeerRegistry` detects that case.
         #expect(
-            memory.meet(NodeID(2), incarnation: 9, StartHistoryMessage(history: StartHistory(marks: [1]), last: .zero)) == .news)
+            peerStarts.register(
+                NodeID(2), incarnation: 9, StartHistoryMessage(history: StartHistory(marks: [1]), last: .zero))
+                == .updated)
     }
 
-    @Test func whatIsKnownOfPeersWaitsForRoom() throws {
+    @Test func peerRegistrySaveIsDeferredWhileTheDiskIsFull() throws {
         let disk = MemoryDisk()
         let owner = NodeStorage<MemoryDisk>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         var recovered = NodeStorage<MemoryDisk>.Recovered()
@@ -77,9 +81,9 @@ import Testing
         #expect(!disk.paths.contains("/data/peers"))
         let ticket = WriteTicket(id: .init(1), hardState: HardState(term: Term(3)), snapshot: nil, entries: [])
         try storage.persist([ticket])
-        try storage.saveUnsaved()
-        var again = NodeStorage<MemoryDisk>.Recovered()
-        _ = try NodeStorage.open("/data", disk: disk, owner: owner, into: &again)
-        #expect(again.peers == PeerRegistry([NodeID(2): 5]) && again.hardState.term == Term(3))
+        try storage.flushUnsavedFiles()
+        var reopened = NodeStorage<MemoryDisk>.Recovered()
+        _ = try NodeStorage.open("/data", disk: disk, owner: owner, into: &reopened)
+        #expect(reopened.peers == PeerRegistry([NodeID(2): 5]) && reopened.hardState.term == Term(3))
     }
 }

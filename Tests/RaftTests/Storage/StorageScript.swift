@@ -19,7 +19,7 @@ struct StorageScript {
     /// The expected contents after each number of steps, starting with zero steps.
     private(set) var contents = [Content()]
     private var log: [LogEntry] = []
-    private var ticket: UInt64 = 0
+    private var lastTicketNumber: UInt64 = 0
 
     static let standard: StorageScript = {
         var script = StorageScript()
@@ -38,8 +38,8 @@ struct StorageScript {
     }()
 
     private mutating func persist(state: HardState? = nil, snapshot: RaftSnapshot? = nil, entries: [LogEntry] = []) {
-        ticket += 1
-        let id = WriteTicket.ID(ticket)
+        lastTicketNumber += 1
+        let id = WriteTicket.ID(lastTicketNumber)
         steps.append(.persist(WriteTicket(id: id, hardState: state, snapshot: snapshot, entries: entries)))
         var content = contents[contents.count - 1]
         if let state { content.hardState = state }

@@ -9,24 +9,24 @@ struct TranscriptRunner {
     }
 
     private var cluster = CoreCluster()
-    private var seen: [NodeID: String] = [:]
-    private var seenReads: [NodeID: Int] = [:]
+    private var lastStates: [NodeID: String] = [:]
+    private var reportedReadCounts: [NodeID: Int] = [:]
     private var showsHeartbeats = false
 
     /// Runs one step of a transcript.
     ///
     /// - Returns: Lines for the messages, reads and state changes that the step caused, or none if its last token is
     ///   `quietly`.
-    mutating func take(_ words: [String]) throws -> [String] {
-        cluster.forgetSent()
-        try act(words)
+    mutating func runStep(_ tokens: [String]) throws -> [String] {
+        cluster.clearSent()
+        try execute(tokens)
         let lines = messages + reads() + changes()
-        return words.last == "quietly" ? [] : lines
+        return tokens.last == "quietly" ? [] : lines
     }
 
-    private mutating func act(_ words: [String]) throws {
-        let numbers = words.dropFirst().compactMap { UInt64($0) }
-        switch (words[0], numbers.count) {
+    private mutating func execute(_ tokens: [String]) throws {
+        let numbers = tokens.dropFirst().compactMap { UInt64($0) }
+        switch (tokens[0], numbers.count) {
         case ("heartbeats", 0): showsHeartbeats = true
         case ("elect", 1): cluster.elect(numbers[0])
         // With a second number, only that node runs its timers.
@@ -35,7 +35,7 @@ struct TranscriptRunner {
         case ("propose", 1): cluster.propose(at: numbers[0])
         case ("read", 1): _ = cluster.read(at: numbers[0])
         case ("cut", 1): cluster.isolate(numbers[0])
-        case ("heal", 0): cluster.holds = { _ in false }
+        case ("heal", 0): cluster.shouldHold = { _ in false }
         case ("kill", 1): cluster.nodes[NodeID(numbers[0])]!.isStopped = true
         case ("stall", 1): cluster.nodes[NodeID(numbers[0])]!.diskIsStalled = true
         case ("unstall", 1): cluster.unstallDisk(of: numbers[0])
@@ -43,11 +43,11 @@ struct TranscriptRunner {
             try cluster[numbers[0]].transferLeadership(to: NodeID(numbers[1]), at: cluster.now)
             cluster.settle()
         case ("join", 2):
-            let nothing = RecoveredState(foundingMembership: Membership(voters: []))
-            cluster.add(NodeID(numbers[1]), recovered: nothing)
+            let emptyState = RecoveredState(initialMembership: Membership(voters: []))
+            cluster.add(NodeID(numbers[1]), recovered: emptyState)
             try cluster[numbers[0]].changeMembership(.addVoter(NodeID(numbers[1])), at: cluster.now)
             cluster.settle()
-        default: throw UnknownStepError(description: "no step of a transcript: \(words.joined(separator: " "))")
+        default: throw UnknownStepError(description: "no step of a transcript: \(tokens.joined(separator: " "))")
         }
     }
 
@@ -57,7 +57,7 @@ struct TranscriptRunner {
             case .heartbeat, .heartbeatReply: if !showsHeartbeats { return nil }
             default: break
             }
-            return "  \(sent.from) → \(sent.to)  \(sent.message.brief)\(cluster.holds(sent) ? "  (lost)" : "")"
+            return "  \(sent.from) → \(sent.to)  \(sent.message.summary)\(cluster.shouldHold(sent) ? "  (lost)" : "")"
         }
     }
 
@@ -65,10 +65,10 @@ struct TranscriptRunner {
         cluster.nodes.keys.sorted().flatMap { id in
             let node = cluster.nodes[id]!
             let all =
-                node.served.map { "answers read \($0.id)" }
+                node.servedReads.map { "answers read \($0.id)" }
                 + node.failedReads.map { "refuses read \($0.id): \($0.reason)" }
-            defer { seenReads[id] = all.count }
-            return all.dropFirst(seenReads[id] ?? 0).map { "  \(id): \($0)" }
+            defer { reportedReadCounts[id] = all.count }
+            return all.dropFirst(reportedReadCounts[id] ?? 0).map { "  \(id): \($0)" }
         }
     }
 
@@ -77,7 +77,7 @@ struct TranscriptRunner {
             let node = cluster.nodes[id]!
             let state =
                 node.isStopped ? "dead" : "\(node.core.role) in term \(node.core.term), committed \(node.core.commit)"
-            guard seen.updateValue(state, forKey: id) != state else { return nil }
+            guard lastStates.updateValue(state, forKey: id) != state else { return nil }
             return "  \(id): \(state)"
         }
     }

@@ -14,30 +14,30 @@ import Testing
     ]
 
     @Test(arguments: names)
-    func theCoreSpeaksAsWrittenDown(name: String) throws {
+    func outputMatchesTheRecordedTranscript(name: String) throws {
         let path = "\(Self.folder)/\(name).txt"
-        let written = try #require(Self.read(path), "there is no \(path)")
-        let played = try Self.play(written)
+        let recorded = try #require(Self.read(path), "there is no \(path)")
+        let actual = try Self.replay(recorded)
         if getenv("GWNODE_TRANSCRIPTS").map({ String(cString: $0) }) == "write" {
-            #expect(Self.write(played, to: path))
+            #expect(Self.write(actual, to: path))
         } else {
-            #expect(played == written)
+            #expect(actual == recorded)
         }
     }
 
     /// Runs each line that starts with `>` as a step, and regenerates the output between it and the next blank line.
-    private static func play(_ text: String) throws -> String {
-        var scene = TranscriptRunner()
+    private static func replay(_ text: String) throws -> String {
+        var runner = TranscriptRunner()
         var lines: [Substring] = []
-        var isReplaced = false
+        var isInOutput = false
         for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
             if line.hasPrefix("> ") {
                 lines.append(line)
-                lines += try scene.take(line.dropFirst(2).split(separator: " ").map(String.init)).map { $0[...] }
-                isReplaced = true
-            } else if line.isEmpty || !isReplaced {
+                lines += try runner.runStep(line.dropFirst(2).split(separator: " ").map(String.init)).map { $0[...] }
+                isInOutput = true
+            } else if line.isEmpty || !isInOutput {
                 lines.append(line)
-                isReplaced = false
+                isInOutput = false
             }
         }
         return lines.joined(separator: "\n")

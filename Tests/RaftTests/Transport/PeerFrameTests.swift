@@ -8,13 +8,13 @@ struct PeerFrameTests {
 
     private func body(_ frame: [UInt8]) throws -> [UInt8]? {
         var parser = PeerFrameParser()
-        parser.bodyLimit = 8 << 20
+        parser.maxBodyBytes = 8 << 20
         parser.append(frame)
         return try parser.next()
     }
 
-    @Test(arguments: 0..<RandomMessageGenerator.kinds)
-    func everyMessageComesBackAsItWas(kind: Int) throws {
+    @Test(arguments: 0..<RandomMessageGenerator.kindCount)
+    func everyMessageRoundTrips(kind: Int) throws {
         for seed in 0..<200 as Range<UInt64> {
             var samples = RandomMessageGenerator(random: RandomSource(seed: seed))
             let sent = PeerFrameBody.message(samples.message(kind: kind))
@@ -24,22 +24,22 @@ struct PeerFrameTests {
     }
 
     /// The fast path must write the same bytes as the regular encoder, and must not accept any other frame.
-    @Test func plainHeartbeatsTravelLikeAnyMessage() throws {
+    @Test func fastPathFramesMatchTheRegularEncoding() throws {
         for seed in 0..<2000 as Range<UInt64> {
             var samples = RandomMessageGenerator(random: RandomSource(seed: seed))
             let message = samples.message(kind: seed % 2 == 0 ? 4 : 5)
             let bytes = PeerFrameBody.message(message).encoded()
             var parser = PeerFrameParser()
             parser.append(bytes)
-            guard let frame = parser.nextPlain() else {
-                let isPlain =
+            guard let frame = parser.nextFastPathFrame() else {
+                let isFastPath =
                     switch message {
                     case .heartbeat(let heartbeat): heartbeat.grant == nil
                     case .heartbeatReply(let reply): reply.borrower == nil
                     default: false
                     }
                 let body = try parser.next()
-                #expect(!isPlain, "seed \(seed)")
+                #expect(!isFastPath, "seed \(seed)")
                 #expect(body == Array(bytes[8...]))
                 continue
             }
@@ -54,16 +54,17 @@ struct PeerFrameTests {
         }
     }
 
-    @Test func greetingsComeBackAsTheyWere() throws {
+    @Test func nonRaftFramesRoundTrip() throws {
         let bodies: [PeerFrameBody] = [
-            .hello(hello), .welcome(HandshakeWelcome(from: NodeID(2), incarnation: 9)), .refusal("because"), .info([1, 2, 3]),
-            .note([4, 5]),
+            .hello(hello), .welcome(HandshakeWelcome(from: NodeID(2), incarnation: 9)), .refusal("because"),
+            .info([1, 2, 3]),
+            .peerMessage([4, 5]),
             .removed,
         ]
         for sent in bodies { #expect(try PeerFrameBody.decode(try #require(try body(sent.encoded()))) == sent) }
     }
 
-    @Test func aLongReasonIsCutAtACharacter() throws {
+    @Test func longRefusalIsTruncatedAtACharacterBoundary() throws {
         let sent = PeerFrameBody.refusal(String(repeating: "é", count: 1000))
         guard case .refusal(let reason) = try PeerFrameBody.decode(try #require(try body(sent.encoded()))) else {
             Issue.record("not a refusal")
@@ -73,7 +74,7 @@ struct PeerFrameTests {
         #expect(reason.hasPrefix("éééé"))
     }
 
-    @Test func framesAreCutFromAnyPieces() throws {
+    @Test func parsesFramesSplitAtAnyBoundary() throws {
         let frames = [PeerFrameBody.info([1]), .info([2, 2]), .hello(hello)].map { $0.encoded() }
         let stream = frames.flatMap { $0 }
         for size in 1...stream.count {
@@ -102,13 +103,14 @@ struct PeerFrameTests {
         #expect(throws: BinaryDecodingError.self) { try parser.next() }
     }
 
-    @Test func noBytesMakeTheDecoderTrap() {
+    @Test func arbitraryBytesDoNotCrashTheDecoder() {
         for seed in 0..<3000 as Range<UInt64> {
             var samples = RandomMessageGenerator(random: RandomSource(seed: seed))
             _ = try? PeerFrameBody.decode(samples.bytes(upTo: 200))
             // A valid message with a few changed bytes reaches deeper into the decoder than random bytes do.
             var bytes = Array(
-                PeerFrameBody.message(samples.message(kind: Int(seed) % RandomMessageGenerator.kinds)).encoded()[8...])
+                PeerFrameBody.message(samples.message(kind: Int(seed) % RandomMessageGenerator.kindCount)).encoded()[
+                    8...])
             for _ in 0...samples.random.next() % 4 {
                 bytes[Int(samples.random.next() % UInt64(bytes.count))] = UInt8(
                     truncatingIfNeeded: samples.random.next())

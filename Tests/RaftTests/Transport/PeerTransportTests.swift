@@ -19,7 +19,7 @@ struct PeerTransportTests {
         init(
             _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil, registry: PeerRegistry = PeerRegistry(),
             certificate: NodeCertificate? = nil, starts: StartHistory = StartHistory(),
-            memory: PeerStartRegistry = PeerStartRegistry(),
+            peerStarts: PeerStartRegistry = PeerStartRegistry(),
             at address: SocketAddress = freeAddress()
         ) throws {
             self.id = NodeID(id)
@@ -28,21 +28,22 @@ struct PeerTransportTests {
             self.address = address
             transport = try PeerTransport(
                 local: .init(
-                    cluster: QualifiedClusterName(cluster), id: NodeID(id), incarnation: incarnation ?? id, starts: starts),
+                    cluster: QualifiedClusterName(cluster), id: NodeID(id), incarnation: incarnation ?? id,
+                    starts: starts),
                 certificate: certificate, listener: listener,
-                registry: registry, memory: memory, poller: poller, firstToken: 1, resolve: { _ in true })
+                registry: registry, peerStarts: peerStarts, poller: poller, firstToken: 1, resolve: { _ in true })
         }
 
         func turn() throws {
             let now = Instant.now()
             transport.tick(at: now)
-            let arrived = try poller.poll()
-            for event in arrived where transport.order(of: event.token) != .stranger {
+            let readyEvents = try poller.poll()
+            for event in readyEvents where transport.priority(of: event.token) != .unauthenticated {
                 transport.handle(token: event.token, readiness: event.readiness, at: now)
             }
             transport.flush(at: now)
-            transport.receiveStrangers(arrived, at: now)
-            events += transport.takeEvents()
+            transport.serveUnauthenticated(readyEvents, at: now)
+            events += transport.drainEvents()
         }
 
         func isConnected(to id: UInt64) -> Bool {
@@ -55,7 +56,7 @@ struct PeerTransportTests {
             }
         }
 
-        var gone: [NodeID] {
+        var exitedPeers: [NodeID] {
             events.compactMap { event in
                 if case .processGone(let node) = event { node } else { nil }
             }
@@ -72,9 +73,9 @@ struct PeerTransportTests {
         return false
     }
 
-    private func introduce(_ peers: TransportNode...) {
-        let book = peers.map { PeerAddress(id: $0.id, address: $0.address.description) }
-        for peer in peers { peer.transport.connect(to: book) }
+    private func exchangeAddresses(_ peers: TransportNode...) {
+        let addressBook = peers.map { PeerAddress(id: $0.id, address: $0.address.description) }
+        for peer in peers { peer.transport.connect(to: addressBook) }
     }
 
     private let heartbeat = RaftMessage.heartbeat(Heartbeat(term: Term(1), stamp: .never, commit: LogIndex(1)))
@@ -82,7 +83,7 @@ struct PeerTransportTests {
     @Test func messagesArriveOnBothLanesInOrder() throws {
         let one = try TransportNode(1)
         let two = try TransportNode(2)
-        introduce(one, two)
+        exchangeAddresses(one, two)
         #expect(try run(one, two) { one.isConnected(to: 2) && two.isConnected(to: 1) })
         let large = RaftMessage.proposal(
             ForwardedProposal(
@@ -107,7 +108,7 @@ struct PeerTransportTests {
     @Test func aFullQueueDropsAndCounts() throws {
         let one = try TransportNode(1)
         let two = try TransportNode(2)
-        introduce(one, two)
+        exchangeAddresses(one, two)
         #expect(try run(one, two) { one.isConnected(to: 2) })
         for _ in 0..<100_000 { one.transport.send(heartbeat, to: NodeID(2)) }
         let dropped = one.transport.peers(at: .now())[0].framesDropped
@@ -118,48 +119,48 @@ struct PeerTransportTests {
     @Test func aRefusedRedialIsProofThatTheProcessIsGone() throws {
         let one = try TransportNode(1)
         var two: TransportNode? = try TransportNode(2)
-        introduce(one, two!)
+        exchangeAddresses(one, two!)
         #expect(try run(one, two!) { one.isConnected(to: 2) })
         two = nil
-        #expect(try run(one) { one.gone == [NodeID(2)] })
+        #expect(try run(one) { one.exitedPeers == [NodeID(2)] })
     }
 
-    @Test func aPeerThatComesBackIsFoundAgain() throws {
+    @Test func reconnectsToARestartedPeer() throws {
         let one = try TransportNode(1)
         var two: TransportNode? = try TransportNode(2)
         let address = two!.address
-        introduce(one, two!)
+        exchangeAddresses(one, two!)
         #expect(try run(one, two!) { one.isConnected(to: 2) })
         two = nil
         #expect(try run(one) { !one.isConnected(to: 2) })
-        let again = try TransportNode(2, at: address)
-        again.transport.connect(to: [PeerAddress(id: NodeID(1), address: one.address.description)])
-        #expect(try run(one, again) { one.isConnected(to: 2) && again.isConnected(to: 1) })
+        let restarted = try TransportNode(2, at: address)
+        restarted.transport.connect(to: [PeerAddress(id: NodeID(1), address: one.address.description)])
+        #expect(try run(one, restarted) { one.isConnected(to: 2) && restarted.isConnected(to: 1) })
     }
 
     @Test func anotherClusterIsRefused() throws {
         let one = try TransportNode(1)
         let two = try TransportNode(2, cluster: "other")
-        introduce(one, two)
+        exchangeAddresses(one, two)
         #expect(try !run(one, two, turns: 50) { one.isConnected(to: 2) || two.isConnected(to: 1) })
     }
 
     @Test func aPeerWithALostDiskIsRefused() throws {
         let one = try TransportNode(1, registry: PeerRegistry([NodeID(2): 77]))
         let two = try TransportNode(2, incarnation: 78)
-        introduce(one, two)
+        exchangeAddresses(one, two)
         #expect(try !run(one, two, turns: 50) { one.isConnected(to: 2) || two.isConnected(to: 1) })
     }
 
-    @Test func theFirstMeetingIsToBeRemembered() throws {
+    @Test func firstConnectionRegistersThePeersIncarnation() throws {
         let one = try TransportNode(1)
         let two = try TransportNode(2, incarnation: 78)
-        introduce(one, two)
+        exchangeAddresses(one, two)
         #expect(try run(one, two) { one.isConnected(to: 2) })
-        let met = one.events.compactMap { event in
-            if case .met(let registry) = event { registry.incarnations } else { nil }
+        let registries = one.events.compactMap { event in
+            if case .registryChanged(let registry) = event { registry.incarnations } else { nil }
         }
-        #expect(met == [[NodeID(2): 78]])
+        #expect(registries == [[NodeID(2): 78]])
     }
 
     @Test(arguments: [
@@ -168,12 +169,16 @@ struct PeerTransportTests {
         PeerFrameBody.message(.newerTerm(NewerTermNotice(term: Term(5)))).encoded(),
         PeerFrameBody.info([1]).encoded(),
         Array(HostConnectionPreface.bytes(7).dropLast()),
-        PeerFrameBody.hello(HandshakeHello(cluster: "test", from: NodeID(9), to: NodeID(1), incarnation: 1, lane: .control))
-            .encoded(),
-        PeerFrameBody.hello(HandshakeHello(cluster: "test", from: NodeID(2), to: NodeID(3), incarnation: 1, lane: .control))
-            .encoded(),
+        PeerFrameBody.hello(
+            HandshakeHello(cluster: "test", from: NodeID(9), to: NodeID(1), incarnation: 1, lane: .control)
+        )
+        .encoded(),
+        PeerFrameBody.hello(
+            HandshakeHello(cluster: "test", from: NodeID(2), to: NodeID(3), incarnation: 1, lane: .control)
+        )
+        .encoded(),
     ])
-    func aStrangerIsClosedAndNothingComesOfIt(bytes: [UInt8]) throws {
+    func invalidHandshakeClosesTheConnection(bytes: [UInt8]) throws {
         let one = try TransportNode(1)
         one.transport.connect(to: [PeerAddress(id: NodeID(2), address: "127.0.0.1:1")])
         let socket = try Socket.startConnecting(to: one.address)
@@ -191,25 +196,25 @@ struct PeerTransportTests {
 
     /// The host gets all bytes that follow the preface, whether or not the nodes use TLS.
     @Test(arguments: [false, true])
-    func whoeverIsNotForConsensusIsPassedOn(isSecured: Bool) throws {
-        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
+    func hostConnectionIsHandedToTheHost(usesTLS: Bool) throws {
+        let authority = try CertificateAuthority.generate(name: "test", days: 1).authority
         let one = try TransportNode(
-            1, certificate: isSecured ? Self.certify(1, by: authority, trusting: authority) : nil)
+            1, certificate: usesTLS ? Self.makeCertificate(1, by: authority, trusting: authority) : nil)
         let socket = try Socket.startConnecting(to: one.address)
         let bytes = HostConnectionPreface.bytes(0x0102_0304_0506_0708) + Array("more".utf8)
         #expect(send(socket.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count)
         #expect(try run(one) { !one.events.isEmpty })
-        guard case .visitor(let descriptor, 0x0102_0304_0506_0708) = one.events[0] else {
+        guard case .hostConnection(let descriptor, 0x0102_0304_0506_0708) = one.events[0] else {
             Issue.record("\(one.events)")
             return
         }
-        let visitor = FileDescriptor(owning: descriptor)
+        let hostConnection = FileDescriptor(owning: descriptor)
         var buffer = [UInt8](repeating: 0, count: 16)
-        #expect(recv(visitor.raw, &buffer, buffer.count, 0) == 4 && buffer.starts(with: "more".utf8))
+        #expect(recv(hostConnection.raw, &buffer, buffer.count, 0) == 4 && buffer.starts(with: "more".utf8))
     }
 
     /// Issues a certificate for a node and loads it from files, as a real node does.
-    static func certify(
+    static func makeCertificate(
         _ id: UInt64, of cluster: String = "test", by authority: CertificateAuthority,
         trusting other: CertificateAuthority
     ) throws -> NodeCertificate {
@@ -218,17 +223,17 @@ struct PeerTransportTests {
         let files = NodeCertificateFiles(
             authority: directory.path + "/ca", certificate: directory.path + "/crt", key: directory.path + "/key")
         let (certificate, key) = try authority.issue(for: name, hosts: [], days: 1)
-        try replaceFile(files.authority, with: other.certificate.text)
-        try replaceFile(files.certificate, with: certificate.text)
-        try replaceFile(files.key, with: key.text)
+        try replaceFile(files.authority, with: other.certificate.pem)
+        try replaceFile(files.certificate, with: certificate.pem)
+        try replaceFile(files.key, with: key.pem)
         return try withExtendedLifetime(directory) { try NodeCertificate(files, name: name, at: .now()) }
     }
 
-    @Test func certifiedNodesTalk() throws {
-        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
-        let one = try TransportNode(1, certificate: Self.certify(1, by: authority, trusting: authority))
-        let two = try TransportNode(2, certificate: Self.certify(2, by: authority, trusting: authority))
-        introduce(one, two)
+    @Test func nodesWithValidCertificatesExchangeMessages() throws {
+        let authority = try CertificateAuthority.generate(name: "test", days: 1).authority
+        let one = try TransportNode(1, certificate: Self.makeCertificate(1, by: authority, trusting: authority))
+        let two = try TransportNode(2, certificate: Self.makeCertificate(2, by: authority, trusting: authority))
+        exchangeAddresses(one, two)
         #expect(try run(one, two) { one.isConnected(to: 2) && two.isConnected(to: 1) })
         let large = RaftMessage.proposal(
             ForwardedProposal(
@@ -242,19 +247,19 @@ struct PeerTransportTests {
 
     /// The peer presents a certificate from another CA, for another node or for another cluster, or none at all.
     @Test(arguments: ["authority", "node", "cluster", "none"])
-    func whoeverIsNotCertifiedStaysOut(fault: String) throws {
-        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
-        let rogue = try CertificateAuthority.make(name: "test", days: 1).authority
+    func peerWithoutAValidCertificateIsRefused(defect: String) throws {
+        let authority = try CertificateAuthority.generate(name: "test", days: 1).authority
+        let rogue = try CertificateAuthority.generate(name: "test", days: 1).authority
         let certificate: NodeCertificate? =
-            switch fault {
-            case "authority": try Self.certify(2, by: rogue, trusting: authority)
-            case "node": try Self.certify(3, by: authority, trusting: authority)
-            case "cluster": try Self.certify(2, of: "other", by: authority, trusting: authority)
+            switch defect {
+            case "authority": try Self.makeCertificate(2, by: rogue, trusting: authority)
+            case "node": try Self.makeCertificate(3, by: authority, trusting: authority)
+            case "cluster": try Self.makeCertificate(2, of: "other", by: authority, trusting: authority)
             case _: nil
             }
-        let one = try TransportNode(1, certificate: Self.certify(1, by: authority, trusting: authority))
+        let one = try TransportNode(1, certificate: Self.makeCertificate(1, by: authority, trusting: authority))
         let two = try TransportNode(2, certificate: certificate)
-        introduce(one, two)
+        exchangeAddresses(one, two)
         var rounds = 0
         #expect(
             try !run(one, two, turns: 3000) {

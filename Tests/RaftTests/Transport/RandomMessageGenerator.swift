@@ -5,7 +5,7 @@ import Raft
 struct RandomMessageGenerator {
     var random: RandomSource
 
-    static let kinds = 19
+    static let kindCount = 19
 
     mutating func message(kind: Int) -> RaftMessage {
         switch kind {
@@ -16,20 +16,20 @@ struct RandomMessageGenerator {
         case 4: return .heartbeat(Heartbeat(term: term(), stamp: stamp(), commit: index(), grant: grant()))
         case 5:
             return .heartbeatReply(
-                HeartbeatReply(term: term(), stamp: stamp(), matched: index(), borrower: statement()))
+                HeartbeatReply(term: term(), stamp: stamp(), matched: index(), borrower: borrowerReport()))
         case 6: return .appendRequest(appendRequest())
         case 7: return .appendReply(AppendReply(term: term(), outcome: appendOutcome()))
         case 8: return .snapshotChunk(chunk())
         case 9: return .snapshotReply(SnapshotReply(term: term(), last: position(), received: number() % 1_000_000))
         case 10: return .newerTerm(NewerTermNotice(term: term()))
         case 11: return .leaseReleased(LeaseReleased(term: term()))
-        case 12: return .campaignNow(TimeoutNow(term: term()))
+        case 12: return .timeoutNow(TimeoutNow(term: term()))
         case 13: return .proposal(ForwardedProposal(id: proposal(), command: bytes(upTo: 300)))
         case 14: return .proposalRefused(ProposalRefused(id: proposal(), reason: proposalFailure()))
         case 15: return .readRequest(ReadRequest(id: read()))
         case 16: return .readReply(ReadReply(id: read(), outcome: readOutcome()))
-        case 17: return .leaseWish(LongLeaseRequest(term: term(), sentAt: stamp().sentAt))
-        default: return .leaseGrant(LongLeaseGrant(term: term(), sentAt: stamp().sentAt))
+        case 17: return .longLeaseRequest(LongLeaseRequest(term: term(), sentAt: stamp().sentAt))
+        default: return .longLeaseGrant(LongLeaseGrant(term: term(), sentAt: stamp().sentAt))
         }
     }
 
@@ -43,7 +43,7 @@ struct RandomMessageGenerator {
     private mutating func index() -> LogIndex { LogIndex(number()) }
     private mutating func node() -> NodeID { NodeID(number() % 9 + 1) }
     private mutating func position() -> LogPosition { LogPosition(term: term(), index: index()) }
-    private mutating func coin() -> Bool { random.next() % 2 == 0 }
+    private mutating func randomBool() -> Bool { random.next() % 2 == 0 }
     private mutating func proposal() -> ProposalID {
         ProposalID(node: node(), boot: random.next(), sequence: random.next())
     }
@@ -55,20 +55,21 @@ struct RandomMessageGenerator {
     private mutating func borrowerStamp() -> BorrowerTimestamp {
         BorrowerTimestamp(boot: random.next(), sentAt: Instant(nanoseconds: number()))
     }
-    private mutating func rights() -> [LendableResource] {
+    private mutating func resources() -> [LendableResource] {
         (0..<random.next() % 4).map { _ in LendableResource(high: random.next(), low: random.next()) }
     }
     private mutating func grant() -> LoanGrant? {
-        coin() ? LoanGrant(echo: borrowerStamp(), rights: rights(), isLong: coin()) : nil
+        randomBool() ? LoanGrant(echo: borrowerStamp(), resources: resources(), isLong: randomBool()) : nil
     }
-    private mutating func statement() -> BorrowerReport? {
-        guard coin() else { return nil }
+    private mutating func borrowerReport() -> BorrowerReport? {
+        guard randomBool() else { return nil }
         return BorrowerReport(
-            stamp: borrowerStamp(), isWilling: coin(), returned: rights(), settled: number(), pauses: coin())
+            stamp: borrowerStamp(), acceptsLoans: randomBool(), returned: resources(), settledGrant: number(),
+            wantsLongGrant: randomBool())
     }
 
     private mutating func membership() -> Membership {
-        Membership(voters: [NodeID(1), NodeID(5)], outgoingVoters: coin() ? [node()] : [], learners: [node()])
+        Membership(voters: [NodeID(1), NodeID(5)], outgoingVoters: randomBool() ? [node()] : [], learners: [node()])
     }
 
     private mutating func voteRequest() -> VoteRequest {
@@ -77,9 +78,10 @@ struct RandomMessageGenerator {
 
     private mutating func voteReply() -> VoteReply {
         let contact = LeaderContactAge(
-            term: coin() ? term() : nil, age: Nanoseconds(number() >> 4), promised: coin() ? term() : .zero,
-            promisedFor: Nanoseconds(number() >> 4), newest: term(), memory: Nanoseconds(number() >> 4))
-        return VoteReply(term: term(), attempt: random.next(), granted: coin(), contact: contact)
+            term: randomBool() ? term() : nil, age: Nanoseconds(number() >> 4),
+            promisedTerm: randomBool() ? term() : .zero,
+            promiseRemaining: Nanoseconds(number() >> 4), newestLeaderTerm: term(), uptime: Nanoseconds(number() >> 4))
+        return VoteReply(term: term(), attempt: random.next(), granted: randomBool(), contact: contact)
     }
 
     private mutating func appendRequest() -> AppendRequest {
@@ -99,7 +101,7 @@ struct RandomMessageGenerator {
     }
 
     private mutating func appendOutcome() -> AppendReply.Outcome {
-        coin() ? .matched(index()) : .conflict(rejected: index(), hint: position())
+        randomBool() ? .matched(index()) : .conflict(rejected: index(), hint: position())
     }
 
     private mutating func chunk() -> SnapshotChunk {

@@ -12,13 +12,13 @@ struct UnauthenticatedConnectionTests {
     /// Opens a connection from `source`, which is a loopback address.
     private func connect(from source: UInt32 = 0x7f00_0001, to address: SocketAddress) throws -> FileDescriptor {
         let socket = FileDescriptor(owning: Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0))
-        let own = SocketAddress(ip: IPAddress(v4: source), port: 0)
-        try #require(own.withSockaddr { bind(socket.raw, $0, $1) } == 0)
+        let local = SocketAddress(ip: IPAddress(v4: source), port: 0)
+        try #require(local.withSockaddr { bind(socket.raw, $0, $1) } == 0)
         try #require(address.withSockaddr { Glibc.connect(socket.raw, $0, $1) } == 0)
         return socket
     }
 
-    private static let look = Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)
+    private static let peekFlags = Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)
 
     /// Keeps a group of sockets open until it is deallocated.
     private final class SocketGroup {
@@ -27,7 +27,7 @@ struct UnauthenticatedConnectionTests {
         deinit { for socket in sockets { close(socket) } }
     }
 
-    private func crowd(_ count: Int, from source: UInt32, to address: SocketAddress) throws -> SocketGroup {
+    private func openSockets(_ count: Int, from source: UInt32, to address: SocketAddress) throws -> SocketGroup {
         SocketGroup(
             try (0..<count).map { _ in
                 let socket = try connect(from: source, to: address)
@@ -35,49 +35,52 @@ struct UnauthenticatedConnectionTests {
             })
     }
 
-    @Test func aTurnTakesOneStepOfOneHandshake() throws {
-        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
-        let one = try TransportNode(1, certificate: PeerTransportTests.certify(1, by: authority, trusting: authority))
-        let rogue = try PeerTransportTests.certify(2, by: authority, trusting: authority)
-        let crowd = try crowd(30, from: 0x7f00_0001, to: one.address)
-        for socket in crowd.sockets {
+    @Test func eachTurnAdvancesAtMostOneHandshake() throws {
+        let authority = try CertificateAuthority.generate(name: "test", days: 1).authority
+        let one = try TransportNode(
+            1, certificate: PeerTransportTests.makeCertificate(1, by: authority, trusting: authority))
+        let rogue = try PeerTransportTests.makeCertificate(2, by: authority, trusting: authority)
+        let group = try openSockets(30, from: 0x7f00_0001, to: one.address)
+        for socket in group.sockets {
             let session = try BufferedTLSConnection(rogue.context(at: .now()), .client)
-            try session.begin()
+            try session.startHandshake()
             var hello: [UInt8] = []
             session.takeOutput { hello.append(contentsOf: $0) }
             #expect(send(socket, hello, hello.count, 0) == hello.count)
         }
         var answered = 0
-        while answered < crowd.sockets.count {
+        while answered < group.sockets.count {
             try one.turn()
-            let now = crowd.sockets.count { socket in
+            let now = group.sockets.count { socket in
                 var byte: UInt8 = 0
-                return recv(socket, &byte, 1, Self.look) > 0
+                return recv(socket, &byte, 1, Self.peekFlags) > 0
             }
             #expect(now <= answered + 1)
             answered = now
         }
     }
 
-    @Test func strangersTakeNoNodesPlace() throws {
+    @Test func unauthenticatedConnectionsCannotLockOutAPeer() throws {
         let one = try TransportNode(1)
         // Together these connections would fill every slot, and each source address exceeds its share.
-        let crowds = try (9...13 as ClosedRange<UInt32>).map { try crowd(40, from: 0x7f00_0000 + $0, to: one.address) }
+        let groups = try (9...13 as ClosedRange<UInt32>).map {
+            try openSockets(40, from: 0x7f00_0000 + $0, to: one.address)
+        }
         let two = try TransportNode(2)
-        let book = [one, two].map { PeerAddress(id: $0.id, address: $0.address.description) }
-        for peer in [one, two] { peer.transport.connect(to: book) }
+        let addressBook = [one, two].map { PeerAddress(id: $0.id, address: $0.address.description) }
+        for peer in [one, two] { peer.transport.connect(to: addressBook) }
         let deadline = Instant.now() + .seconds(20)
         while !two.isConnected(to: 1), Instant.now() < deadline { for peer in [one, two] { try peer.turn() } }
         #expect(two.isConnected(to: 1))
-        #expect(crowds.count == 5)
+        #expect(groups.count == 5)
     }
 
     // MARK: Nodes whose data was rolled back
 
     private func connects(_ one: TransportNode, _ two: TransportNode, turns: Int = 2000) throws -> Bool {
         let heartbeat = RaftMessage.heartbeat(Heartbeat(term: Term(1), stamp: .never, commit: LogIndex(1)))
-        let book = [one, two].map { PeerAddress(id: $0.id, address: $0.address.description) }
-        for peer in [one, two] { peer.transport.connect(to: book) }
+        let addressBook = [one, two].map { PeerAddress(id: $0.id, address: $0.address.description) }
+        for peer in [one, two] { peer.transport.connect(to: addressBook) }
         for _ in 0..<turns {
             for peer in [one, two] { try peer.turn() }
             two.transport.send(heartbeat, to: NodeID(1))
@@ -86,60 +89,62 @@ struct UnauthenticatedConnectionTests {
         return false
     }
 
-    private func memory(of history: StartHistory, holding index: UInt64 = 0) -> PeerStartRegistry {
-        var memory = PeerStartRegistry()
-        _ = memory.meet(NodeID(2), incarnation: 2, StartHistoryMessage(history: history, last: LogIndex(index)))
-        _ = memory.note(NodeID(2), holds: LogIndex(index))
-        return memory
+    private func makePeerStarts(of history: StartHistory, holding index: UInt64 = 0) -> PeerStartRegistry {
+        var peerStarts = PeerStartRegistry()
+        _ = peerStarts.register(NodeID(2), incarnation: 2, StartHistoryMessage(history: history, last: LogIndex(index)))
+        _ = peerStarts.recordCommit(NodeID(2), through: LogIndex(index))
+        return peerStarts
     }
 
-    @Test func nothingIsTakenFromANodeWhoseDataWasSetBack() throws {
+    @Test func peerWithRolledBackDataIsRefused() throws {
         let registry = PeerRegistry([NodeID(2): 2])
-        let met = memory(of: StartHistory(marks: [1, 2]))
-        let older = try TransportNode(1, registry: registry, memory: met)
+        let knownStarts = makePeerStarts(of: StartHistory(marks: [1, 2]))
+        let older = try TransportNode(1, registry: registry, peerStarts: knownStarts)
         #expect(try !connects(older, TransportNode(2, starts: StartHistory(marks: [1, 7]))))
         #expect(older.transport.peers(at: .now())[0].refusal?.contains("rolled back to an older copy") == true)
-        let same = try TransportNode(1, registry: registry, memory: met)
+        let same = try TransportNode(1, registry: registry, peerStarts: knownStarts)
         #expect(try connects(same, TransportNode(2, starts: StartHistory(marks: [1, 2, 3]))))
-        #expect(same.transport.memory.nodes[NodeID(2)]?.start == .init(number: 3, mark: 3))
+        #expect(same.transport.peerStarts.nodes[NodeID(2)]?.start == .init(number: 3, mark: 3))
         #expect(same.transport.peers(at: .now())[0].refusal == nil)
     }
 
-    @Test func aCopyOfARunningNodeIsKnownByItsLog() throws {
+    @Test func staleCopyOfARunningNodeIsDetectedByItsLog() throws {
         let registry = PeerRegistry([NodeID(2): 2])
-        let one = try TransportNode(1, registry: registry, memory: memory(of: StartHistory(marks: [1]), holding: 50))
+        let one = try TransportNode(
+            1, registry: registry, peerStarts: makePeerStarts(of: StartHistory(marks: [1]), holding: 50))
         let copy = try TransportNode(2, starts: StartHistory(marks: [1, 2]))
-        copy.transport.lastEntry = LogIndex(49)
+        copy.transport.lastLogIndex = LogIndex(49)
         #expect(try !connects(one, copy))
-        let whole = try TransportNode(2, starts: StartHistory(marks: [1, 2]))
-        whole.transport.lastEntry = LogIndex(50)
-        #expect(try connects(one, whole))
+        let intact = try TransportNode(2, starts: StartHistory(marks: [1, 2]))
+        intact.transport.lastLogIndex = LogIndex(50)
+        #expect(try connects(one, intact))
     }
 
     @Test("a program of the first release says nothing of its starts, and is let in as before")
-    func whoSaysNothingOfItsStartsIsLetIn() throws {
-        let one = try TransportNode(1, registry: PeerRegistry([NodeID(2): 2]), memory: memory(of: StartHistory(marks: [1, 2])))
+    func peerWithoutAStartHistoryIsAccepted() throws {
+        let one = try TransportNode(
+            1, registry: PeerRegistry([NodeID(2): 2]), peerStarts: makePeerStarts(of: StartHistory(marks: [1, 2])))
         #expect(try connects(one, TransportNode(2)))
     }
 
     // MARK: Name resolution
 
-    @Test func allAddressesOfANameAreTriedInTheirOrder() throws {
+    @Test func triesResolvedAddressesInOrder() throws {
         let one = try TransportNode(1)
         let two = try TransportNode(2)
         one.transport.connect(to: [PeerAddress(id: NodeID(2), address: "two.test:8101")])
         two.transport.connect(to: [PeerAddress(id: NodeID(1), address: one.address.description)])
         try one.turn()
         // Nothing listens on the first resolved address.
-        let nobody = SocketAddress(ip: IPAddress(v4: 0x7f00_0063), port: two.address.port)
-        one.transport.resolved(.init(address: "two.test:8101", found: [nobody, two.address]), at: .now())
+        let unreachable = SocketAddress(ip: IPAddress(v4: 0x7f00_0063), port: two.address.port)
+        one.transport.resolved(.init(address: "two.test:8101", found: [unreachable, two.address]), at: .now())
         let deadline = Instant.now() + .seconds(20)
         while !one.isConnected(to: 2), Instant.now() < deadline { for peer in [one, two] { try peer.turn() } }
         #expect(one.isConnected(to: 2))
         #expect(one.transport.peers(at: .now())[0].resolved == two.address)
     }
 
-    @Test func aNameMayHaveAddressesOfBothFamilies() {
+    @Test func resolvesLocalhostToUniqueLoopbackAddresses() {
         let found = PeerNameResolver.system("localhost").found
         #expect(found.allSatisfy(\.isLoopback) && !found.isEmpty && Set(found).count == found.count)
     }

@@ -6,11 +6,11 @@ import VirtualIP
     @Test(arguments: [
         (0, 0, ["arp_announce"]), (2, 0, []), (0, 2, []), (1, 0, ["arp_announce"]),
     ])
-    func announce(all: Int, own: Int, expected: [String]) {
+    func warnsAboutWeakARPAnnounce(all: Int, perInterface: Int, expected: [String]) {
         let warnings = SysctlCheck.warnings(interface: "eth0") { path in
             switch path {
             case "net/ipv4/conf/all/arp_announce": all
-            case "net/ipv4/conf/eth0/arp_announce": own
+            case "net/ipv4/conf/eth0/arp_announce": perInterface
             default: nil
             }
         }
@@ -18,11 +18,11 @@ import VirtualIP
     }
 
     @Test(arguments: [(0, 1, true), (1, 0, true), (1, 2, false), (0, 0, false)])
-    func reversePathFilter(all: Int, own: Int, isStrict: Bool) {
+    func warnsAboutStrictReversePathFilter(all: Int, perInterface: Int, isStrict: Bool) {
         let warnings = SysctlCheck.warnings(interface: "eth0") { path in
             switch path {
             case "net/ipv4/conf/all/rp_filter": all
-            case "net/ipv4/conf/eth0/rp_filter": own
+            case "net/ipv4/conf/eth0/rp_filter": perInterface
             default: nil
             }
         }

@@ -47,16 +47,16 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.nextDeadline == at(120))
     }
 
-    @Test func aLongerLeaseAloneIsTakenWithoutATurnOnceAllIsAnnounced() {
+    @Test func leaseExtensionNeedsNoTurnOnceAnnouncementsAreDone() {
         var claim = holding()
         #expect(claim.extend(lease(3, until: 150)) == false, "an announcement is due before")
         for time in [120, 200, 1100] as [UInt64] {
             #expect(claim.turn(.init(time, lease(3, until: time + 40))) == [.announce(one)])
         }
-        var usual = claim
+        var regular = claim
         #expect(claim.extend(lease(3, until: 1150)) == true)
-        #expect(usual.turn(.init(1110, lease(3, until: 1150))) == [])
-        #expect(claim == usual)
+        #expect(regular.turn(.init(1110, lease(3, until: 1150))) == [])
+        #expect(claim == regular)
         #expect(claim.extend(lease(4, until: 1190)) == false, "another term")
         let actions = claim.turn(.init(1150, lease(3, until: 1150)))
         #expect(actions.contains(.release(one, because: .leaseExpired)))
@@ -86,7 +86,7 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.turn(.init(1300, lease(3, until: 5000))) == [])
     }
 
-    @Test func deadlineIsTheLeaseWhenThatEndsFirst() {
+    @Test func deadlineIsCappedByTheLeaseExpiry() {
         var claim = holding()
         _ = claim.turn(.init(101, lease(3, until: 110)))
         #expect(claim.nextDeadline == at(110))
@@ -99,21 +99,23 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         (Claim.Conditions(120, lease(3, until: 140), carrier: false), .carrierLost, true),
         (Claim.Conditions(120, lease(3, until: 140), shuttingDown: true), .shuttingDown, true),
     ])
-    fileprivate func releases(_ conditions: Claim.Conditions, _ reason: Claim.Reason, _ resigns: Bool) {
+    fileprivate func releasesWhenConditionsNoLongerHold(
+        _ conditions: Claim.Conditions, _ reason: Claim.Reason, _ resigns: Bool
+    ) {
         var claim = holding()
         let resignation: [Action] = resigns ? [.resign(because: reason)] : []
         #expect(claim.turn(conditions) == [.release(one, because: reason)] + resignation)
         #expect(claim.held == [])
     }
 
-    @Test func aReleasedTermIsFinal() {
+    @Test func doesNotClaimAgainInAReleasedTerm() {
         var claim = holding()
         _ = claim.turn(.init(140, lease(3, until: 140)))
         #expect(claim.turn(.init(141, lease(3, until: 180))) == [])
         #expect(claim.turn(.init(150, lease(4, until: 190))) == claimOne)
     }
 
-    @Test func removalFromTheConfigurationIsNotFinal() {
+    @Test func addressAddedBackToTheConfigurationIsClaimedAgain() {
         var claim = holding()
         #expect(
             claim.turn(.init(110, lease(3, until: 140), wanted: [two])) == [
@@ -126,7 +128,7 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.turn(.init(116, lease(3, until: 140))) == claimOne)
     }
 
-    @Test func failedClaimGivesUpAndResigns() {
+    @Test func failedClaimReleasesAndResigns() {
         var claim = holding()
         let conditions = Claim.Conditions(101, lease(3, until: 140))
         #expect(
@@ -136,20 +138,20 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.turn(conditions) == [])
     }
 
-    @Test func aRefusedAddressIsTriedAgainMoreAndMoreRarely() {
+    @Test func refusedAddressIsRetriedWithBackoff() {
         var claim = Claim()
         var attempts: [UInt64] = []
-        for moment in UInt64(0)...200 {
-            let conditions = Claim.Conditions(moment * 100, lease(3, until: 100_000), wanted: [one, two])
+        for step in UInt64(0)...200 {
+            let conditions = Claim.Conditions(step * 100, lease(3, until: 100_000), wanted: [one, two])
             guard claim.turn(conditions).contains(.claim(two)) else { continue }
-            attempts.append(moment * 100)
+            attempts.append(step * 100)
             #expect(claim.refuse(two, because: .claimFailed, conditions) == [.release(two, because: .claimFailed)])
             #expect(claim.held == [one])
         }
         #expect(attempts == [0, 1000, 3000, 7000, 12000, 17000])
     }
 
-    @Test func theLastAddressThatIsRefusedIsAReasonToResign() {
+    @Test func resignsWhenTheLastAddressIsRefused() {
         var claim = holding()
         let conditions = Claim.Conditions(101, lease(3, until: 140))
         #expect(
@@ -159,14 +161,14 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.turn(conditions) == [])
     }
 
-    @Test func withoutAddressesThereIsNothingToResignFor() {
+    @Test func doesNotResignWithoutConfiguredAddresses() {
         var claim = Claim()
         #expect(claim.turn(.init(100, lease(3, until: 140), wanted: [], carrier: false)) == [])
         #expect(claim.nextDeadline == .distantFuture)
     }
 
     /// Even while no node has a carrier, the cluster must have a leader most of the time.
-    @Test func resignationsThatDoNotHelpGetRare() {
+    @Test func repeatedResignationsBackOff() {
         var claim = Claim()
         var resigned: [UInt64] = []
         for second in UInt64(1)...100 {
@@ -178,26 +180,26 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
 
     /// When a whole cluster is paused, the lease expires but the leader may stay the same. Another node must take over
     /// immediately, however often that happens.
-    @Test func whoHeldTheAddressesForAWhileResignsAtOnce() {
+    @Test func resignsWithoutBackoffAfterHoldingForAWhile() {
         var claim = Claim()
         for term in UInt64(1)...20 {
-            let begin = term * 1500
-            #expect(claim.turn(.init(begin, lease(term, until: begin + 1040))) == claimOne)
-            let actions = claim.turn(.init(begin + 1050, lease(term, until: begin + 1040)))
+            let start = term * 1500
+            #expect(claim.turn(.init(start, lease(term, until: start + 1040))) == claimOne)
+            let actions = claim.turn(.init(start + 1050, lease(term, until: start + 1040)))
             #expect(
                 actions == [.release(one, because: .leaseExpired), .resign(because: .leaseExpired)], "term \(term)")
         }
     }
 
     /// If another program keeps removing the address, the nodes must not spend all their time on elections.
-    @Test func whoCanNotHoldTheAddressesResignsRarely() {
+    @Test func backsOffWhenAddressesKeepBeingRemoved() {
         var claim = Claim()
         var resigned = 0
         for term in UInt64(1)...100 {
-            let begin = term * 200
-            _ = claim.turn(.init(begin, lease(term, until: begin + 40)))
-            let actions = claim.fail(because: .addressTakenAway, .init(begin + 10, lease(term, until: begin + 50)))
-            resigned += actions.contains(.resign(because: .addressTakenAway)) ? 1 : 0
+            let start = term * 200
+            _ = claim.turn(.init(start, lease(term, until: start + 40)))
+            let actions = claim.fail(because: .removedExternally, .init(start + 10, lease(term, until: start + 50)))
+            resigned += actions.contains(.resign(because: .removedExternally)) ? 1 : 0
         }
         #expect(resigned <= 7, "in 20 seconds")
     }
@@ -211,12 +213,12 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
             let conditions = model.advance(&random)
             var actions = claim.turn(conditions)
             if random.chance(1, in: 20) {
-                let reason: Claim.Reason = random.chance(1, in: 2) ? .claimFailed : .addressTakenAway
+                let reason: Claim.Reason = random.chance(1, in: 2) ? .claimFailed : .removedExternally
                 actions += claim.fail(because: reason, conditions)
             }
-            let broken = model.check(actions, claim, conditions)
-            #expect(broken == nil, "seed \(seed) at \(conditions.now)")
-            if broken != nil { return }
+            let violation = model.check(actions, claim, conditions)
+            #expect(violation == nil, "seed \(seed) at \(conditions.now)")
+            if violation != nil { return }
         }
     }
 }

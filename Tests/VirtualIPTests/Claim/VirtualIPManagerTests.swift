@@ -9,25 +9,25 @@ private let lease = Lease(term: Term(3), validUntil: at(140), claimableFrom: .ze
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 
-private let refusal = VirtualIPError("refused", cure: "try elsewhere")
+private let refusal = VirtualIPError("refused", hint: "try elsewhere")
 
 private final class FakeProvider: VirtualIPProvider {
     var present: Set<IPAddress> = []
     var announcements = 0
-    var onHold: [IPAddress] = []
-    var hold = IngressBlock.nothing
+    var blockedAddresses: [IPAddress] = []
+    var ingressBlock = IngressBlock.nothing
     var refusesClaims = false
     var refused: Set<IPAddress> = []
     var refusesReleases = false
     var lost: [IPAddress] = []
-    var otherHolders: [IPAddress: [UInt8]] = [:]
+    var conflicts: [IPAddress: [UInt8]] = [:]
     var refusesExtensions = false
     var extendsTooLate = false
     var hasCarrier = true
     var fence = AddressFence.kernel
     var extendedUntil = Instant.zero
     var extended: [IPAddress] = []
-    var closingTime: Nanoseconds?
+    var expiryLeadTime: Nanoseconds?
 
     func configure(addresses: [IPAddress], ports: [UInt16]) {}
 
@@ -45,14 +45,16 @@ private final class FakeProvider: VirtualIPProvider {
 
     func announce(_ address: IPAddress) { announcements += 1 }
 
-    func hold(_ hold: IngressBlock, for addresses: [IPAddress]) { (self.hold, onHold) = (hold, addresses) }
+    func blockIngress(_ block: IngressBlock, for addresses: [IPAddress]) {
+        (self.ingressBlock, blockedAddresses) = (block, addresses)
+    }
 
     func release(_ address: IPAddress) throws(VirtualIPError) {
         if refusesReleases { throw refusal }
         present.remove(address)
     }
 
-    func lost(of held: [IPAddress]) -> [IPAddress] { held.filter(lost.contains) }
+    func lostAddresses(among held: [IPAddress]) -> [IPAddress] { held.filter(lost.contains) }
 }
 
 @Suite struct VirtualIPManagerTests {
@@ -67,11 +69,11 @@ private final class FakeProvider: VirtualIPProvider {
     @Test func leaderHoldsUntilTheLeaseEnds() {
         let manager = manager([one, two])
         let start = manager.turn(now: at(100), lease: lease)
-        #expect(start.hasChanged && start.resignation == nil && start.nextDeadline == at(120))
+        #expect(start.didHeldAddressesChange && start.resignation == nil && start.nextDeadline == at(120))
         #expect(provider.present == [one, two])
         #expect(provider.announcements == 4)
         let end = manager.turn(now: at(140), lease: lease)
-        #expect(end.hasChanged && end.resignation == .leaseExpired)
+        #expect(end.didHeldAddressesChange && end.resignation == .leaseExpired)
         #expect(provider.present == [])
     }
 
@@ -79,98 +81,98 @@ private final class FakeProvider: VirtualIPProvider {
         let manager = VirtualIPManager(provider: NullAddressProvider())
         manager.configure(addresses: [one], ports: [80])
         let turn = manager.turn(now: at(100), lease: lease)
-        #expect(manager.held == [] && !turn.hasChanged && turn.resignation == nil)
+        #expect(manager.held == [] && !turn.didHeldAddressesChange && turn.resignation == nil)
     }
 
-    @Test func onlyHeldAddressesAreHeldBack() {
+    @Test func blocksIngressOnlyForHeldAddresses() {
         let manager = manager()
-        manager.keepBack(.newConnections, for: [one, two])
-        #expect(provider.onHold == [])
+        manager.blockIngress(.newConnections, for: [one, two])
+        #expect(provider.blockedAddresses == [])
         _ = manager.turn(now: at(100), lease: lease)
-        manager.keepBack(.newConnections, for: [one, two])
-        #expect(provider.onHold == [one] && provider.hold == .newConnections)
-        manager.keepBack(.nothing, for: [])
-        #expect(provider.hold == .nothing)
+        manager.blockIngress(.newConnections, for: [one, two])
+        #expect(provider.blockedAddresses == [one] && provider.ingressBlock == .newConnections)
+        manager.blockIngress(.nothing, for: [])
+        #expect(provider.ingressBlock == .nothing)
     }
 
-    @Test func nothingIsOpenedWhileEverythingIsHeldBack() {
+    @Test func gateIsNotExtendedWhileAllIngressIsBlocked() {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         provider.extendedUntil = .zero
-        manager.keepBack(.everything, for: [one, two])
+        manager.blockIngress(.everything, for: [one, two])
         _ = manager.turn(now: at(110), lease: lease)
         #expect(provider.extendedUntil == .zero)
-        manager.keepBack(.nothing, for: [])
+        manager.blockIngress(.nothing, for: [])
         _ = manager.turn(now: at(111), lease: lease)
         #expect(provider.extendedUntil == lease.validUntil)
     }
 
-    @Test func newConnectionsWaitBeforeTheEndOfALeaseThatNobodyRenews() {
-        provider.closingTime = .milliseconds(8)
+    @Test func blocksNewConnectionsShortlyBeforeTheLeaseExpires() {
+        provider.expiryLeadTime = .milliseconds(8)
         let manager = manager()
         _ = manager.turn(now: at(120), lease: lease)
         #expect(manager.turn(now: at(121), lease: lease).nextDeadline == at(132))
-        #expect(provider.hold == .nothing)
+        #expect(provider.ingressBlock == .nothing)
         #expect(manager.turn(now: at(132), lease: lease).nextDeadline == at(140))
-        #expect(provider.hold == .newConnections && provider.onHold == [one] && manager.held == [one])
-        #expect(manager.turn(now: at(140), lease: lease).hasChanged && manager.held == [])
+        #expect(provider.ingressBlock == .newConnections && provider.blockedAddresses == [one] && manager.held == [one])
+        #expect(manager.turn(now: at(140), lease: lease).didHeldAddressesChange && manager.held == [])
         let next = Lease(term: Term(4), validUntil: at(190), claimableFrom: .zero)
         _ = manager.turn(now: at(150), lease: next)
-        #expect(manager.held == [one] && provider.hold == .nothing)
+        #expect(manager.held == [one] && provider.ingressBlock == .nothing)
     }
 
-    @Test func theyAreLetInWhenItIsRenewed() {
-        provider.closingTime = .milliseconds(8)
+    @Test func unblocksNewConnectionsWhenTheLeaseIsRenewed() {
+        provider.expiryLeadTime = .milliseconds(8)
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         _ = manager.turn(now: at(133), lease: lease)
-        #expect(provider.hold == .newConnections)
+        #expect(provider.ingressBlock == .newConnections)
         var extended = lease
         extended.validUntil = at(150)
         #expect(manager.turn(now: at(135), lease: extended).nextDeadline == at(142))
-        #expect(provider.hold == .nothing && provider.extendedUntil == at(150))
+        #expect(provider.ingressBlock == .nothing && provider.extendedUntil == at(150))
     }
 
     /// During a planned move, the mover decides which packets are blocked.
-    @Test func anOrderToKeepBackGoesBeforeTheEndOfALease() {
-        provider.closingTime = .milliseconds(8)
+    @Test func explicitBlockOverridesTheExpiryBlock() {
+        provider.expiryLeadTime = .milliseconds(8)
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
-        manager.keepBack(.everything, for: [one])
+        manager.blockIngress(.everything, for: [one])
         _ = manager.turn(now: at(133), lease: lease)
-        #expect(provider.hold == .everything)
-        manager.keepBack(.nothing, for: [])
-        #expect(provider.hold == .nothing)
+        #expect(provider.ingressBlock == .everything)
+        manager.blockIngress(.nothing, for: [])
+        #expect(provider.ingressBlock == .nothing)
         _ = manager.turn(now: at(134), lease: lease)
-        #expect(provider.hold == .newConnections)
+        #expect(provider.ingressBlock == .newConnections)
     }
 
-    @Test func othersStayOpenWhileOneIsShut() {
+    @Test func blockingOneAddressLeavesTheOthersOpen() {
         let manager = manager([one, two])
         _ = manager.turn(now: at(100), lease: lease)
-        manager.keepBack(.everything, for: [one])
+        manager.blockIngress(.everything, for: [one])
         var extended = lease
         extended.validUntil = at(150)
         _ = manager.turn(now: at(110), lease: extended)
         #expect(provider.extended == [two] && provider.extendedUntil == at(150))
-        manager.keepBack(.nothing, for: [])
+        manager.blockIngress(.nothing, for: [])
         _ = manager.turn(now: at(111), lease: extended)
         #expect(provider.extended == [one, two])
     }
 
-    @Test func anAddressThatComesBackIsOpenThoughItWasShut() {
+    @Test func reclaimedAddressIsNoLongerBlocked() {
         let manager = manager([one, two])
-        let borrowed = AddressShare.borrowed([two], boot: 1)
-        _ = manager.turn(now: at(100), lease: lease, share: .borrowed([one, two], boot: 1))
-        manager.keepBack(.everything, for: [one])
+        let borrowed = AddressShare.borrowed([two], bootID: 1)
+        _ = manager.turn(now: at(100), lease: lease, share: .borrowed([one, two], bootID: 1))
+        manager.blockIngress(.everything, for: [one])
         _ = manager.turn(now: at(101), lease: lease, share: borrowed)
         var extended = lease
         extended.validUntil = at(150)
-        _ = manager.turn(now: at(110), lease: extended, share: .borrowed([one, two], boot: 1))
+        _ = manager.turn(now: at(110), lease: extended, share: .borrowed([one, two], bootID: 1))
         #expect(provider.extended == [one, two])
     }
 
-    @Test func aWeakerFenceGivesUpEarlier() {
+    @Test func weakerFenceReleasesEarlier() {
         provider.fence = .guard
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
@@ -178,7 +180,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(manager.turn(now: at(135), lease: lease).resignation == .leaseExpired)
     }
 
-    @Test func eachExtensionIsPassedOn() {
+    @Test func leaseExtensionsReachTheProvider() {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         #expect(provider.extendedUntil == at(140))
@@ -189,7 +191,7 @@ private final class FakeProvider: VirtualIPProvider {
     }
 
     /// An address stays held for as long as the lease is valid, so the next extension is attempted as usual.
-    @Test func anExtensionThatComesTooLateIsMadeUpForByTheNext() {
+    @Test func nextExtensionRecoversFromALateOne() {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         provider.extendsTooLate = true
@@ -207,7 +209,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(provider.present == [])
     }
 
-    @Test func refusedExtensionGivesUpAndIsFinal() {
+    @Test func refusedExtensionReleasesForTheRestOfTheTerm() {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         provider.refusesExtensions = true
@@ -233,7 +235,7 @@ private final class FakeProvider: VirtualIPProvider {
         _ = manager.turn(now: at(100), lease: lease)
         manager.configure(addresses: [one, two], ports: [80])
         #expect(provider.present == [one])
-        #expect(manager.turn(now: at(101), lease: lease).hasChanged)
+        #expect(manager.turn(now: at(101), lease: lease).didHeldAddressesChange)
         #expect(provider.present == [one, two])
     }
 
@@ -242,7 +244,7 @@ private final class FakeProvider: VirtualIPProvider {
         let manager = manager()
         let turn = manager.turn(now: at(100), lease: lease)
         #expect(turn.resignation == .claimFailed)
-        #expect(!turn.hasChanged)
+        #expect(!turn.didHeldAddressesChange)
         #expect(manager.held == [])
     }
 
@@ -250,57 +252,57 @@ private final class FakeProvider: VirtualIPProvider {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         provider.lost = [one]
-        #expect(manager.turn(now: at(101), lease: lease).resignation == .addressTakenAway)
+        #expect(manager.turn(now: at(101), lease: lease).resignation == .removedExternally)
         #expect(provider.present == [])
     }
 
-    @Test func oneAddressThatIsRefusedTakesNoOtherAlong() {
+    @Test func refusedAddressDoesNotAffectTheOthers() {
         provider.refused = [one]
         let manager = manager([one, two])
         let turn = manager.turn(now: at(100), lease: lease)
         #expect(turn.resignation == nil && manager.held == [two] && provider.present == [two])
-        #expect(manager.troubles == [AddressProblem(one, .refused, "refused; try elsewhere")])
+        #expect(manager.problems == [AddressProblem(one, .refused, "refused; try elsewhere")])
         #expect(provider.announcements == 2)
         provider.refused = []
         let later = Lease(term: Term(3), validUntil: at(2000), claimableFrom: .zero)
         _ = manager.turn(now: at(110), lease: later)
         #expect(manager.held == [two] && manager.turn(now: at(1099), lease: later).nextDeadline == at(1100))
         _ = manager.turn(now: at(1100), lease: later)
-        #expect(provider.present == [one, two] && manager.troubles == [])
+        #expect(provider.present == [one, two] && manager.problems == [])
     }
 
-    @Test func oneAddressThatIsTakenAwayTakesNoOtherAlong() {
+    @Test func externallyRemovedAddressDoesNotAffectTheOthers() {
         let manager = manager([one, two])
         _ = manager.turn(now: at(100), lease: lease)
         provider.lost = [one]
         #expect(manager.turn(now: at(101), lease: lease).resignation == nil)
         #expect(manager.held == [two] && manager.refused == [])
-        #expect(manager.troubles == [AddressProblem(one, .takenAway, "another program removed it")])
+        #expect(manager.problems == [AddressProblem(one, .removedExternally, "another program removed it")])
     }
 
     /// Another node may be able to hold the addresses.
-    @Test func whoCanHoldNoneResigns() {
+    @Test func resignsIfNoAddressCanBeHeld() {
         provider.refusesClaims = true
         let manager = manager([one, two])
         #expect(manager.turn(now: at(100), lease: lease).resignation == .claimFailed)
         #expect(manager.isClear && provider.present == [])
-        #expect(manager.turn(now: at(101), lease: nil).resignation == nil && manager.troubles == [])
+        #expect(manager.turn(now: at(101), lease: nil).resignation == nil && manager.problems == [])
     }
 
-    @Test func anotherHolderIsNamed() {
-        var told: [[AddressProblem]] = []
-        let manager = VirtualIPManager(provider: provider) { told.append($0) }
+    @Test func reportsAddressConflicts() {
+        var reported: [[AddressProblem]] = []
+        let manager = VirtualIPManager(provider: provider) { reported.append($0) }
         manager.configure(addresses: [one], ports: [80])
-        provider.otherHolders = [one: [2, 0, 0, 0, 0xab, 1]]
+        provider.conflicts = [one: [2, 0, 0, 0, 0xab, 1]]
         _ = manager.turn(now: at(100), lease: lease)
         _ = manager.turn(now: at(101), lease: lease)
-        #expect(told == [[AddressProblem(one, .heldElsewhere, "02:00:00:00:ab:01")]])
-        provider.otherHolders = [:]
+        #expect(reported == [[AddressProblem(one, .heldElsewhere, "02:00:00:00:ab:01")]])
+        provider.conflicts = [:]
         _ = manager.turn(now: at(102), lease: lease)
-        #expect(told.last == [])
+        #expect(reported.last == [])
     }
 
-    @Test func nobodyHoldsAnythingAfterTheManager() {
+    @Test func deinitReleasesAllAddresses() {
         var manager: VirtualIPManager? = manager()
         _ = manager?.turn(now: at(100), lease: lease)
         #expect(provider.present == [one])
@@ -308,7 +310,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(provider.present == [])
     }
 
-    @Test func refusedReleaseIsTriedAgain() {
+    @Test func failedReleaseIsRetried() {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         provider.refusesReleases = true

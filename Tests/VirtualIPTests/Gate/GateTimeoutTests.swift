@@ -6,7 +6,7 @@ import VirtualIP
     private let now = Instant.zero + .seconds(1)
 
     /// The kernel rounds a shorter timeout up to one tick, which would close the gate too late.
-    @Test func nothingShorterThanATickIsAskedFor() {
+    @Test func neverRequestsATimeoutShorterThanATick() {
         let timeouts = GateTimeout(tick: .milliseconds(4))
         #expect(timeouts.milliseconds(from: now, until: now + .milliseconds(4)) == 4)
         #expect(timeouts.milliseconds(from: now, until: now + .microseconds(3999)) == nil)
@@ -15,16 +15,16 @@ import VirtualIP
     }
 
     @Test(arguments: [(1000, 4), (300, 7), (250, 8)]) func aPermitLastsTwoTicks(hertz: UInt64, milliseconds: UInt64) {
-        #expect(GateTimeout(tick: Nanoseconds(1_000_000_000 / hertz)).permit == .milliseconds(milliseconds))
+        #expect(GateTimeout(tick: Nanoseconds(1_000_000_000 / hertz)).permitDuration == .milliseconds(milliseconds))
     }
 
-    @Test func aCoarseClockHasNoPermits() { #expect(GateTimeout(tick: .milliseconds(10)).permit == nil) }
+    @Test func aCoarseClockHasNoPermits() { #expect(GateTimeout(tick: .milliseconds(10)).permitDuration == nil) }
 
     /// The gate may close early by one tick, plus the tolerance for submitting the update, plus the truncation to whole
     /// milliseconds.
-    @Test func theGateMayCloseEarly() {
-        #expect(GateTimeout(tick: .milliseconds(4), tolerance: .milliseconds(1)).earliness == .milliseconds(6))
-        #expect(GateTimeout(tick: .milliseconds(10), tolerance: .milliseconds(1)).earliness == nil)
+    @Test func computesHowEarlyTheGateMayClose() {
+        #expect(GateTimeout(tick: .milliseconds(4), tolerance: .milliseconds(1)).maxEarlyClose == .milliseconds(6))
+        #expect(GateTimeout(tick: .milliseconds(10), tolerance: .milliseconds(1)).maxEarlyClose == nil)
     }
 
     @Test func thisKernelHasATick() {

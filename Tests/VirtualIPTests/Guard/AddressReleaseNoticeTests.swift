@@ -13,26 +13,26 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     @Test(
         arguments: [(0, 0x726f_db47_dd0e_0e31), (8, 0x93f5_f579_9a93_2462), (15, 0xa129_ca61_49be_45e5)]
             as [(UInt8, UInt64)])
-    func sipHash(count: UInt8, expected: UInt64) {
+    func sipHashMatchesTestVectors(count: UInt8, expected: UInt64) {
         #expect(SipHash.hash(Array(0..<count), key: key) == expected)
     }
 
-    @Test func aSignedNoticeIsRead() {
+    @Test func signedNoticeRoundTrips() {
         let bytes = notice.encoded(key: key)
         #expect(bytes.count == AddressReleaseNotice.byteCount)
         #expect(AddressReleaseNotice(bytes) { $0 == NodeID(2) ? key : nil } == notice)
     }
 
-    @Test func anythingElseIsNot() {
+    @Test func forgedOrTruncatedNoticeIsRejected() {
         let bytes = notice.encoded(key: key)
         #expect(AddressReleaseNotice(bytes) { _ in nil } == nil)
         #expect(AddressReleaseNotice(bytes) { _ in NoticeSigningKey(first: 1, second: 2) } == nil)
         #expect(AddressReleaseNotice(bytes + [0]) { _ in key } == nil)
-        for position in bytes.indices {
+        for offset in bytes.indices {
             var forged = bytes
-            forged[position] ^= 1
+            forged[offset] ^= 1
             #expect(AddressReleaseNotice(forged) { _ in key } == nil)
-            #expect(AddressReleaseNotice(Array(bytes.prefix(position))) { _ in key } == nil)
+            #expect(AddressReleaseNotice(Array(bytes.prefix(offset))) { _ in key } == nil)
         }
     }
 }
@@ -40,49 +40,49 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
 @Suite struct ReleaseNoticeScheduleTests {
     private var schedule = ReleaseNoticeSchedule()
 
-    @Test mutating func deathOfTheGatewayIsToldAgainAndAgain() {
-        schedule.note(holds: true, lease: Term(3), isGone: false, now: at(0))
+    @Test mutating func gatewayExitIsReportedRepeatedly() {
+        schedule.update(holdsAddresses: true, lease: Term(3), isGatewayGone: false, now: at(0))
         #expect(schedule.nextDeadline == .distantFuture)
-        schedule.note(holds: false, lease: Term(3), isGone: true, now: at(100))
-        var told: [Instant] = []
+        schedule.update(holdsAddresses: false, lease: Term(3), isGatewayGone: true, now: at(100))
+        var sentAt: [Instant] = []
         while schedule.nextDeadline != .distantFuture {
             let now = schedule.nextDeadline
             let due = schedule.due(at: now)
             #expect(due?.term == Term(3) && due?.cause == .processGone)
             #expect(schedule.due(at: now) == nil)
-            told.append(now)
+            sentAt.append(now)
         }
-        #expect(told == ReleaseNoticeSchedule.offsets.map { at(100) + $0 })
+        #expect(sentAt == ReleaseNoticeSchedule.offsets.map { at(100) + $0 })
     }
 
-    @Test mutating func nothingIsToldWhileAddressesAreLeft() {
-        schedule.note(holds: true, lease: Term(3), isGone: true, now: at(0))
+    @Test mutating func noNoticeWhileAddressesAreStillHeld() {
+        schedule.update(holdsAddresses: true, lease: Term(3), isGatewayGone: true, now: at(0))
         #expect(schedule.due(at: at(0)) == nil)
-        schedule.note(holds: false, lease: Term(3), isGone: true, now: at(5))
+        schedule.update(holdsAddresses: false, lease: Term(3), isGatewayGone: true, now: at(5))
         #expect(schedule.due(at: at(5))?.cause == .processGone)
     }
 
-    @Test mutating func aLeaseThatTheGatewayGivesBackIsItsOwnAffair() {
-        schedule.note(holds: true, lease: Term(3), isGone: false, now: at(0))
-        schedule.note(holds: false, lease: nil, isGone: false, now: at(1))
-        schedule.note(holds: false, lease: nil, isGone: true, now: at(2))
+    @Test mutating func noNoticeForALeaseThatTheGatewayReleased() {
+        schedule.update(holdsAddresses: true, lease: Term(3), isGatewayGone: false, now: at(0))
+        schedule.update(holdsAddresses: false, lease: nil, isGatewayGone: false, now: at(1))
+        schedule.update(holdsAddresses: false, lease: nil, isGatewayGone: true, now: at(2))
         #expect(schedule.due(at: at(2)) == nil)
     }
 
-    @Test mutating func anExpiredLeaseIsToldOnceAndTheDeathAfterIt() {
-        schedule.note(holds: true, lease: Term(3), isGone: false, now: at(0))
-        schedule.note(holds: false, lease: Term(3), isGone: false, now: at(40))
+    @Test mutating func reportsLeaseExpiryOnceAndThenTheGatewayExit() {
+        schedule.update(holdsAddresses: true, lease: Term(3), isGatewayGone: false, now: at(0))
+        schedule.update(holdsAddresses: false, lease: Term(3), isGatewayGone: false, now: at(40))
         #expect(schedule.due(at: at(40))?.cause == .leaseExpired)
         while schedule.nextDeadline != .distantFuture { _ = schedule.due(at: schedule.nextDeadline) }
-        schedule.note(holds: false, lease: Term(3), isGone: false, now: at(200))
+        schedule.update(holdsAddresses: false, lease: Term(3), isGatewayGone: false, now: at(200))
         #expect(schedule.due(at: at(200)) == nil)
-        schedule.note(holds: false, lease: Term(3), isGone: true, now: at(300))
+        schedule.update(holdsAddresses: false, lease: Term(3), isGatewayGone: true, now: at(300))
         #expect(schedule.due(at: at(300))?.cause == .processGone)
     }
 
-    @Test mutating func aGuardThatHeldNothingSaysNothing() {
-        schedule.note(holds: false, lease: Term(3), isGone: false, now: at(0))
-        schedule.note(holds: false, lease: Term(3), isGone: true, now: at(1))
+    @Test mutating func noNoticeIfNoAddressWasHeld() {
+        schedule.update(holdsAddresses: false, lease: Term(3), isGatewayGone: false, now: at(0))
+        schedule.update(holdsAddresses: false, lease: Term(3), isGatewayGone: true, now: at(1))
         #expect(schedule.due(at: at(1)) == nil)
     }
 }

@@ -20,7 +20,7 @@ import Testing
 
         """
 
-    @Test func oneInstanceHasTheAddress() throws {
+    @Test func onlyOneInstanceHoldsTheElasticIP() throws {
         var template = Array("/tmp/gwnode-hook-XXXXXX".utf8CString)
         try #require(mkdtemp(&template) != nil)
         let directory = template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }

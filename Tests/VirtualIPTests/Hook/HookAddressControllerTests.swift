@@ -11,7 +11,7 @@ private let one = IPAddress("203.0.113.10")!
 private final class HookFixture {
     let directory: String
     /// This is nil only during `deinit`, where the controller must be destroyed before the script is deleted.
-    private(set) var addresses: HookAddressController!
+    private(set) var controller: HookAddressController!
     private let lease = Lease(term: Term(4), validUntil: .now() + .seconds(600), claimableFrom: .zero)
     private(set) var resignation: VirtualIPClaimState.Reason?
 
@@ -24,18 +24,18 @@ private final class HookFixture {
         let path = "\(directory)/hook"
         try script.write(toFile: path, atomically: false, encoding: .utf8)
         chmod(path, 0o755)
-        addresses = try HookAddressController(
+        controller = try HookAddressController(
             AddressHookSettings(command: path, limits: .init(timeout: timeout, statusInterval: .milliseconds(100))),
             cluster: "web", node: NodeID(7), name: "gw7", onChange: {})
-        addresses.configure(addresses: [one], ports: [80])
+        controller.configure(addresses: [one], ports: [80])
     }
 
     deinit {
-        addresses = nil
+        controller = nil
         _ = try? FileManager.default.removeItem(atPath: directory)
     }
 
-    func text(_ name: String) -> String {
+    func contents(_ name: String) -> String {
         (try? String(contentsOfFile: "\(directory)/\(name)", encoding: .utf8)) ?? ""
     }
 
@@ -47,7 +47,7 @@ private final class HookFixture {
     private func turn(_ lease: Lease?, until condition: () -> Bool) -> Bool {
         let deadline = Instant.now() + .seconds(60)
         while Instant.now() < deadline {
-            let turn = addresses.turn(now: .now(), lease: lease, share: .all, isShuttingDown: false)
+            let turn = controller.turn(now: .now(), lease: lease, share: .all, isShuttingDown: false)
             resignation = turn.resignation ?? resignation
             if condition() { return true }
             _ = poll(nil, 0, 2)
@@ -66,62 +66,62 @@ private final class HookFixture {
             status) [ -e $DIR/here ] || exit 1 ;;
             esac
             """)
-        #expect(hook.lead { hook.addresses.held == [one] })
-        #expect(hook.lead { hook.text("calls").contains("status \(one) 4\n") })
-        #expect(hook.text("calls").hasPrefix("release \(one) 0\nclaim \(one) 4\nstatus \(one) 4\n"))
-        #expect(hook.text("here") == "web 7 gw7\n")
-        #expect(hook.follow { hook.addresses.isClear })
-        #expect(hook.addresses.held.isEmpty && hook.resignation == nil)
-        #expect(hook.text("calls").hasSuffix("release \(one) 4\n"))
+        #expect(hook.lead { hook.controller.held == [one] })
+        #expect(hook.lead { hook.contents("calls").contains("status \(one) 4\n") })
+        #expect(hook.contents("calls").hasPrefix("release \(one) 0\nclaim \(one) 4\nstatus \(one) 4\n"))
+        #expect(hook.contents("here") == "web 7 gw7\n")
+        #expect(hook.follow { hook.controller.isClear })
+        #expect(hook.controller.held.isEmpty && hook.resignation == nil)
+        #expect(hook.contents("calls").hasSuffix("release \(one) 4\n"))
     }
 
     @Test func aClaimThatFailsIsReleasedAndTheLeaderResigns() throws {
         let hook = try HookFixture("[ $1 != claim ] || { echo no such address >&2; exit 3; }")
         #expect(hook.lead { hook.resignation == .claimFailed })
-        #expect(hook.lead { hook.addresses.isClear })
-        #expect(hook.text("calls") == "release \(one) 0\nclaim \(one) 4\nrelease \(one) 4\n")
+        #expect(hook.lead { hook.controller.isClear })
+        #expect(hook.contents("calls") == "release \(one) 0\nclaim \(one) 4\nrelease \(one) 4\n")
     }
 
-    @Test func aClaimThatLiesIsFoundOut() throws {
+    @Test func statusExposesAnIneffectiveClaim() throws {
         let hook = try HookFixture("[ $1 != status ] || exit 1")
-        #expect(hook.lead { hook.resignation == .addressTakenAway })
-        #expect(hook.lead { hook.addresses.isClear })
-        #expect(hook.text("calls").hasSuffix("status \(one) 4\nrelease \(one) 4\n"))
+        #expect(hook.lead { hook.resignation == .removedExternally })
+        #expect(hook.lead { hook.controller.isClear })
+        #expect(hook.contents("calls").hasSuffix("status \(one) 4\nrelease \(one) 4\n"))
     }
 
-    @Test func aClaimThatHangsIsKilledWithAllThatItStarted() throws {
+    @Test func hungClaimIsKilledWithItsProcessGroup() throws {
         let hook = try HookFixture(
             "[ $1 != claim ] || { sleep 1000 & echo $! > $DIR/child; wait; }", timeout: .milliseconds(500))
         #expect(hook.lead { hook.resignation == .claimFailed })
-        #expect(hook.lead { hook.addresses.isClear })
+        #expect(hook.lead { hook.controller.isClear })
         // The init process may take a moment to reap the child.
-        let child = try #require(pid_t(hook.text("child").trimmed))
+        let child = try #require(pid_t(hook.contents("child").firstLine))
         #expect(hook.follow { !isRunning(child) })
     }
 
-    @Test func whatACallLeavesInTheBackgroundIsKilled() throws {
+    @Test func backgroundProcessesOfAHookAreKilled() throws {
         let hook = try HookFixture("[ $1 != claim ] || { sleep 1000 > /dev/null 2>&1 & echo $! > $DIR/child; }")
-        #expect(hook.lead { hook.addresses.held == [one] })
-        let child = try #require(pid_t(hook.text("child").trimmed))
+        #expect(hook.lead { hook.controller.held == [one] })
+        let child = try #require(pid_t(hook.contents("child").firstLine))
         #expect(hook.lead { !isRunning(child) })
     }
 
-    @Test func aFloodOfOutputHoldsNothingUp() throws {
+    @Test func largeOutputDoesNotBlockTheHook() throws {
         let hook = try HookFixture("[ $1 != claim ] || head -c 3000000 /dev/zero")
-        #expect(hook.lead { hook.addresses.held == [one] })
+        #expect(hook.lead { hook.controller.held == [one] })
     }
 
-    @Test func whoeverLetsGoOfItReleases() throws {
+    @Test func deinitReleasesTheAddress() throws {
         var hook: HookFixture? = try HookFixture("[ $1 != release ] || touch ${DIR}-released")
-        let trace = "\(hook!.directory)-released"
-        #expect(hook!.lead { hook!.addresses.held == [one] })
-        unlink(trace)
+        let marker = "\(hook!.directory)-released"
+        #expect(hook!.lead { hook!.controller.held == [one] })
+        unlink(marker)
         hook = nil
-        #expect(access(trace, F_OK) == 0)
-        unlink(trace)
+        #expect(access(marker, F_OK) == 0)
+        unlink(marker)
     }
 
-    @Test func aCommandThatCanNotBeRunIsSaidAtTheStart() {
+    @Test func missingCommandFailsAtStartup() {
         #expect(throws: VirtualIPError.self) {
             try HookAddressController(
                 AddressHookSettings(
@@ -138,5 +138,5 @@ private final class HookFixture {
 }
 
 extension String {
-    fileprivate var trimmed: String { String(self.prefix { $0 != "\n" }) }
+    fileprivate var firstLine: String { String(self.prefix { $0 != "\n" }) }
 }

@@ -5,82 +5,82 @@ import Posix
 import Testing
 import VirtualIP
 
-private let four = IPAddress("10.9.8.7")!
-private let six = IPAddress("fd00:9::7")!
+private let ipv4 = IPAddress("10.9.8.7")!
+private let ipv6 = IPAddress("fd00:9::7")!
 private var later: Instant { .now() + .seconds(60) }
 
 /// Tests changes to the underlying interface, and address conflicts on its link.
 extension NetlinkAsRoot {
     /// Restarting the network recreates bonds, bridges and VLANs in this way.
-    @Test func anInterfaceThatIsMadeAnewIsFollowed() throws {
-        let cable = try VethPair()
-        cable.provider.configure(addresses: [four], ports: [])
-        try cable.provider.claim(four, until: later)
+    @Test func reattachesToARecreatedInterface() throws {
+        let veth = try VethPair()
+        veth.provider.configure(addresses: [ipv4], ports: [])
+        try veth.provider.claim(ipv4, until: later)
         try VethPair.ip("link", "delete", "near0")
-        try cable.waitForChange { !cable.provider.hasCarrier }
-        try VethPair.lay()
-        try cable.waitForChange {
-            cable.provider.look()
-            return cable.provider.hasCarrier
+        try veth.waitForChange { !veth.provider.hasCarrier }
+        try VethPair.create()
+        try veth.waitForChange {
+            veth.provider.pollChanges()
+            return veth.provider.hasCarrier
         }
-        #expect(cable.provider.lost(of: [four]) == [four])
-        #expect(cable.provider.fence == .kernel)
+        #expect(veth.provider.lostAddresses(among: [ipv4]) == [ipv4])
+        #expect(veth.provider.fence == .kernel)
         #expect(try Program.run("nft", ["list", "ruleset"]).output.contains("device \"near0\""))
-        try cable.provider.claim(four, until: later)
-        #expect(try VethPair.open() == ["10.9.8.7"] && VethPair.addresses().contains("10.9.8.7/32"))
-        try cable.listen(ETH_P_ARP)
-        try cable.provider.announce(four)
-        _ = try cable.receive { $0.count >= 28 && Array($0[14..<18]) == four.networkBytes }
+        try veth.provider.claim(ipv4, until: later)
+        #expect(try VethPair.openAddresses() == ["10.9.8.7"] && VethPair.addresses().contains("10.9.8.7/32"))
+        try veth.listen(ETH_P_ARP)
+        try veth.provider.announce(ipv4)
+        _ = try veth.receive { $0.count >= 28 && Array($0[14..<18]) == ipv4.networkBytes }
     }
 
     /// Some kernels delete the rules together with their interface, possibly while gwnode is not running.
-    @Test func aGateWithoutRulesGetsThemAgain() throws {
-        let cable = try VethPair()
-        let table = KernelGate.table(of: "near0")
+    @Test func restoresMissingGateRules() throws {
+        let veth = try VethPair()
+        let table = KernelGate.tableName(for: "near0")
         #expect(try Program.run("nft", ["flush", "chain", "netdev", table, "ingress"]).succeeded)
         #expect(try Program.run("nft", ["delete", "chain", "netdev", table, "ingress"]).succeeded)
-        let successor = try NetlinkProvider(interface: "near0", ownFence: .lease) {}
+        let successor = try NetlinkProvider(interface: "near0", fallbackFence: .lease) {}
         #expect(successor.fence == .kernel)
         #expect(try Program.run("nft", ["list", "chain", "netdev", table, "ingress"]).output.contains("@virtual4"))
-        withExtendedLifetime(cable) {}
+        withExtendedLifetime(veth) {}
     }
 
     /// A bond or bridge can switch to the MAC address of another member.
-    @Test func announcementsHaveTheHardwareAddressOfTheMoment() throws {
-        let cable = try VethPair()
+    @Test func announcementsUseTheCurrentMACAddress() throws {
+        let veth = try VethPair()
         try VethPair.ip("link", "set", "near0", "address", "02:00:00:00:00:77")
-        try cable.listen(ETH_P_ARP)
-        try cable.provider.announce(four)
-        let arp = try cable.receive { $0.count >= 28 && Array($0[14..<18]) == four.networkBytes }
+        try veth.listen(ETH_P_ARP)
+        try veth.provider.announce(ipv4)
+        let arp = try veth.receive { $0.count >= 28 && Array($0[14..<18]) == ipv4.networkBytes }
         #expect(Array(arp[8..<14]) == [2, 0, 0, 0, 0, 0x77])
     }
 
     /// A second network namespace at the far end of the veth pair acts as another machine with the same addresses.
-    @Test func anotherMachineThatAnswersIsFound() throws {
-        let cable = try VethPair()
+    @Test func detectsAnAddressConflict() throws {
+        let veth = try VethPair()
         let ends = try GuardChannel.pair()
-        let near = FileDescriptor(owning: ends.gateway)
-        let far = FileDescriptor(owning: ends.guard)
+        let parentEnd = FileDescriptor(owning: ends.gateway)
+        let childEnd = FileDescriptor(owning: ends.guard)
         let other = try ChildProcess(
             "/usr/bin/unshare", ["--net", "python3", "-c", "import os, time; os.write(0, b'1'); time.sleep(1000)"],
-            input: far.raw)
+            input: childEnd.raw)
         defer {
             other.signal(SIGKILL)
             _ = other.wait()
         }
         var byte: UInt8 = 0
-        try #require(recv(near.raw, &byte, 1, 0) == 1)
+        try #require(recv(parentEnd.raw, &byte, 1, 0) == 1)
         try VethPair.ip("link", "set", "far0", "address", "02:00:00:00:00:99", "netns", "\(other.pid)")
-        let there = """
+        let remoteSetup = """
             ip link set far0 up; ip address add 10.9.8.7/24 dev far0; ip address add fd00:9::7/64 dev far0 nodad
             """
-        #expect(try Program.run("nsenter", ["--net=/proc/\(other.pid)/ns/net", "sh", "-c", there]).succeeded)
-        try cable.provider.claim(four, until: later)
-        try cable.provider.claim(six, until: later)
-        try cable.waitForChange { cable.provider.otherHolders.count == 2 }
-        let hardware: [UInt8] = [2, 0, 0, 0, 0, 0x99]
-        #expect(cable.provider.otherHolders == [four: hardware, six: hardware])
-        try cable.provider.release(four)
-        #expect(cable.provider.otherHolders == [six: hardware])
+        #expect(try Program.run("nsenter", ["--net=/proc/\(other.pid)/ns/net", "sh", "-c", remoteSetup]).succeeded)
+        try veth.provider.claim(ipv4, until: later)
+        try veth.provider.claim(ipv6, until: later)
+        try veth.waitForChange { veth.provider.conflicts.count == 2 }
+        let mac: [UInt8] = [2, 0, 0, 0, 0, 0x99]
+        #expect(veth.provider.conflicts == [ipv4: mac, ipv6: mac])
+        try veth.provider.release(ipv4)
+        #expect(veth.provider.conflicts == [ipv6: mac])
     }
 }

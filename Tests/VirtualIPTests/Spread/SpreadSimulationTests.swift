@@ -25,7 +25,7 @@ import Testing
         print("spread, a \(Self.shards)th of \(Self.seeds) seeds: \(totals.sorted { $0.key < $1.key })")
     }
 
-    @Test func twoRunsOfASeedAreTheSame() {
+    @Test func runsAreDeterministic() {
         var (first, second) = (SpreadSimulation(seed: 3), SpreadSimulation(seed: 3))
         #expect(first.run() == second.run())
         #expect(first.transcript == second.transcript)

@@ -11,7 +11,7 @@ private final class OneShotServer {
     let address: HostPort
     private let thread: Thread
 
-    init(_ answer: String) throws {
+    init(_ response: String) throws {
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         address = HostPort(Socket.localAddress(of: listener.raw)!)
         let raw = listener.take()
@@ -26,7 +26,7 @@ private final class OneShotServer {
             guard Glibc.poll(&request, 1, 10_000) == 1 else { return }
             var buffer = [UInt8](repeating: 0, count: 65536)
             _ = recv(connection.raw, &buffer, buffer.count, 0)
-            let bytes = Array(answer.utf8)
+            let bytes = Array(response.utf8)
             _ = Glibc.send(connection.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL))
         }
     }
@@ -37,14 +37,14 @@ private final class OneShotServer {
 private let call = AdminClientRequest(method: .get, target: "/", timeout: .seconds(10))
 
 @Suite struct AdminExchangeTests {
-    @Test func answerIsRead() throws {
+    @Test func readsResponse() throws {
         let server = try OneShotServer(
             "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 412 No\r\nETag: \"7\"\r\nContent-Length: 3\r\n\r\nabc")
-        let answer = try AdminExchange.run(call, at: .tcp(server.address))
-        #expect(answer == AdminClientResponse(status: 412, entityTag: "\"7\"", body: Array("abc".utf8)))
+        let response = try AdminExchange.run(call, at: .tcp(server.address))
+        #expect(response == AdminClientResponse(status: 412, entityTag: "\"7\"", body: Array("abc".utf8)))
     }
 
-    @Test func namesAreResolved() throws {
+    @Test func resolvesHostNames() throws {
         let server = try OneShotServer("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
         let named = HostPort(host: "localhost", port: server.address.port)
         #expect(try AdminExchange.run(call, at: .tcp(named)).status == 200)
@@ -53,7 +53,10 @@ private let call = AdminClientRequest(method: .get, target: "/", timeout: .secon
     /// Each invalid response fails promptly, with an error that gives the reason.
     @Test(arguments: [
         ("", "the server closed the connection before the response was complete"),
-        ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab", "the server closed the connection before the response was complete"),
+        (
+            "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab",
+            "the server closed the connection before the response was complete"
+        ),
         ("SSH-2.0-OpenSSH\r\n\r\n", "not a gwnode admin API: the status line is not 'HTTP/1.x code reason'"),
         (
             "HTTP/1.1 200 OK\r\nContent-Length: 99999999999\r\n\r\n",
@@ -61,23 +64,23 @@ private let call = AdminClientRequest(method: .get, target: "/", timeout: .secon
         ),
         ("HTTP/1.1 200 OK\r\n\r\nab", "not a gwnode admin API: invalid response length"),
     ])
-    func badAnswers(_ answer: String, _ reason: String) throws {
-        let server = try OneShotServer(answer)
-        #expect(throws: AdminExchangeError.noAnswer(reason)) { try AdminExchange.run(call, at: .tcp(server.address)) }
+    func rejectsInvalidResponses(_ response: String, _ reason: String) throws {
+        let server = try OneShotServer(response)
+        #expect(throws: AdminExchangeError.noResponse(reason)) { try AdminExchange.run(call, at: .tcp(server.address)) }
     }
 
-    @Test func refusedConnectionWasNotSent() throws {
+    @Test func refusedConnectionIsReportedAsNotSent() throws {
         let address = HostPort(freeAddress())
         #expect(throws: AdminExchangeError.notSent("Connection refused")) {
             try AdminExchange.run(call, at: .tcp(address))
         }
     }
 
-    @Test func silenceEndsAtTheDeadline() throws {
+    @Test func timesOutWithoutResponse() throws {
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         let address = HostPort(Socket.localAddress(of: listener.raw)!)
         let short = AdminClientRequest(method: .get, target: "/", timeout: .milliseconds(20))
-        #expect(throws: AdminExchangeError.noAnswer("response timed out")) {
+        #expect(throws: AdminExchangeError.noResponse("response timed out")) {
             try AdminExchange.run(short, at: .tcp(address))
         }
     }

@@ -12,7 +12,7 @@ import gwnode
         try body(directory)
     }
 
-    private func kind(_ path: String) -> mode_t {
+    private func fileType(_ path: String) -> mode_t {
         var status = stat()
         return lstat(path, &status) == 0 ? status.st_mode & S_IFMT : 0
     }
@@ -23,7 +23,7 @@ import gwnode
             try #require(symlink("disk/backup", "\(directory)/latest") == 0)
             for bytes in [[1, 2], [3]] as [[UInt8]] {
                 try FileIO.write(bytes, to: "\(directory)/latest")
-                #expect(kind("\(directory)/latest") == S_IFLNK)
+                #expect(fileType("\(directory)/latest") == S_IFLNK)
                 #expect(try readFile("\(directory)/disk/backup", limit: 9) == bytes)
             }
             try #require(symlink("loop", "\(directory)/loop") == 0)
@@ -31,7 +31,7 @@ import gwnode
         }
     }
 
-    @Test func pipesAndDevicesGetTheBytes() throws {
+    @Test func writesToPipesAndDevicesInPlace() throws {
         try withDirectory { directory in
             let pipe = "\(directory)/pipe"
             try #require(mkfifo(pipe, 0o600) == 0)
@@ -40,16 +40,16 @@ import gwnode
             try FileIO.write([7, 8, 9], to: pipe)
             var buffer = [UInt8](repeating: 0, count: 9)
             #expect(read(reader.raw, &buffer, buffer.count) == 3 && buffer.starts(with: [7, 8, 9]))
-            #expect(kind(pipe) == S_IFIFO)
+            #expect(fileType(pipe) == S_IFIFO)
             try FileIO.write([1], to: "/dev/null")
-            #expect(kind("/dev/null") == S_IFCHR)
+            #expect(fileType("/dev/null") == S_IFCHR)
         }
     }
 
     @Test func directoriesAreRefused() throws {
         try withDirectory { directory in
             #expect(throws: CommandError.self) { try FileIO.write([1], to: directory) }
-            #expect(kind(directory) == S_IFDIR)
+            #expect(fileType(directory) == S_IFDIR)
         }
     }
 }

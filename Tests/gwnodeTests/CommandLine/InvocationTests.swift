@@ -3,9 +3,9 @@ import Posix
 import Testing
 import gwnode
 
-private let standard = AdminClientOptions(addresses: nil, configPath: nil)
+private let defaultOptions = AdminClientOptions(addresses: nil, configPath: nil)
 
-private func words(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
+private func splitArguments(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
 
 @Suite struct InvocationTests {
     private static let accepted: [(String, Invocation)] = [
@@ -14,8 +14,8 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         ("help", .help(nil)),
         ("help status", .help(.status)),
         ("help config apply", .help(.configApply)),
-        ("help backend", .helpOfGroup("backend")),
-        ("config --help", .helpOfGroup("config")),
+        ("help backend", .groupHelp("backend")),
+        ("config --help", .groupHelp("config")),
         ("backend drain --help", .help(.backendDrain)),
         ("--version", .version),
         ("version", .version),
@@ -36,8 +36,8 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
                 ], directory: nil, prints: true)
         ),
         ("demo", .demo(directory: nil, basePort: 8080)),
-        ("drill", .drill(standard, .transfer, count: 5, isConfirmed: false)),
-        ("drill --kind kill --count 30 --yes", .drill(standard, .kill, count: 30, isConfirmed: true)),
+        ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false)),
+        ("drill --kind kill --count 30 --yes", .drill(defaultOptions, .kill, count: 30, isConfirmed: true)),
         ("demo --directory d --base-port=9000", .demo(directory: "d", basePort: 9000)),
         (
             "demo-backend --listen 127.0.0.1:9001 --name b1",
@@ -45,11 +45,11 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         ),
         ("validate a b", .validate(files: ["a", "b"])),
         ("validate -- --a", .validate(files: ["--a"])),
-        ("status", .status(standard, .table, .linearizable, watch: false, wide: false)),
-        ("status --json --wide", .status(standard, .json, .linearizable, watch: false, wide: true)),
-        ("status -o json", .status(standard, .json, .linearizable, watch: false, wide: false)),
-        ("members list -o=json", .listMembers(standard, .json)),
-        ("status --watch --format json", .status(standard, .json, .linearizable, watch: true, wide: false)),
+        ("status", .status(defaultOptions, .table, .linearizable, watch: false, wide: false)),
+        ("status --json --wide", .status(defaultOptions, .json, .linearizable, watch: false, wide: true)),
+        ("status -o json", .status(defaultOptions, .json, .linearizable, watch: false, wide: false)),
+        ("members list -o=json", .listMembers(defaultOptions, .json)),
+        ("status --watch --format json", .status(defaultOptions, .json, .linearizable, watch: true, wide: false)),
         (
             "status --admin 10.0.0.1:8091,gw2.example.org:8091,[fd00::1]:8091",
             .status(
@@ -71,38 +71,38 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         (
             "backend register app web-7 10.0.0.9:80 --weight 3",
             .register(
-                standard, RegistrationKey(upstream: "app", id: "web-7"),
+                defaultOptions, RegistrationKey(upstream: "app", id: "web-7"),
                 Registration(address: SocketAddress("10.0.0.9:80")!, weight: 3, timeToLiveSeconds: 30))
         ),
         (
             "backend deregister app web-7",
-            .deregister(standard, RegistrationKey(upstream: "app", id: "web-7"))
+            .deregister(defaultOptions, RegistrationKey(upstream: "app", id: "web-7"))
         ),
         (
             "explain https://a.org/x",
             .explain(
-                standard,
+                defaultOptions,
                 RequestToExplain(method: "GET", url: "https://a.org/x", headers: [], client: IPAddress("192.0.2.1")!),
                 .table, .linearizable)
         ),
         (
             "explain PUT http://a.org -H A:1 -H B:2 --client fd00::1 --json",
             .explain(
-                standard,
+                defaultOptions,
                 RequestToExplain(
                     method: "PUT", url: "http://a.org", headers: ["A:1", "B:2"], client: IPAddress("fd00::1")!), .json,
                 .linearizable)
         ),
         (
             "route weight /v1 beta 0",
-            .setRouteWeight(standard, RouteWeightEdit(route: "/v1", upstream: "beta", weight: 0), ifRevision: nil)
+            .setRouteWeight(defaultOptions, RouteWeightEdit(route: "/v1", upstream: "beta", weight: 0), ifRevision: nil)
         ),
-        ("status --stale", .status(standard, .table, .stale, watch: false, wide: false)),
-        ("members list --format json", .listMembers(standard, .json)),
+        ("status --stale", .status(defaultOptions, .table, .stale, watch: false, wide: false)),
+        ("members list --format json", .listMembers(defaultOptions, .json)),
         (
             "members add --id 4 --name gw4 --raft 10.0.0.4:8101 --admin 10.0.0.4:8091",
             .addMember(
-                standard, id: 4,
+                defaultOptions, id: 4,
                 NewMemberDocument(name: "gw4", raft: "10.0.0.4:8101", admin: "10.0.0.4:8091", votes: true))
         ),
         (
@@ -111,55 +111,55 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
                 AdminClientOptions(addresses: [.tcp(HostPort(host: "10.0.0.1", port: 8091))], configPath: nil), id: 5,
                 NewMemberDocument(name: "gw5", raft: "gw5:8101", admin: "gw5:8091", votes: false))
         ),
-        ("members promote gw5", .promoteMember(standard, "gw5")),
+        ("members promote gw5", .promoteMember(defaultOptions, "gw5")),
         (
             "members remove 1 --config n.json5",
             .removeMember(AdminClientOptions(addresses: nil, configPath: "n.json5"), "1", isConfirmed: false)
         ),
-        ("node drain gw1", .drainNode(standard, "gw1")),
-        ("node undrain gw1", .undrainNode(standard, "gw1")),
-        ("keys list", .listKeys(standard, prefix: "", .table, .linearizable)),
-        ("keys list a/ --stale --format json", .listKeys(standard, prefix: "a/", .json, .stale)),
-        ("keys get a/b", .getKey(standard, KeyName("a/b")!, .linearizable)),
-        ("keys put a b --if-absent", .putKey(standard, KeyName("a")!, .text("b"), .absent)),
+        ("node drain gw1", .drainNode(defaultOptions, "gw1")),
+        ("node undrain gw1", .undrainNode(defaultOptions, "gw1")),
+        ("keys list", .listKeys(defaultOptions, prefix: "", .table, .linearizable)),
+        ("keys list a/ --stale --format json", .listKeys(defaultOptions, prefix: "a/", .json, .stale)),
+        ("keys get a/b", .getKey(defaultOptions, KeyName("a/b")!, .linearizable)),
+        ("keys put a b --if-absent", .putKey(defaultOptions, KeyName("a")!, .text("b"), .absent)),
         (
             "keys put a --file f --if-revision 3",
-            .putKey(standard, KeyName("a")!, .file("f"), .unchangedSince(KeyRevision(3)))
+            .putKey(defaultOptions, KeyName("a")!, .file("f"), .unchangedSince(KeyRevision(3)))
         ),
-        ("keys delete a", .deleteKey(standard, KeyName("a")!, .any)),
-        ("consumers password anna", .setConsumerPassword(standard, "anna")),
-        ("consumers password anna --remove", .removeConsumerPassword(standard, "anna")),
-        ("snapshot save f --stale", .saveSnapshot(standard, file: "f", .stale)),
+        ("keys delete a", .deleteKey(defaultOptions, KeyName("a")!, .any)),
+        ("consumers password anna", .setConsumerPassword(defaultOptions, "anna")),
+        ("consumers password anna --remove", .removeConsumerPassword(defaultOptions, "anna")),
+        ("snapshot save f --stale", .saveSnapshot(defaultOptions, file: "f", .stale)),
         ("snapshot show f", .showSnapshot(file: "f")),
         (
             "snapshot restore f --config n.json5 --token t --yes",
             .restoreSnapshot(file: "f", configPath: "n.json5", token: "t", isConfirmed: true)
         ),
         ("force-new-cluster --config n.json5", .forceNewCluster(configPath: "n.json5", isConfirmed: false)),
-        ("leader transfer", .transferLeadership(standard, to: nil)),
-        ("leader transfer --to gw2", .transferLeadership(standard, to: "gw2")),
-        ("config show --stale", .showConfiguration(standard, nil, .stale)),
-        ("config show --revision 3", .showConfiguration(standard, Revision(3), .linearizable)),
-        ("config history --format json", .listHistory(standard, .json, .linearizable)),
-        ("config diff", .compareRevisions(standard, from: nil, to: nil, .linearizable, exitCode: false)),
+        ("leader transfer", .transferLeadership(defaultOptions, to: nil)),
+        ("leader transfer --to gw2", .transferLeadership(defaultOptions, to: "gw2")),
+        ("config show --stale", .showConfiguration(defaultOptions, nil, .stale)),
+        ("config show --revision 3", .showConfiguration(defaultOptions, Revision(3), .linearizable)),
+        ("config history --format json", .listHistory(defaultOptions, .json, .linearizable)),
+        ("config diff", .compareRevisions(defaultOptions, from: nil, to: nil, .linearizable, exitCode: false)),
         (
             "config diff --from 2 --to=4",
-            .compareRevisions(standard, from: Revision(2), to: Revision(4), .linearizable, exitCode: false)
+            .compareRevisions(defaultOptions, from: Revision(2), to: Revision(4), .linearizable, exitCode: false)
         ),
         (
             "config diff g.json5 --stale --exit-code",
-            .compareFile(standard, from: nil, file: "g.json5", .stale, exitCode: true)
+            .compareFile(defaultOptions, from: nil, file: "g.json5", .stale, exitCode: true)
         ),
-        ("config rollback", .rollBack(standard, to: nil, ifRevision: nil)),
-        ("config rollback 3 --if-revision 5", .rollBack(standard, to: Revision(3), ifRevision: Revision(5))),
-        ("events --follow", .events(standard, .table, .linearizable, follow: true)),
+        ("config rollback", .rollBack(defaultOptions, to: nil, ifRevision: nil)),
+        ("config rollback 3 --if-revision 5", .rollBack(defaultOptions, to: Revision(3), ifRevision: Revision(5))),
+        ("events --follow", .events(defaultOptions, .table, .linearizable, follow: true)),
         (
             "config apply g.json5 --if-revision 4",
-            .applyConfiguration(standard, file: "g.json5", ifRevision: Revision(4), message: nil)
+            .applyConfiguration(defaultOptions, file: "g.json5", ifRevision: Revision(4), message: nil)
         ),
         (
             "config apply - --message release-7",
-            .applyConfiguration(standard, file: "-", ifRevision: nil, message: "release-7")
+            .applyConfiguration(defaultOptions, file: "-", ifRevision: nil, message: "release-7")
         ),
         (
             "backend list --config n.json5",
@@ -167,15 +167,15 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         ),
         (
             "backend enable 10.0.0.1:80",
-            .setMode(standard, .enabled, upstream: nil, SocketAddress("10.0.0.1:80")!, isConfirmed: false)
+            .setMode(defaultOptions, .enabled, upstream: nil, SocketAddress("10.0.0.1:80")!, isConfirmed: false)
         ),
         (
             "backend drain a 10.0.0.1:80",
-            .setMode(standard, .draining, upstream: "a", SocketAddress("10.0.0.1:80")!, isConfirmed: false)
+            .setMode(defaultOptions, .draining, upstream: "a", SocketAddress("10.0.0.1:80")!, isConfirmed: false)
         ),
         (
             "backend disable a [::1]:80",
-            .setMode(standard, .disabled, upstream: "a", SocketAddress("[::1]:80")!, isConfirmed: false)
+            .setMode(defaultOptions, .disabled, upstream: "a", SocketAddress("[::1]:80")!, isConfirmed: false)
         ),
     ]
 
@@ -247,17 +247,17 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
 
     @Test(arguments: accepted)
     fileprivate func accepts(_ line: String, _ expected: Invocation) throws {
-        #expect(try Invocation(words(line)) == expected)
+        #expect(try Invocation(splitArguments(line)) == expected)
     }
 
     @Test(arguments: refused)
     fileprivate func refuses(_ line: String, _ message: String) {
-        #expect(throws: UsageError(message)) { try Invocation(words(line)) }
+        #expect(throws: UsageError(message)) { try Invocation(splitArguments(line)) }
     }
 
     @Test(arguments: CommandName.allCases)
-    func everyCommandHasHelpThatFits(_ command: CommandName) throws {
-        let text = HelpText.explanation(of: command)
+    func everyCommandHasHelpWithin100Columns(_ command: CommandName) throws {
+        let text = HelpText.details(of: command)
         #expect(text.contains("\n\nUsage: gwnode \(command.rawValue)"))
         #expect(text.split(separator: "\n").allSatisfy { $0.count <= 100 })
         #expect(HelpText.overview.contains(command.syntax.summary))
@@ -267,7 +267,7 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
     func everyExampleIsAccepted(_ command: CommandName) throws {
         for example in command.syntax.examples {
             let line = example.line.prefix { $0 != ">" }
-            _ = try Invocation(Array(words(String(line)).dropFirst()))
+            _ = try Invocation(Array(splitArguments(String(line)).dropFirst()))
         }
     }
 }

@@ -21,7 +21,7 @@ import gwnode
         #expect(try output(of: "/bin/bash", script) == expected + "\n")
     }
 
-    @Test(arguments: ShellCompletion.allCases) func scriptsKnowAllCommands(shell: ShellCompletion) {
+    @Test(arguments: ShellCompletion.allCases) func scriptsContainAllCommandsAndOptions(shell: ShellCompletion) {
         let script = shell.script
         for command in CommandName.allCases {
             for word in command.words { #expect(script.contains(word)) }
@@ -29,10 +29,10 @@ import gwnode
         }
     }
 
-    @Test func manualPageHasEveryCommandAndNoStrayRequests() {
-        let requests: Set = [".TH", ".SH", ".SS", ".PP", ".TP", ".RS", ".RE", ".EX", ".EE", ".B", ".I"]
+    @Test func manualPageHasEveryCommandAndOnlyKnownRoffMacros() {
+        let macros: Set = [".TH", ".SH", ".SS", ".PP", ".TP", ".RS", ".RE", ".EX", ".EE", ".B", ".I"]
         for line in ManualPage.text.split(separator: "\n") where line.hasPrefix(".") {
-            #expect(requests.contains(String(line.prefix { $0 != " " })), "\(line)")
+            #expect(macros.contains(String(line.prefix { $0 != " " })), "\(line)")
         }
         for command in CommandName.allCases {
             #expect(ManualPage.text.contains(".SS gwnode \(command.rawValue.replacing("-", with: "\\-"))"))

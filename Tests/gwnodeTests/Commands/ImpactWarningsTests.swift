@@ -3,31 +3,31 @@ import Testing
 import gwnode
 
 @Suite struct ImpactWarningsTests {
-    @Test func onlyTheLastUsableBackendIsMissed() throws {
+    @Test func warnsOnlyAboutLastUsableBackend() throws {
         var status = try SampleStatus.healthy()
         let (first, second) = (status.upstreams[0].backends[0].address, status.upstreams[0].backends[1].address)
-        #expect(ImpactWarnings.taking(first, off: ["app"], in: status) == [])
+        #expect(ImpactWarnings.removingBackend(first, from: ["app"], in: status) == [])
         status.upstreams[0].backends[1].mode = "disabled"
         #expect(
-            ImpactWarnings.taking(first, off: ["app"], in: status)
+            ImpactWarnings.removingBackend(first, from: ["app"], in: status)
                 == ["app has no other active backend: its clients will get 503"])
-        #expect(ImpactWarnings.taking(first, off: ["other"], in: status) == [])
-        #expect(ImpactWarnings.taking(second, off: ["app"], in: status) == [], "it takes none anyway")
+        #expect(ImpactWarnings.removingBackend(first, from: ["other"], in: status) == [])
+        #expect(ImpactWarnings.removingBackend(second, from: ["app"], in: status) == [], "it takes none anyway")
     }
 
-    @Test func aVoterIsMissedWhereNoneMayFailAfterIt() throws {
+    @Test func warnsWhenRemovingVoterLeavesNoFaultTolerance() throws {
         var status = try SampleStatus.healthy()
         #expect(
-            ImpactWarnings.removing(status.nodes[2], from: status).first?.hasPrefix("2 voters remain (gw1, gw2)")
+            ImpactWarnings.removingMember(status.nodes[2], from: status).first?.hasPrefix("2 voters remain (gw1, gw2)")
                 == true)
         var fourth = status.nodes[2]
         fourth.id = 4
         fourth.name = "gw4"
         status.nodes.append(fourth)
-        #expect(ImpactWarnings.removing(status.nodes[2], from: status) == [])
+        #expect(ImpactWarnings.removingMember(status.nodes[2], from: status) == [])
         status.nodes[3].alive = false
-        #expect(ImpactWarnings.removing(status.nodes[2], from: status).count == 1)
+        #expect(ImpactWarnings.removingMember(status.nodes[2], from: status).count == 1)
         fourth.member = .learner
-        #expect(ImpactWarnings.removing(fourth, from: status) == [])
+        #expect(ImpactWarnings.removingMember(fourth, from: status) == [])
     }
 }

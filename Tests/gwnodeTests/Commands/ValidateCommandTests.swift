@@ -16,33 +16,33 @@ private func node(_ listen: String) -> String {
     """
 }
 
-private func examine(_ text: String, other: String? = gateway) -> ValidateCommand.ValidationResult {
-    ValidateCommand.examine(Array(text.utf8), file: "dir/f.json5") { path throws(CommandError) in
+private func validate(_ text: String, other: String? = gateway) -> ValidateCommand.ValidationResult {
+    ValidateCommand.validate(Array(text.utf8), file: "dir/f.json5") { path throws(CommandError) in
         guard path == "dir/gateway.json5", let other else { throw CommandError(.failure, "no \(path)") }
         return Array(other.utf8)
     }
 }
 
 @Suite struct ValidateCommandTests {
-    @Test func gatewayFile() {
-        #expect(examine(gateway).summary == "valid gateway file: 1 listener, 0 routes, 0 upstreams")
-        #expect(examine(gateway).problems == [])
+    @Test func acceptsValidGatewayFile() {
+        #expect(validate(gateway).summary == "valid gateway file: 1 listener, 0 routes, 0 upstreams")
+        #expect(validate(gateway).problems == [])
     }
 
-    @Test func nodeFile() {
-        #expect(examine(node("web")).summary == "valid node file: node 1 (gw1) of 1 peer")
-        #expect(examine(node("web"), other: nil).problems == [])
+    @Test func acceptsValidNodeFile() {
+        #expect(validate(node("web")).summary == "valid node file: node 1 (gw1) of 1 peer")
+        #expect(validate(node("web"), other: nil).problems == [])
     }
 
     @Test func nodeFileIsComparedWithItsGatewayFile() {
-        let problems = examine(node("wbe")).problems
+        let problems = validate(node("wbe")).problems
         #expect(problems.count == 1)
         #expect(problems[0].hasPrefix("dir/f.json5: listen.wbe: the gateway file has no such listener"))
     }
 
     @Test(arguments: ["", "[", "3", "{unknown: 1}", "{cluster: 3}"])
-    func problemsHaveTheirPlace(_ text: String) {
-        let problems = examine(text).problems
+    func problemsIncludeFileAndLine(_ text: String) {
+        let problems = validate(text).problems
         #expect(!problems.isEmpty)
         #expect(problems.allSatisfy { $0.hasPrefix("dir/f.json5:1:") })
     }

@@ -7,7 +7,7 @@ import gwnode
         "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/") + "/cluster-configs/three-node"
 
     /// Regenerate the shipped files with `gwnode demo --directory DIR`.
-    @Test func shippedFilesAreTheDemos() throws {
+    @Test func shippedFilesMatchGeneratedDemoFiles() throws {
         let layout = DemoLayout(directory: Self.directory)
         func shipped(_ name: String) throws -> String {
             String(decoding: try readFile("\(Self.directory)/\(name).json5", limit: 65_536), as: UTF8.self)

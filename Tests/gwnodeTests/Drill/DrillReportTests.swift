@@ -5,7 +5,7 @@ import gwnode
 @Suite struct DrillReportTests {
     private static func times(_ milliseconds: UInt64...) -> [Nanoseconds] { milliseconds.map { .milliseconds($0) } }
 
-    @Test func distributionOfAFewTimes() {
+    @Test func computesMinimumMedianAndMaximum() {
         #expect(DrillTimeStats([]) == nil)
         let one = DrillTimeStats(Self.times(7))
         #expect(one?.minimum == .milliseconds(7) && one?.median == .milliseconds(7) && one?.maximum == .milliseconds(7))
@@ -15,12 +15,12 @@ import gwnode
         #expect(DrillTimeStats(Self.times(3, 1, 2))?.median == .milliseconds(2))
     }
 
-    @Test func histogramHasStepsOfOneTwoAndFive() {
+    @Test func histogramUsesOneTwoFiveBuckets() {
         let histogram = DrillHistogram(Self.times(0, 1, 2, 4, 5, 19, 20, 9999, 10_000, 70_000))
         #expect(histogram.counts == [1, 1, 2, 1, 1, 1, 0, 0, 0, 0, 0, 0, 1, 2])
     }
 
-    @Test func histogramShowsTheStepsBetween() {
+    @Test func histogramShowsEmptyInnerBuckets() {
         #expect(
             DrillHistogram(Self.times(6, 7, 30)).lines == [
                 "5 to 10           2  ########################################",
@@ -30,13 +30,13 @@ import gwnode
         #expect(DrillHistogram([]).lines.isEmpty)
     }
 
-    @Test func reportsWhatWasSeen() {
+    @Test func summarizesAllRounds() {
         var report = DrillReport()
         report.add(
             DrillRoundResult(
                 detection: .milliseconds(8), election: .milliseconds(12), address: .microseconds(12_340),
-                firstAnswer: .milliseconds(15), lost: 2))
-        report.add(DrillRoundResult(firstAnswer: .milliseconds(25), lost: 1))
+                firstResponse: .milliseconds(15), lost: 2))
+        report.add(DrillRoundResult(firstResponse: .milliseconds(25), lost: 1))
         #expect(
             report.summary == [
                 "",
@@ -51,8 +51,8 @@ import gwnode
             ])
     }
 
-    @Test func aLineForEachRound() {
-        let round = DrillRoundResult(detection: .milliseconds(8), firstAnswer: .milliseconds(1500), lost: 12)
+    @Test func formatsOneLinePerRound() {
+        let round = DrillRoundResult(detection: .milliseconds(8), firstResponse: .milliseconds(1500), lost: 12)
         let line = DrillReport.line(3, round, leaders: "gw1 -> gw2")
         #expect(
             DrillReport.heading
@@ -60,7 +60,7 @@ import gwnode
         #expect(line == "3             8.0 ms             -             -     1500.0 ms            12  gw1 -> gw2")
     }
 
-    @Test func withoutARoundThereIsNothingToShow() {
+    @Test func emptyReportSaysNoRoundSucceeded() {
         #expect(DrillReport().summary == ["no round succeeded"])
     }
 }

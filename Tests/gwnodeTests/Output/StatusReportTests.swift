@@ -6,7 +6,7 @@ import VirtualIP
 import gwnode
 
 @Suite struct StatusReportTests {
-    @Test func whatIsWrongComesFirstAndAllFitsEightyColumns() throws {
+    @Test func listsProblemsFirstWithin80Columns() throws {
         let expected = """
             degraded: gw3 is unreachable
               the other nodes serve clients; one more failure is an outage; since 2026-11-22
@@ -30,11 +30,11 @@ import gwnode
             2 problems, above
 
             """
-        let text = StatusReport.text(try judged(SampleStatus.degraded()), coloured: false)
+        let text = StatusReport.text(try withProblems(SampleStatus.degraded()), coloured: false)
         #expect(text == expected)
     }
 
-    @Test func longNamesAreCutOffUnlessAllIsWanted() throws {
+    @Test func truncatesLongNamesUnlessWide() throws {
         var status = try SampleStatus.healthy()
         status.nodes[0].name = String(repeating: "n", count: 64)
         status.upstreams[0].backends[0].reason = String(repeating: "why ", count: 40)
@@ -49,7 +49,7 @@ import gwnode
         #expect(wide.contains("handed over 7 open connections"))
     }
 
-    private func judged(_ status: StatusDocument) -> StatusDocument {
+    private func withProblems(_ status: StatusDocument) -> StatusDocument {
         var status = status
         let time = WallTime(millisecondsSince1970: 1_795_352_825_000)
         status.problems = ProblemEvaluator.problems(of: status, at: time).map(ProblemDocument.init)
@@ -62,7 +62,7 @@ import gwnode
         #expect(StatusReport.text(status, coloured: false).contains("\nfeature level 2\n"))
     }
 
-    @Test func aGuardOfAnotherVersionIsNamed() throws {
+    @Test func reportsGuardWithDifferentVersion() throws {
         var status = try SampleStatus.healthy()
         status.nodes[0].guard = GuardIdentity(pid: 4711, version: "0.0.9")
         status.nodes[1].guard = GuardIdentity(pid: 4712, version: "0.1.0")
@@ -71,7 +71,7 @@ import gwnode
         #expect(!text.contains("4712"))
     }
 
-    @Test func requestsThatWaitAreNamed() throws {
+    @Test func reportsQueuedRequests() throws {
         var status = try SampleStatus.healthy()
         status.upstreams[0].queue = try JSONDecoder().decode(
             StatusDocument.Queue.self,
@@ -89,8 +89,8 @@ import gwnode
                 """))
     }
 
-    @Test func colouredTextSaysTheSame() throws {
-        let status = judged(try SampleStatus.degraded())
+    @Test func colourDoesNotChangeText() throws {
+        let status = withProblems(try SampleStatus.degraded())
         var text = StatusReport.text(status, coloured: true)
         #expect(text.contains("\u{1b}[31munreachable\u{1b}[0m"))
         for code in [0, 1, 2, 31, 32] { text.replace("\u{1b}[\(code)m", with: "") }
@@ -99,32 +99,32 @@ import gwnode
 }
 
 @Suite struct ClusterHealthTests {
-    @Test func healthy() throws {
-        let verdict = ClusterHealth(try SampleStatus.healthy())
-        #expect(verdict.code == .success && verdict.line == "healthy")
+    @Test func healthyClusterSucceeds() throws {
+        let health = ClusterHealth(try SampleStatus.healthy())
+        #expect(health.exitCode == .success && health.line == "healthy")
     }
 
     /// A node of an earlier release reports no problems, so the CLI evaluates them itself.
-    @Test func eachTroubleDegrades() throws {
+    @Test func eachProblemDegradesHealth() throws {
         #expect(ClusterHealth(try SampleStatus.degraded()).problems.count == 2)
-        #expect(ClusterHealth(try SampleStatus.degraded()).code == .failure)
+        #expect(ClusterHealth(try SampleStatus.degraded()).exitCode == .failure)
     }
 
-    @Test func whatTheNodeJudgedCounts() throws {
+    @Test func usesProblemsReportedByNode() throws {
         var status = try SampleStatus.healthy()
         let time = WallTime(millisecondsSince1970: 0)
         for (severity, code) in [
             (Problem.Severity.warning, ExitCode.success), (.degraded, .failure), (.outage, .failure),
         ] {
-            status.problems = [ProblemDocument(Problem("disk", severity, what: "full", effect: "none", since: time))]
-            #expect(ClusterHealth(status).code == code && ClusterHealth(status).line == "full")
+            status.problems = [ProblemDocument(Problem("disk", severity, summary: "full", effect: "none", since: time))]
+            #expect(ClusterHealth(status).exitCode == code && ClusterHealth(status).line == "full")
         }
     }
 
-    @Test func withoutQuorumThatIsWhatMatters() throws {
+    @Test func quorumLossTakesPrecedence() throws {
         var status = try SampleStatus.degraded()
         status.quorum = false
-        #expect(ClusterHealth(status).code == .noQuorum)
+        #expect(ClusterHealth(status).exitCode == .noQuorum)
         #expect(ClusterHealth(status).line.hasPrefix("no quorum: cannot reach gw3"))
     }
 }

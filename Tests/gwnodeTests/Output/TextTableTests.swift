@@ -16,7 +16,7 @@ import gwnode
         #expect(table.lines(coloured: true)[2] == "büro  12345678  \u{1b}[31mx\u{1b}[0m")
     }
 
-    @Test func nothingInATableDrivesTheTerminal() {
+    @Test func escapesControlCharacters() {
         var table = TextTable(columns: [.left])
         table.add([.init("\u{1b}]0;title\u{7}\n\u{202e}")])
         #expect(table.lines(coloured: true) == ["\\u{1b}]0;title\\u{7}\\u{a}\\u{202e}"])

@@ -26,7 +26,7 @@ import gwnode
         return try JSONDecoder().decode(LiveDocument.self, from: Data(text.utf8))
     }
 
-    @Test func showsAllByUpstreamAndNode() throws {
+    @Test func showsRatesByUpstreamAndNode() throws {
         let lines = TopReport.lines(try Self.live(), coloured: false)
         #expect(
             lines == [
@@ -41,7 +41,7 @@ import gwnode
             ])
     }
 
-    @Test func theBusiestRoutesFollow() throws {
+    @Test func listsBusiestRoutesLast() throws {
         var live = try Self.live()
         live.routes = [
             .init(name: "orders", requestsPerSecond: 120, errorsPerSecond: 0.5, meanMilliseconds: 4.25),
@@ -57,18 +57,18 @@ import gwnode
     }
 
     @Test(arguments: [(3, 20), (1, 1), (100, 60)])
-    func keepsWithinTheScreen(rows: Int, columns: Int) throws {
+    func fitsTerminalSize(rows: Int, columns: Int) throws {
         for coloured in [false, true] {
             let lines = TopReport.lines(try Self.live(), coloured: coloured, rows: rows, columns: columns)
             #expect(lines.count <= rows)
             for line in lines {
                 #expect(Self.withoutColours(line).count <= columns)
-                #expect(!coloured || line.components("\u{1b}[") % 2 == 0, "every colour ends: \(line)")
+                #expect(!coloured || line.occurrenceCount("\u{1b}[") % 2 == 0, "every colour ends: \(line)")
             }
         }
     }
 
-    @Test func coloursChangeNoWord() throws {
+    @Test func colourDoesNotChangeText() throws {
         let coloured = TopReport.lines(try Self.live(), coloured: true)
         #expect(coloured.map(Self.withoutColours) == TopReport.lines(try Self.live(), coloured: false))
         #expect(coloured[2].contains("\u{1b}[31m2"), "errors are red")
@@ -80,5 +80,5 @@ import gwnode
 }
 
 extension String {
-    fileprivate func components(_ mark: String) -> Int { ranges(of: mark).count }
+    fileprivate func occurrenceCount(_ substring: String) -> Int { ranges(of: substring).count }
 }

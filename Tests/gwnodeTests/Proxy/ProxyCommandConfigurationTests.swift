@@ -4,7 +4,7 @@ import Testing
 import gwnode
 
 @Suite struct ProxyCommandConfigurationTests {
-    @Test(arguments: ["127.0.0.1:9000", "0.0.0.0:9000", "[::]:9000"]) func filesSayWhatWasAskedFor(listen: String)
+    @Test(arguments: ["127.0.0.1:9000", "0.0.0.0:9000", "[::]:9000"]) func generatedFilesMatchArguments(listen: String)
         throws
     {
         let listen = try #require(SocketAddress(listen))
@@ -16,7 +16,7 @@ import gwnode
             raft: SocketAddress("127.0.0.1:8101")!)
         let node = try NodeConfiguration.read(Array(plan.nodeFile.utf8), file: "d/node.json5")
         let gateway = try GatewayConfiguration.read(Array(plan.gatewayFile.utf8), file: "d/gateway.json5")
-        #expect(node.conflicts(with: gateway) == [] && node.advice == [])
+        #expect(node.conflicts(with: gateway) == [] && node.warnings == [])
         #expect(node.gatewayFile == "d/gateway.json5" && node.dataDirectory == "d/data")
         #expect(node.listen["web"] == (listen.ip.isUnspecified ? nil : listen))
         #expect(gateway.listeners.map(\.port) == [9000])

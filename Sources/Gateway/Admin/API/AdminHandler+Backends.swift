@@ -5,7 +5,7 @@ import Posix
 extension AdminHandler {
     /// The maximum number of attempts at an edit that keeps conflicting with configuration changes from another node or
     /// from a file.
-    private static let tries = 50
+    private static let maxEditAttempts = 50
 
     func setMode(
         _ backend: BackendKey, _ mode: BackendMode, author: String,
@@ -32,7 +32,7 @@ extension AdminHandler {
     /// Edits the source text of the active configuration. If `expected` is nil, the edit is retried after a revision
     /// conflict instead of failing.
     func edit(
-        _ edit: ConfigurationEdit, expected: [Revision]?, author: String, tries: Int = tries,
+        _ edit: ConfigurationEdit, expected: [Revision]?, author: String, attemptsLeft: Int = maxEditAttempts,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.readState(.linearizable) { [self] result in
@@ -41,7 +41,7 @@ extension AdminHandler {
             case .success(let value): state = value
             case .failure(let failure): return respond(Self.response(failure))
             }
-            if let refusal = Self.refusal(expected, in: state) { return respond(refusal) }
+            if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
             let source: String
             do throws(AdminAction.Rejection) {
                 guard let edited = try edit.applied(to: state.configuration?.source ?? "{ upstreams: [] }") else {
@@ -55,8 +55,8 @@ extension AdminHandler {
                 source: source, name: "revision \(state.revision.next)", expectedRevision: state.revision,
                 author: author)
             services.apply(upload) { result in
-                if case .failure(.refused(.revisionConflict)) = result, expected == nil, tries > 1 {
-                    return self.edit(edit, expected: nil, author: author, tries: tries - 1, respond)
+                if case .failure(.refused(.revisionConflict)) = result, expected == nil, attemptsLeft > 1 {
+                    return self.edit(edit, expected: nil, author: author, attemptsLeft: attemptsLeft - 1, respond)
                 }
                 respond(Self.response(result) { .json(RevisionDocument($0)) })
             }
@@ -73,12 +73,12 @@ extension AdminResponse {
     }
 
     static func unknown(upstream name: String, known: [String]) -> AdminResponse {
-        .problem(404, "there is no upstream \(name)", right: NameSuggestion.text(for: name, among: known))
+        .problem(404, "there is no upstream \(name)", hint: NameSuggestion.text(for: name, among: known))
     }
 
     static func unknown(_ backend: BackendKey, known: [String]) -> AdminResponse {
         .problem(
             404, "upstream \(backend.upstream) has no backend \(backend.address)",
-            right: NameSuggestion.text(for: backend.address.description, among: known))
+            hint: NameSuggestion.text(for: backend.address.description, among: known))
     }
 }

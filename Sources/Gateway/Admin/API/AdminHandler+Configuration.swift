@@ -3,17 +3,17 @@ import Posix
 extension AdminHandler {
     static func configuration(at revision: Revision?, in state: ClusterState) -> AdminResponse {
         guard let record = state.configuration(at: revision ?? state.revision) else {
-            return missing(revision, in: state)
+            return revisionNotFound(revision, in: state)
         }
         var response = AdminResponse(contentType: "application/json5", body: Array(record.source.utf8))
         response.entityTag = "\"\(record.revision)\""
         return response
     }
 
-    static func difference(from: Revision?, to: Revision?, in state: ClusterState) -> AdminResponse {
+    static func diff(from: Revision?, to: Revision?, in state: ClusterState) -> AdminResponse {
         guard let from = from ?? state.history.last?.revision else { return noEarlierRevision }
-        guard let old = state.configuration(at: from) else { return missing(from, in: state) }
-        guard let new = state.configuration(at: to ?? state.revision) else { return missing(to, in: state) }
+        guard let old = state.configuration(at: from) else { return revisionNotFound(from, in: state) }
+        guard let new = state.configuration(at: to ?? state.revision) else { return revisionNotFound(to, in: state) }
         let difference = LineDiff(from: old.source, to: new.source)
         return .text(difference.unified(from: "revision \(old.revision)", to: "revision \(new.revision)"))
     }
@@ -26,7 +26,7 @@ extension AdminHandler {
             var upload = upload
             switch result {
             case .success(let state):
-                if let refusal = Self.refusal(expected, in: state) { return respond(refusal) }
+                if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
                 if expected != nil { upload.expectedRevision = state.revision }
                 if let source = state.configuration?.source, source.utf8.elementsEqual(upload.source.utf8) {
                     return respond(.json(RevisionDocument(revision: state.revision.number, unchanged: true)))
@@ -53,23 +53,25 @@ extension AdminHandler {
             case .success(let value): state = value
             case .failure(let failure): return respond(Self.response(failure))
             }
-            if let refusal = Self.refusal(expected, in: state) { return respond(refusal) }
-            guard let wanted = revision ?? ConfigurationRecord.before(state) else {
+            if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
+            guard let target = revision ?? ConfigurationRecord.rollbackTarget(state) else {
                 return respond(Self.noEarlierRevision)
             }
-            guard let record = state.configuration(at: wanted) else { return respond(Self.missing(wanted, in: state)) }
+            guard let record = state.configuration(at: target) else {
+                return respond(Self.revisionNotFound(target, in: state))
+            }
             if record.source == state.configuration?.source {
                 let document = RestoredDocument(
-                    revision: state.revision.number, restored: wanted.number, unchanged: true)
+                    revision: state.revision.number, restored: target.number, unchanged: true)
                 return respond(.json(document))
             }
             let upload = ConfigurationUpload(
-                source: record.source, name: "revision \(wanted)", expectedRevision: state.revision,
-                author: ConfigurationRecord.author(author, restoring: wanted), isNew: false)
+                source: record.source, name: "revision \(target)", expectedRevision: state.revision,
+                author: ConfigurationRecord.author(author, restoring: target), isNew: false)
             services.apply(upload) { result in
                 respond(
                     Self.response(result) {
-                        .json(RestoredDocument(revision: $0.revision.number, restored: wanted.number))
+                        .json(RestoredDocument(revision: $0.revision.number, restored: target.number))
                     })
             }
         }
@@ -77,21 +79,21 @@ extension AdminHandler {
 
     /// Returns a 412 response if the active revision is not among `expected`. Returns nil if it is, or if `expected` is
     /// nil.
-    static func refusal(_ expected: [Revision]?, in state: ClusterState) -> AdminResponse? {
+    static func conflictResponse(_ expected: [Revision]?, in state: ClusterState) -> AdminResponse? {
         guard let expected, let last = expected.last, !expected.contains(state.revision) else { return nil }
         return response(.refused(.revisionConflict(expected: last, current: state.revision)))
     }
 
     private static let noEarlierRevision = AdminResponse.problem(
-        404, "there is no earlier revision", right: "see /v1/config/history")
+        404, "there is no earlier revision", hint: "see /v1/config/history")
 
-    private static func missing(_ revision: Revision?, in state: ClusterState) -> AdminResponse {
+    private static func revisionNotFound(_ revision: Revision?, in state: ClusterState) -> AdminResponse {
         guard let revision, state.configuration != nil else {
-            return .problem(404, "the cluster has no configuration yet", right: "apply a gateway file")
+            return .problem(404, "the cluster has no configuration yet", hint: "apply a gateway file")
         }
         let oldest = (state.history.first ?? state.configuration)?.revision ?? .none
         return .problem(
-            404, "revision \(revision) does not exist or is no longer kept", right: "use \(oldest) to \(state.revision)"
+            404, "revision \(revision) does not exist or is no longer kept", hint: "use \(oldest) to \(state.revision)"
         )
     }
 }
@@ -105,21 +107,23 @@ extension ConfigurationRecord {
     }
 
     /// The revision that this record rolled back to, or nil if the record is not a rollback.
-    private var restored: Revision? {
+    private var restoredRevision: Revision? {
         guard let end = author.ranges(of: Self.restoring).last?.upperBound,
-            let restored = Revision(parsing: author[end...])
+            let restoredRevision = Revision(parsing: author[end...])
         else { return nil }
-        return restored < revision ? restored : nil
+        return restoredRevision < revision ? restoredRevision : nil
     }
 
     /// Returns the default target of a rollback: the revision before the one that first introduced the active text. A
     /// second rollback therefore goes further back instead of undoing the first.
-    package static func before(_ state: ClusterState) -> Revision? {
-        var place = state.configuration
-        while let restored = place?.restored, let record = state.configuration(at: restored) { place = record }
-        guard let place else { return nil }
+    package static func rollbackTarget(_ state: ClusterState) -> Revision? {
+        var origin = state.configuration
+        while let restoredRevision = origin?.restoredRevision, let record = state.configuration(at: restoredRevision) {
+            origin = record
+        }
+        guard let origin else { return nil }
         // The restored revision may have been evicted from the history, in which case all older revisions are gone too.
-        let limit = place.restored ?? place.revision
-        return state.history.last { $0.revision < limit && $0.source != place.source }?.revision
+        let limit = origin.restoredRevision ?? origin.revision
+        return state.history.last { $0.revision < limit && $0.source != origin.source }?.revision
     }
 }

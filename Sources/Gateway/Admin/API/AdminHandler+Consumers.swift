@@ -31,7 +31,7 @@ extension AdminHandler {
 
     /// Creates an API key for the consumer. Only its digest is stored, so the key appears in this response and never
     /// again.
-    func makeKey(of name: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
+    func createKey(of name: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
         let secret = ConsumerSecret.random()
         let change = ConsumerChange.Change.addKey(ConsumerKey(secret, at: .now()))
         services.changeConsumer(ConsumerChange(name: name, change, author: author, at: .now())) { result in

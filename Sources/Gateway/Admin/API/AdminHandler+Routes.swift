@@ -20,11 +20,11 @@ extension AdminHandler {
         _ request: RequestToExplain, _ state: ClusterState, _ status: StatusDocument
     ) -> AdminResponse {
         guard let source = state.configuration?.source,
-            let configuration = try? GatewayConfiguration.reading(Array(source.utf8), file: "", of: .stored).value
+            let configuration = try? GatewayConfiguration.load(Array(source.utf8), file: "", as: .stored).value
         else {
             return .problem(
                 409, "there is no active configuration that this version of gwnode can read",
-                right: "apply one, or query a node that runs the newest version")
+                hint: "apply one, or query a node that runs the newest version")
         }
         do throws(SyntheticRequest.ParseError) {
             return .json(
@@ -34,9 +34,9 @@ extension AdminHandler {
                 })
         } catch {
             return switch error {
-            case .noAddress(let text):
-                .problem(400, "\(text) is not a valid URL", right: "write it like https://example.org/api")
-            case .refused(let fault): .problem(400, "the gateway would reject this request: \(fault)")
+            case .invalidURL(let text):
+                .problem(400, "\(text) is not a valid URL", hint: "write it like https://example.org/api")
+            case .invalidRequest(let fault): .problem(400, "the gateway would reject this request: \(fault)")
             }
         }
     }

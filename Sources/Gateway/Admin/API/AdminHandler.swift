@@ -3,26 +3,26 @@ import Posix
 /// Handles admin API requests by calling the node's services.
 package struct AdminHandler: Sendable {
     let services: AdminServices
-    private let names: Set<String>
+    private let allowedHosts: Set<String>
     private let token: AdminToken?
     let edits = ConfigurationEditQueue()
 
     /// - Parameters:
     ///   - allowedHosts: The lowercase host names under which clients may reach the API.
     ///   - token: The token that clients must present, if any.
-    package init(services: AdminServices, names: Set<String>, token: AdminToken? = nil) {
+    package init(services: AdminServices, allowedHosts: Set<String>, token: AdminToken? = nil) {
         self.services = services
-        self.names = names
+        self.allowedHosts = allowedHosts
         self.token = token
     }
 
-    var needsToken: Bool { token != nil }
+    var requiresToken: Bool { token != nil }
 
     /// Decides from the request head alone whether the request is admitted, before its body is read.
-    package func judge(_ head: AdminRequest) -> AdminRequestReader.Admission {
+    package func checkAdmission(_ head: AdminRequest) -> AdminRequestReader.Admission {
         do throws(AdminAction.Rejection) {
-            let admitted = try AdminAction.admit(head, names: names, token: token)
-            return admitted.operation.isOpen && token != nil ? .open : .known
+            let admitted = try AdminAction.admit(head, allowedHosts: allowedHosts, token: token)
+            return admitted.operation.isPublic && token != nil ? .publicEndpoint : .authenticated
         } catch {
             return .refused(error.response)
         }
@@ -31,49 +31,51 @@ package struct AdminHandler: Sendable {
     /// Handles a request and calls `respond` exactly once, either synchronously or later on another thread.
     package func handle(_ request: AdminRequest, respond: @escaping @Sendable (AdminResponse) -> Void) {
         let respond = { @Sendable (response: AdminResponse) in
-            respond(response.about(request.path).unlessKnown(request))
+            respond(response.withInstance(request.path).applyingIfNoneMatch(request))
         }
         do throws(AdminAction.Rejection) {
             serve(
-                try AdminAction.find(request, names: names, token: token), author: request.author, respond)
+                try AdminAction.parse(request, allowedHosts: allowedHosts, token: token), author: request.author,
+                respond)
         } catch {
             respond(error.response)
         }
     }
 
     /// Starts the work that `handle` has batched. Call this once after handling all requests that have arrived.
-    package func begin() { services.begin() }
+    package func flush() { services.flush() }
 
     private func serve(
-        _ route: AdminAction, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
+        _ action: AdminAction, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        switch route {
+        switch action {
         case .document: respond(.json(OpenAPIDocument.make(version: services.node().version)))
         case .version: respond(.json(VersionDocument(services.node())))
         case .node: respond(.json(services.node()))
         case .upgrade: services.upgrade { respond(Self.response($0) { .json($0) }) }
-        case .status(let consistency): answer(consistency, respond) { .json($0) }
-        case .health(let consistency): answer(consistency, respond) { .json(HealthDocument(ClusterHealth($0))) }
-        case .leader(let consistency): answer(consistency, respond) { .json(LeaderDocument($0)) }
-        case .live: respond(.text("live\n"))
+        case .status(let consistency): respondWithStatus(consistency, respond) { .json($0) }
+        case .health(let consistency):
+            respondWithStatus(consistency, respond) { .json(HealthDocument(ClusterHealth($0))) }
+        case .leader(let consistency): respondWithStatus(consistency, respond) { .json(LeaderDocument($0)) }
+        case .liveness: respond(.text("live\n"))
         case .dashboard: respond(.dashboard())
         case .liveDocument: respond(.json(services.live().live))
         case .stream(let subscription): respond(.stream(subscription))
         case .metrics:
             let text = services.metrics().text
             respond(AdminResponse(contentType: "text/plain; version=0.0.4; charset=utf-8", body: Array(text.utf8)))
-        case .ready:
-            if let reason = services.unreadiness() {
+        case .readiness:
+            if let reason = services.notReadyReason() {
                 respond(.problem(503, reason))
             } else {
                 respond(.text("ready\n"))
             }
         case .upstreams(nil, let consistency), .backends(let consistency):
-            answer(consistency, respond) { .json(BackendsDocument(upstreams: $0.upstreams)) }
+            respondWithStatus(consistency, respond) { .json(BackendsDocument(upstreams: $0.upstreams)) }
         case .upstreams(let name?, let consistency):
-            answer(consistency, respond) { .upstream(name, in: $0) }
+            respondWithStatus(consistency, respond) { .upstream(name, in: $0) }
         case .members(let consistency):
-            answer(consistency, respond) { .json(MembersDocument(members: $0.nodes)) }
+            respondWithStatus(consistency, respond) { .json(MembersDocument(members: $0.nodes)) }
         case .registrations(let upstream, let consistency):
             listRegistrations(in: upstream, consistency, respond)
         case .register(let key, let registration): register(registration, as: key, respond)
@@ -81,11 +83,13 @@ package struct AdminHandler: Sendable {
             services.registrations.remove(key) { result in
                 respond(Self.response(result) { .json(WishDocument(accepted: true)) })
             }
-        case .changeMember(let wish):
-            services.changeMember(MemberChange(wish, author: author, at: .now())) { respond(Self.response(wish: $0)) }
-        case .moveLeadership(let target):
-            services.moveLeadership(LeadershipTransferRequest(to: target, author: author, at: .now())) {
-                respond(Self.response(wish: $0))
+        case .changeMember(let memberRequest):
+            services.changeMember(MemberChange(memberRequest, author: author, at: .now())) {
+                respond(Self.response(accepting: $0))
+            }
+        case .transferLeadership(let target):
+            services.transferLeadership(LeadershipTransferRequest(to: target, author: author, at: .now())) {
+                respond(Self.response(accepting: $0))
             }
         case .readConfiguration(let revision, let consistency):
             services.readState(consistency) { result in
@@ -95,9 +99,9 @@ package struct AdminHandler: Sendable {
             services.readState(consistency) { result in
                 respond(Self.response(result) { .json(HistoryDocument($0)) })
             }
-        case .difference(let from, let to, let consistency):
+        case .diff(let from, let to, let consistency):
             services.readState(consistency) { result in
-                respond(Self.response(result) { Self.difference(from: from, to: to, in: $0) })
+                respond(Self.response(result) { Self.diff(from: from, to: to, in: $0) })
             }
         case .rollback(let revision, let expected):
             rollBack(to: revision, expected: expected, author: author, respond)
@@ -111,7 +115,7 @@ package struct AdminHandler: Sendable {
         case .apply(let upload, let expected): apply(upload, expected: expected, respond)
         case .setMode(let backend, let mode):
             setMode(backend, mode, author: author, respond)
-        case .explain(let question, let consistency): explain(question, consistency, respond)
+        case .explain(let request, let consistency): explain(request, consistency, respond)
         case .edit(let edit, let expected):
             edits.run { done in
                 self.edit(edit, expected: expected, author: author) { response in
@@ -121,7 +125,7 @@ package struct AdminHandler: Sendable {
             }
         case .consumers(let consistency): listConsumers(consistency, respond)
         case .changeConsumer(let name, let change): self.change(name, change, author: author, respond)
-        case .makeConsumerKey(let name): makeKey(of: name, author: author, respond)
+        case .createConsumerKey(let name): createKey(of: name, author: author, respond)
         case .setConsumerPassword(let name, let password): setPassword(of: name, to: password, author: author, respond)
         case .purgeCache(let purge):
             services.purgeCache(CachePurgeChange(purge, author: author, at: .now())) { result in
@@ -155,22 +159,22 @@ package struct AdminHandler: Sendable {
         services.keys.change(change) { result in
             if case .failure(.refused(.keyConflict)) = result, conditions.count > 1 {
                 self.change(key, to: value, conditions.dropFirst(), respond)
-                return begin()
+                return flush()
             }
             respond(Self.response(result) { .changed(key, $0, isDeletion: value == nil) })
         }
     }
 
-    private func answer(
+    private func respondWithStatus(
         _ consistency: AdminServices.Consistency, _ respond: @escaping @Sendable (AdminResponse) -> Void,
-        _ make: @escaping @Sendable (StatusDocument) -> AdminResponse
+        _ makeResponse: @escaping @Sendable (StatusDocument) -> AdminResponse
     ) {
-        services.status(consistency) { respond(Self.response($0, success: make)) }
+        services.status(consistency) { respond(Self.response($0, success: makeResponse)) }
     }
 
     /// Returns 202 for a committed member change or leadership transfer. The leader carries it out asynchronously, and
     /// the status shows its progress.
-    private static func response(wish result: Result<Void, AdminError>) -> AdminResponse {
+    private static func response(accepting result: Result<Void, AdminError>) -> AdminResponse {
         response(result) { .json(WishDocument(accepted: true), status: 202) }
     }
 
@@ -188,14 +192,14 @@ package struct AdminHandler: Sendable {
         case .invalid(let problems):
             .problem(
                 422, "the configuration has \(problems.count) problem(s); nothing was changed",
-                right: "fix the listed problems", problems: problems)
+                hint: "fix the listed problems", problems: problems)
         case .refused(let refusal):
             .problem(status(of: refusal), "\(refusal)", isRetryable: refusal.isRetryable)
         case .upgrade(let reason): .problem(409, reason)
         case .unavailable(let reason): .problem(503, reason, isRetryable: true)
         case .timedOut:
             .problem(
-                504, "timed out; the change may still take effect", right: "check before you retry")
+                504, "timed out; the change may still take effect", hint: "check before you retry")
         }
     }
 
@@ -204,8 +208,8 @@ package struct AdminHandler: Sendable {
         case .beyondLimit: 400
         case .revisionConflict, .keyConflict: 412
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
-        case .registration(.configured), .registration(.taken): 409
-        case .staleTerm, .member, .tooMany, .unknownToMembers: 409
+        case .registration(.alreadyConfigured), .registration(.alreadyRegistered): 409
+        case .staleTerm, .member, .tooMany, .unsupportedByMembers: 409
         }
     }
 }

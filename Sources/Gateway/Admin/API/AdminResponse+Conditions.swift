@@ -4,11 +4,11 @@ import Posix
 extension AdminResponse {
     /// Returns a 304 response if the request's `If-None-Match` matches this response's entity tag, and this response
     /// otherwise.
-    func unlessKnown(_ request: AdminRequest) -> AdminResponse {
+    func applyingIfNoneMatch(_ request: AdminRequest) -> AdminResponse {
         guard status == 200, request.method == .get || request.method == .head, let entityTag,
-            let known = request.fields.ifNoneMatch
+            let ifNoneMatch = request.fields.ifNoneMatch
         else { return self }
-        let tags = Self.tags(in: known).map { $0.hasPrefix("W/") ? $0.dropFirst(2) : $0 }
+        let tags = Self.tags(in: ifNoneMatch).map { $0.hasPrefix("W/") ? $0.dropFirst(2) : $0 }
         guard tags.contains("*") || tags.contains(entityTag[...]) else { return self }
         var response = AdminResponse(status: 304, contentType: contentType, body: [])
         response.entityTag = entityTag
@@ -24,9 +24,9 @@ extension AdminResponse {
 }
 
 extension Substring {
-    fileprivate func trimmingSuffix(while isCut: (Character) -> Bool) -> Substring {
+    fileprivate func trimmingSuffix(while shouldTrim: (Character) -> Bool) -> Substring {
         var text = self
-        while let last = text.last, isCut(last) { text.removeLast() }
+        while let last = text.last, shouldTrim(last) { text.removeLast() }
         return text
     }
 }

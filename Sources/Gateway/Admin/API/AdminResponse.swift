@@ -10,7 +10,7 @@ package struct AdminResponse: Sendable {
     package var allow: String?
     /// The subscription whose events follow `body` if this response is an event stream.
     package var stream: EventStreamSubscription?
-    package var contentPolicy: String?
+    package var contentSecurityPolicy: String?
     /// The `WWW-Authenticate` value of a 401 response.
     package var challenge: String?
     /// The problem details that `body` encodes if this is an error response.
@@ -27,7 +27,7 @@ package struct AdminResponse: Sendable {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
         guard let data = try? encoder.encode(document) else {
-            preconditionFailure("documents hold no number that JSON can not express")
+            preconditionFailure("documents hold no number that JSON cannot express")
         }
         return AdminResponse(status: status, contentType: "application/json", body: Array(data) + [0x0a])
     }
@@ -45,11 +45,11 @@ package struct AdminResponse: Sendable {
 
     /// Returns an error response with problem details (RFC 9457). `detail` says what is wrong and `hint` how to fix it.
     package static func problem(
-        _ status: UInt16, _ wrong: String, right: String? = nil, problems: [String]? = nil, isRetryable: Bool = false
+        _ status: UInt16, _ detail: String, hint: String? = nil, problems: [String]? = nil, isRetryable: Bool = false
     ) -> AdminResponse {
         AdminResponse(
             problem: ProblemDetails(
-                type: "about:blank", title: reasonPhrase(status), status: status, detail: wrong, right: right,
+                type: "about:blank", title: reasonPhrase(status), status: status, detail: detail, right: hint,
                 instance: nil, problems: problems, retryable: isRetryable ? true : nil))
     }
 
@@ -60,7 +60,7 @@ package struct AdminResponse: Sendable {
     }
 
     /// Sets the `instance` member of an error response to the request path. Other responses are returned unchanged.
-    func about(_ path: [String]) -> AdminResponse {
+    func withInstance(_ path: [String]) -> AdminResponse {
         guard var problem else { return self }
         problem.instance = "/" + path.map(PercentEncoding.encode).joined(separator: "/")
         var response = AdminResponse(problem: problem)

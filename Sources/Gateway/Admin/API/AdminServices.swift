@@ -8,7 +8,7 @@ package struct AdminServices: Sendable {
     package var status: @Sendable (Consistency, @escaping Completion<StatusDocument>) -> Void
     package var node: @Sendable () -> NodeDocument
     /// Returns the reason why the node cannot serve clients, or nil if it is ready.
-    package var unreadiness: @Sendable () -> String?
+    package var notReadyReason: @Sendable () -> String?
     package var metrics: @Sendable () -> NodeMetrics
     package var live: @Sendable () -> LiveClusterView
     package var readState: @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void
@@ -19,7 +19,7 @@ package struct AdminServices: Sendable {
     package var setMode: @Sendable (BackendKey, BackendMode, _ author: String, @escaping Completion<Void>) -> Void
     /// Proposes a member change. Completes when the request is committed, not when the leader has carried it out.
     package var changeMember: @Sendable (MemberChange, @escaping Completion<Void>) -> Void
-    package var moveLeadership: @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void
+    package var transferLeadership: @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void
     /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
     /// has failed.
     package var upgrade: @Sendable (@escaping Completion<UpgradeDocument>) -> Void
@@ -31,7 +31,7 @@ package struct AdminServices: Sendable {
     package var snapshot: @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void
     /// Starts the operations that were queued for batching. Called after all requests that had arrived have been
     /// submitted.
-    package var begin: @Sendable () -> Void
+    package var flush: @Sendable () -> Void
 
     package struct RegistrationServices: Sendable {
         /// Adds or renews a registration. Completes with true if it already existed and was only renewed.
@@ -77,7 +77,7 @@ package struct AdminServices: Sendable {
     package init(
         status: @escaping @Sendable (Consistency, @escaping Completion<StatusDocument>) -> Void,
         node: @escaping @Sendable () -> NodeDocument,
-        unreadiness: @escaping @Sendable () -> String?,
+        notReadyReason: @escaping @Sendable () -> String?,
         metrics: @escaping @Sendable () -> NodeMetrics,
         live: @escaping @Sendable () -> LiveClusterView,
         readState: @escaping @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void,
@@ -85,17 +85,17 @@ package struct AdminServices: Sendable {
         apply: @escaping @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void,
         setMode: @escaping @Sendable (BackendKey, BackendMode, String, @escaping Completion<Void>) -> Void,
         changeMember: @escaping @Sendable (MemberChange, @escaping Completion<Void>) -> Void,
-        moveLeadership: @escaping @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void,
+        transferLeadership: @escaping @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void,
         upgrade: @escaping @Sendable (@escaping Completion<UpgradeDocument>) -> Void,
         keys: KeyValueServices, registrations: RegistrationServices,
         changeConsumer: @escaping @Sendable (ConsumerChange, @escaping Completion<Void>) -> Void,
         purgeCache: @escaping @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void,
         snapshot: @escaping @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void,
-        begin: @escaping @Sendable () -> Void
+        flush: @escaping @Sendable () -> Void
     ) {
         self.status = status
         self.node = node
-        self.unreadiness = unreadiness
+        self.notReadyReason = notReadyReason
         self.metrics = metrics
         self.live = live
         self.readState = readState
@@ -103,14 +103,14 @@ package struct AdminServices: Sendable {
         self.apply = apply
         self.setMode = setMode
         self.changeMember = changeMember
-        self.moveLeadership = moveLeadership
+        self.transferLeadership = transferLeadership
         self.upgrade = upgrade
         self.keys = keys
         self.registrations = registrations
         self.changeConsumer = changeConsumer
         self.purgeCache = purgeCache
         self.snapshot = snapshot
-        self.begin = begin
+        self.flush = flush
     }
 }
 

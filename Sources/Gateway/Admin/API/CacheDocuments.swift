@@ -12,7 +12,7 @@ package struct CachePurgeDocument: Codable, Equatable, Sendable {
         self.all = all
     }
 
-    static let form = "{\"path\": \"/images\"}, {\"tag\": \"news\"} or {\"all\": true}"
+    static let example = "{\"path\": \"/images\"}, {\"tag\": \"news\"} or {\"all\": true}"
 
     /// The purge that this document describes, or nil if the document is invalid.
     package var purge: CachePurge? {
@@ -36,11 +36,11 @@ extension CachePurge {
             host = String(rest[..<end].prefix { $0 != ":" }).lowercased()
             path = end == rest.endIndex ? "/" : rest[end...]
         }
-        let whole = path.count > 1 && path.hasSuffix("/") ? path.dropLast() : path
-        guard whole.hasPrefix("/"), host != "", text.utf8.count <= Limit.pathBytes, !whole.contains("?")
+        let trimmedPath = path.count > 1 && path.hasSuffix("/") ? path.dropLast() : path
+        guard trimmedPath.hasPrefix("/"), host != "", text.utf8.count <= Limit.pathBytes, !trimmedPath.contains("?")
         else {
             return nil
         }
-        self = .path(String(whole), host: host)
+        self = .path(String(trimmedPath), host: host)
     }
 }

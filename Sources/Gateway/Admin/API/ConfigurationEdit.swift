@@ -28,14 +28,15 @@ package enum ConfigurationEdit: Sendable {
     private static func response(to refusal: RouteWeightEdit.EditError) -> AdminResponse {
         switch refusal {
         case .unknownRoute(let name, let known):
-            .problem(404, "there is no route \(name) with a split", right: NameSuggestion.text(for: name, among: known))
+            .problem(404, "there is no route \(name) with a split", hint: NameSuggestion.text(for: name, among: known))
         case .ambiguousRoute(let name, let known):
             .problem(
                 409, "several routes with a split are called \(name)",
-                right: "be more specific, as in \(known.joined(separator: " or ")), or name the route")
+                hint: "be more specific, as in \(known.joined(separator: " or ")), or name the route")
         case .unknownUpstream(let name, let route, let known):
             .problem(
-                404, "the split of \(route) has no upstream \(name)", right: NameSuggestion.text(for: name, among: known))
+                404, "the split of \(route) has no upstream \(name)", hint: NameSuggestion.text(for: name, among: known)
+            )
         case .unreadable: unreadable
         }
     }
@@ -43,6 +44,6 @@ package enum ConfigurationEdit: Sendable {
     private static var unreadable: AdminResponse {
         .problem(
             409, "this version of gwnode cannot read the active configuration",
-            right: "send the request to a node that runs the newest version, or apply a complete configuration")
+            hint: "send the request to a node that runs the newest version, or apply a complete configuration")
     }
 }

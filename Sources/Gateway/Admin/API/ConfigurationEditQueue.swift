@@ -14,19 +14,19 @@ final class ConfigurationEditQueue: Sendable {
     private let state = Mutex(State())
 
     func run(_ edit: @escaping Edit) {
-        let begins = state.withLock { state in
+        let canStart = state.withLock { state in
             if state.isBusy { state.waiting.append(edit) }
             defer { state.isBusy = true }
             return !state.isBusy
         }
-        if begins { edit({ self.next() }) }
+        if canStart { edit({ self.runNext() }) }
     }
 
-    private func next() {
+    private func runNext() {
         let edit = state.withLock { state -> Edit? in
             state.isBusy = !state.waiting.isEmpty
             return state.waiting.isEmpty ? nil : state.waiting.removeFirst()
         }
-        edit?({ self.next() })
+        edit?({ self.runNext() })
     }
 }

@@ -22,7 +22,7 @@ package struct ConsumersDocument: Codable, Sendable {
         self.consumers = consumers.entries.sorted { $0.key < $1.key }.map { name, consumer in
             Consumer(
                 name: name, groups: consumer.groups,
-                keys: consumer.keys.map { Key(id: $0.id, createdAt: $0.madeAt.description) },
+                keys: consumer.keys.map { Key(id: $0.id, createdAt: $0.createdAt.description) },
                 hasPassword: consumer.password != nil)
         }
     }

@@ -8,14 +8,14 @@ package enum CrossSiteProtection {
     ///   does not know.
     /// - Cross-site requests. `Sec-Fetch-Site` must be `same-origin` or `none`. For browsers that do not send it,
     ///   `Origin` must match `Host`. Its scheme may be HTTPS because a proxy in front of the server can terminate TLS.
-    package static func refusal(of fields: AdminRequest.Fields, names: Set<String>?) -> AdminResponse? {
+    package static func rejection(of fields: AdminRequest.Fields, allowedHosts: Set<String>?) -> AdminResponse? {
         guard let host = fields.host else {
-            return .problem(403, "the Host header is missing", right: "send the node's address in it")
+            return .problem(403, "the Host header is missing", hint: "send the node's address in it")
         }
-        if let names, !isTrusted(host: host, names) {
+        if let allowedHosts, !isTrusted(host: host, allowedHosts) {
             return .problem(
                 403, "the admin API does not accept this host name",
-                right: "use the node's address, or set adminToken: with a token, any host name works")
+                hint: "use the node's address, or set adminToken: with a token, any host name works")
         }
         if let site = fields.fetchSite {
             if site == "same-origin" || site == "none" { return nil }
@@ -24,15 +24,15 @@ package enum CrossSiteProtection {
         if let origin = fields.origin, origin != "http://\(host)", origin != "https://\(host)" {
             return .problem(
                 403, "pages of other origins may not use the admin API",
-                right: "a reverse proxy in front of it must keep the Host header")
+                hint: "a reverse proxy in front of it must keep the Host header")
         }
         return nil
     }
 
-    private static func isTrusted(host: String, _ names: Set<String>) -> Bool {
+    private static func isTrusted(host: String, _ allowedHosts: Set<String>) -> Bool {
         if SocketAddress(host) != nil || IPAddress(host)?.isIPv4 == true { return true }
         if host.hasPrefix("["), host.hasSuffix("]") { return IPAddress(String(host.dropFirst().dropLast())) != nil }
         let name = host.split(separator: ":", omittingEmptySubsequences: false)[0].lowercased()
-        return name == "localhost" || names.contains(name)
+        return name == "localhost" || allowedHosts.contains(name)
     }
 }

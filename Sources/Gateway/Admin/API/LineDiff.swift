@@ -4,7 +4,7 @@
 /// has at most `maximumEdits` edits. Otherwise everything from the first difference to the last is shown as replaced.
 package struct LineDiff: Sendable {
     package enum Line: Equatable, Sendable {
-        case kept(Substring)
+        case unchanged(Substring)
         case removed(Substring)
         case added(Substring)
     }
@@ -19,15 +19,15 @@ package struct LineDiff: Sendable {
         let prefix = zip(old, new).prefix { $0 == $1 }.count
         let suffix = zip(old.dropFirst(prefix).reversed(), new.dropFirst(prefix).reversed()).prefix { $0 == $1 }.count
         let (left, right) = (old[prefix..<old.count - suffix], new[prefix..<new.count - suffix])
-        lines = old[..<prefix].map { .kept($0) }
+        lines = old[..<prefix].map { .unchanged($0) }
         lines += Self.shortestScript(Array(left), Array(right))
-        lines += old.suffix(suffix).map { .kept($0) }
+        lines += old.suffix(suffix).map { .unchanged($0) }
     }
 
     package var isEmpty: Bool {
         lines.allSatisfy { line in
             switch line {
-            case .kept: true
+            case .unchanged: true
             case .removed, .added: false
             }
         }
@@ -86,7 +86,7 @@ package struct LineDiff: Sendable {
             while x > start, y > start - (x - y) {
                 x -= 1
                 y -= 1
-                script.append(.kept(old[x]))
+                script.append(.unchanged(old[x]))
             }
             if isAddition {
                 y -= 1
@@ -96,7 +96,7 @@ package struct LineDiff: Sendable {
                 script.append(.removed(old[x]))
             }
         }
-        script += old[..<x].reversed().map { .kept($0) }
+        script += old[..<x].reversed().map { .unchanged($0) }
         return script.reversed()
     }
 }
@@ -114,7 +114,7 @@ extension LineDiff {
             oldLine += hunk.lowerBound - next
             newLine += hunk.lowerBound - next
             next = hunk.upperBound
-            let (body, oldCount, newCount) = printed(lines[hunk])
+            let (body, oldCount, newCount) = render(lines[hunk])
             text += "@@ -\(oldLine),\(oldCount) +\(newLine),\(newCount) @@\n\(body)"
             oldLine += oldCount
             newLine += newCount
@@ -126,7 +126,7 @@ extension LineDiff {
     private func hunks() -> [Range<Int>] {
         var hunks: [Range<Int>] = []
         for (index, line) in lines.enumerated() {
-            if case .kept = line { continue }
+            if case .unchanged = line { continue }
             let hunk = max(0, index - Self.contextLines)..<min(lines.count, index + Self.contextLines + 1)
             if let last = hunks.last, hunk.lowerBound <= last.upperBound {
                 hunks[hunks.count - 1] = last.lowerBound..<hunk.upperBound
@@ -137,11 +137,11 @@ extension LineDiff {
         return hunks
     }
 
-    private func printed(_ hunk: ArraySlice<Line>) -> (text: String, oldCount: Int, newCount: Int) {
+    private func render(_ hunk: ArraySlice<Line>) -> (text: String, oldCount: Int, newCount: Int) {
         var (text, oldCount, newCount) = ("", 0, 0)
         for line in hunk {
             switch line {
-            case .kept(let line):
+            case .unchanged(let line):
                 text += " \(line)\n"
                 oldCount += 1
                 newCount += 1

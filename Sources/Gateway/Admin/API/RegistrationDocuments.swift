@@ -15,15 +15,16 @@ package struct RegistrationDocument: Codable, Sendable, SchemaAnnotated {
     }
 
     static var properties: [String: [String: JSONValue]] {
-        let (times, weights) = (Registrations.timesToLive, BackendEdit.weights)
+        let (ttlRange, weights) = (Registrations.ttlRange, BackendEdit.weightRange)
         return [
             "address": [
                 "description": "The backend's address, such as 10.0.0.1:8080 or [fd00::1]:8080.",
                 "examples": ["10.0.0.9:8080"],
             ],
             "ttlSeconds": [
-                "description": "How long the registration lasts unless it is renewed.", "minimum": .integer(times.lowerBound),
-                "maximum": .integer(times.upperBound),
+                "description": "How long the registration lasts unless it is renewed.",
+                "minimum": .integer(ttlRange.lowerBound),
+                "maximum": .integer(ttlRange.upperBound),
             ],
             "weight": [
                 "description": "The load-balancing weight. Default: 1.", "minimum": .integer(weights.lowerBound),

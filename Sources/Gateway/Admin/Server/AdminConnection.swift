@@ -5,14 +5,14 @@ import TLS
 /// A client connection to the admin API, with its socket, unparsed input and pending output.
 package final class AdminConnection {
     package enum Step {
-        case waits
-        case asks(AdminRequest)
-        case closes
+        case wait
+        case request(AdminRequest)
+        case close
     }
 
     private enum Phase {
         case reading
-        case answering
+        case handling
         case writing
         /// The response is an event stream, which stays open indefinitely.
         case streaming
@@ -27,54 +27,55 @@ package final class AdminConnection {
         case restOfHead
         case restOfBody
 
-        var time: Nanoseconds {
+        var timeout: Nanoseconds {
             switch self {
-            case .request: AdminLimits.idleTime
-            case .restOfHead: AdminLimits.headTime
-            case .restOfBody: AdminLimits.bodyTime
+            case .request: AdminLimits.idleTimeout
+            case .restOfHead: AdminLimits.headTimeout
+            case .restOfBody: AdminLimits.bodyTimeout
             }
         }
     }
 
     private let socket: AdminSocket
     private let address: String
-    private let origin: IPAddress?
+    private let clientPrefix: IPAddress?
     private var reader: AdminRequestReader
     private var phase = Phase.reading
     /// The part of the request that is expected next. A new connection starts as if in the middle of a head, so that a
     /// client that connects and sends nothing gets the head timeout instead of the longer idle timeout.
-    private var awaited = ReadStage.restOfHead
+    private var readStage = ReadStage.restOfHead
     private var output: [UInt8] = []
     private var written = 0
-    private var closesAfterAnswer = false
-    private var answersHead = false
-    private var peerHasEnded = false
+    private var closesAfterResponse = false
+    private var isHeadRequest = false
+    private var peerHasClosed = false
     /// The time at which the connection was accepted or finished its last response.
-    private var restsSince: Instant
+    private var idleSince: Instant
     /// The time at which `expire` must be called.
     package private(set) var deadline: Instant
 
     package init(
-        _ socket: consuming FileDescriptor, author: String, origin: IPAddress? = nil, security: AdminServerTLS? = nil,
-        judge: @escaping AdminRequestReader.AdmissionCheck, at now: Instant
+        _ socket: consuming FileDescriptor, author: String, clientPrefix: IPAddress? = nil, tls: AdminServerTLS? = nil,
+        checkAdmission: @escaping AdminRequestReader.AdmissionCheck, at now: Instant
     ) throws(TLSError) {
-        self.socket = try AdminSocket(socket, security, peer: author, at: now)
+        self.socket = try AdminSocket(socket, tls, peer: author, at: now)
         address = author
-        self.origin = origin
-        restsSince = now
-        reader = AdminRequestReader(author: author, judge: judge)
-        deadline = now + AdminLimits.headTime
+        self.clientPrefix = clientPrefix
+        idleSince = now
+        reader = AdminRequestReader(author: author, checkAdmission: checkAdmission)
+        deadline = now + AdminLimits.headTimeout
     }
 
     /// The properties that decide whether this connection is evicted when the server is full.
-    package var guest: AdminConnectionEviction.Candidate {
-        let rests =
+    package var evictionCandidate: AdminConnectionEviction.Candidate {
+        let isIdle =
             switch phase {
             case .reading: !reader.isInsideBody
-            case .answering, .writing, .streaming, .lingering, .closed: false
+            case .handling, .writing, .streaming, .lingering, .closed: false
             }
         return AdminConnectionEviction.Candidate(
-            origin: origin, isKnown: reader.isKnown || socket.member != nil, restsSince: rests ? restsSince : nil)
+            clientPrefix: clientPrefix, isAuthenticated: reader.isAuthenticated || socket.member != nil,
+            idleSince: isIdle ? idleSince : nil)
     }
 
     /// Reads and writes until the socket would block, a request is complete, or the connection must be closed.
@@ -83,38 +84,38 @@ package final class AdminConnection {
             switch phase {
             case .reading:
                 if let step = read(fields, at: now) { return step }
-            case .answering:
-                return .waits
+            case .handling:
+                return .wait
             case .writing:
-                if !write(at: now) { return phase == .closed ? .closes : .waits }
+                if !write(at: now) { return phase == .closed ? .close : .wait }
             case .streaming:
-                noticeEnd()
+                closeOnInput()
                 flush(at: now)
-                return phase == .closed ? .closes : .waits
+                return phase == .closed ? .close : .wait
             case .lingering:
-                discard()
-                return phase == .closed ? .closes : .waits
+                discardInput()
+                return phase == .closed ? .close : .wait
             case .closed:
-                return .closes
+                return .close
             }
         }
     }
 
     /// Queues the response to the request that `advance` returned.
-    package func answer(_ response: AdminResponse, at now: Instant) {
-        guard phase == .answering else { return }
+    package func respond(_ response: AdminResponse, at now: Instant) {
+        guard phase == .handling else { return }
         queue(response, at: now)
     }
 
     /// Sends the head of an event stream response. The body follows through `stream`, except for a HEAD request, which
     /// gets only the head.
-    package func beginStream(_ response: AdminResponse, at now: Instant) {
-        guard phase == .answering else { return }
-        closesAfterAnswer = true
-        if answersHead { return queue(response, at: now) }
+    package func startStream(_ response: AdminResponse, at now: Instant) {
+        guard phase == .handling else { return }
+        closesAfterResponse = true
+        if isHeadRequest { return queue(response, at: now) }
         phase = .streaming
-        deadline = now + AdminLimits.streamSilence
-        stream(response.message(isPersistent: false, isForHead: false), at: now)
+        deadline = now + AdminLimits.streamHeartbeatInterval
+        stream(response.serialized(isPersistent: false, isForHead: false), at: now)
     }
 
     package var isStreaming: Bool { phase == .streaming }
@@ -122,11 +123,11 @@ package final class AdminConnection {
     /// Appends `bytes` to the event stream, or closes the connection if the client has fallen too far behind.
     package func stream(_ bytes: [UInt8], at now: Instant) {
         guard phase == .streaming, !bytes.isEmpty else { return }
-        guard output.count - written + bytes.count <= AdminLimits.streamBytes else {
+        guard output.count - written + bytes.count <= AdminLimits.maxStreamBacklogBytes else {
             phase = .closed
             return
         }
-        if written == output.count { deadline = now + AdminLimits.streamSilence }
+        if written == output.count { deadline = now + AdminLimits.streamHeartbeatInterval }
         output += bytes
         flush(at: now)
     }
@@ -134,7 +135,7 @@ package final class AdminConnection {
     /// Sends buffered stream output and retains whatever would block. While output is pending, the deadline is the
     /// client's write timeout. Otherwise it is the time of the next heartbeat.
     private func flush(at now: Instant) {
-        let waited = written < output.count
+        let hadBacklog = written < output.count
         _ = socket.flush()
         while written < output.count {
             let count = socket.send(output[written...])
@@ -143,7 +144,7 @@ package final class AdminConnection {
                 break
             }
             written += count
-            deadline = now + AdminLimits.writeTime
+            deadline = now + AdminLimits.writeTimeout
         }
         guard written == output.count else {
             output.removeFirst(written)
@@ -152,20 +153,20 @@ package final class AdminConnection {
         }
         output = []
         written = 0
-        if waited { deadline = now + AdminLimits.streamSilence }
+        if hadBacklog { deadline = now + AdminLimits.streamHeartbeatInterval }
     }
 
     /// Handles an expired deadline by sending a timeout response or a stream heartbeat, or by closing the connection.
     package func expire(at now: Instant) {
         switch phase {
         case .reading where reader.isInsideRequest:
-            closesAfterAnswer = true
+            closesAfterResponse = true
             queue(.problem(408, "timed out waiting for the complete request"), at: now)
-        case .answering:
-            closesAfterAnswer = true
+        case .handling:
+            closesAfterResponse = true
             queue(.problem(504, "the node timed out; a change may still take effect"), at: now)
         case .streaming where output.isEmpty:
-            deadline = now + AdminLimits.streamSilence
+            deadline = now + AdminLimits.streamHeartbeatInterval
             stream(EventStreamFeed.heartbeat, at: now)
         case .reading, .writing, .streaming, .lingering, .closed:
             phase = .closed
@@ -176,58 +177,58 @@ package final class AdminConnection {
     private func read(_ fields: borrowing FieldTable, at now: Instant) -> Step? {
         switch reader.next(fields) {
         case .request(let request, let isPersistent):
-            phase = .answering
-            deadline = now + AdminLimits.answerTime
-            closesAfterAnswer = !isPersistent || peerHasEnded
-            answersHead = request.method == .head
-            return .asks(request)
+            phase = .handling
+            deadline = now + AdminLimits.handlerTimeout
+            closesAfterResponse = !isPersistent || peerHasClosed
+            isHeadRequest = request.method == .head
+            return .request(request)
         case .invalid(let response):
-            closesAfterAnswer = true
-            answersHead = false
+            closesAfterResponse = true
+            isHeadRequest = false
             queue(response, at: now)
             return nil
-        case .wantsContinue:
+        case .needsContinue:
             // The result can be ignored. The socket buffer is empty at the start of an exchange, so these few bytes
             // fit, and a client that does not get them sends its body after a delay anyway.
             _ = socket.send(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)[...])
         case .needsMore:
             break
         }
-        noteProgress(at: now)
-        if peerHasEnded {
+        updateReadDeadline(at: now)
+        if peerHasClosed {
             phase = .closed
             return nil
         }
-        return receive() ? nil : .waits
+        return receive() ? nil : .wait
     }
 
     /// Gives each part of a request its own deadline, counted from when that part starts.
-    private func noteProgress(at now: Instant) {
-        let next: ReadStage = reader.isInsideBody ? .restOfBody : reader.isInsideRequest ? .restOfHead : awaited
-        guard next != awaited else { return }
-        awaited = next
-        deadline = now + next.time
+    private func updateReadDeadline(at now: Instant) {
+        let next: ReadStage = reader.isInsideBody ? .restOfBody : reader.isInsideRequest ? .restOfHead : readStage
+        guard next != readStage else { return }
+        readStage = next
+        deadline = now + next.timeout
     }
 
     /// Reads from the socket. Returns false if the read would block.
     private func receive() -> Bool {
-        let isKnown = socket.member != nil
+        let wasAuthenticated = socket.member != nil
         let received = socket.receive { reader.append($0) }
-        if !isKnown, let member = socket.member { reader.author = "\(member) at \(address)" }
+        if !wasAuthenticated, let member = socket.member { reader.author = "\(member) at \(address)" }
         switch received {
         case .bytes: break
-        case .waits: return false
-        case .ended: peerHasEnded = true
+        case .wouldBlock: return false
+        case .endOfStream: peerHasClosed = true
         case .failed: phase = .closed
         }
         return true
     }
 
     private func queue(_ response: AdminResponse, at now: Instant) {
-        output = response.message(isPersistent: !closesAfterAnswer, isForHead: answersHead)
+        output = response.serialized(isPersistent: !closesAfterResponse, isForHead: isHeadRequest)
         written = 0
         phase = .writing
-        deadline = now + AdminLimits.writeTime
+        deadline = now + AdminLimits.writeTimeout
     }
 
     /// Writes the queued response. Returns false if the write would block or the connection has failed.
@@ -246,33 +247,33 @@ package final class AdminConnection {
         }
         output = []
         written = 0
-        if closesAfterAnswer {
-            socket.finish()
+        if closesAfterResponse {
+            socket.shutDownWrites()
             phase = .lingering
-            deadline = now + AdminLimits.lingerTime
+            deadline = now + AdminLimits.lingerTimeout
         } else {
             phase = .reading
-            restsSince = now
-            awaited = .request
-            deadline = now + awaited.time
+            idleSince = now
+            readStage = .request
+            deadline = now + readStage.timeout
         }
         return true
     }
 
     /// Closes an event stream on any input, end of file or error, because a subscriber has nothing more to send.
-    private func noticeEnd() {
+    private func closeOnInput() {
         switch socket.receive({ _ in }) {
-        case .waits: break
-        case .bytes, .ended, .failed: phase = .closed
+        case .wouldBlock: break
+        case .bytes, .endOfStream, .failed: phase = .closed
         }
     }
 
-    private func discard() {
+    private func discardInput() {
         while true {
             switch socket.receive({ _ in }) {
             case .bytes: continue
-            case .waits: return
-            case .ended, .failed:
+            case .wouldBlock: return
+            case .endOfStream, .failed:
                 phase = .closed
                 return
             }

@@ -3,34 +3,34 @@ import Posix
 package enum AdminLimits {
     /// The maximum number of open connections. At this limit, an idle or unauthenticated connection is evicted for each
     /// new one.
-    package static let connections = 256
+    package static let maxConnections = 256
     /// The maximum number of connections that have not authenticated yet. The rest of `maxConnections` is reserved for
     /// authenticated clients.
-    package static let strangers = 192
-    package static let headBytes = 16 << 10
+    package static let maxUnauthenticatedConnections = 192
+    package static let maxHeadBytes = 16 << 10
     /// The maximum size of a request body, which is that of the largest configuration that can be replicated.
-    package static let bodyBytes = ClusterCommand.Limit.sourceBytes
+    package static let maxBodyBytes = ClusterCommand.Limit.sourceBytes
     /// The time allowed from the accept, or from the first byte of a later request, to the end of the request head.
-    package static let headTime = Nanoseconds.seconds(10)
+    package static let headTimeout = Nanoseconds.seconds(10)
     /// The time allowed from the end of a request's head to the end of its body.
-    package static let bodyTime = Nanoseconds.seconds(30)
-    package static let idleTime = Nanoseconds.seconds(60)
+    package static let bodyTimeout = Nanoseconds.seconds(30)
+    package static let idleTimeout = Nanoseconds.seconds(60)
     /// The time allowed for the node to process a request.
-    package static let answerTime = Nanoseconds.seconds(30)
+    package static let handlerTimeout = Nanoseconds.seconds(30)
     /// The time allowed for the client to read a response.
-    package static let writeTime = Nanoseconds.seconds(30)
+    package static let writeTimeout = Nanoseconds.seconds(30)
     /// How long to wait for the client to close after the last response. Closing earlier could send a TCP reset that
     /// discards the response.
-    package static let lingerTime = Nanoseconds.seconds(2)
+    package static let lingerTimeout = Nanoseconds.seconds(2)
     /// How long to stop accepting after an error, such as running out of file descriptors.
-    package static let acceptPause = Nanoseconds.milliseconds(100)
-    package static let streams = 32
+    package static let acceptBackoff = Nanoseconds.milliseconds(100)
+    package static let maxStreams = 32
     /// The maximum unsent output for one subscriber, beyond which it is disconnected. The initial messages of a stream
     /// fit within this limit.
-    package static let streamBytes = 4 << 20
+    package static let maxStreamBacklogBytes = 4 << 20
     /// An event stream sends a heartbeat after this long without a message.
-    package static let streamSilence = Nanoseconds.seconds(10)
+    package static let streamHeartbeatInterval = Nanoseconds.seconds(10)
     /// The minimum time between two batches of stream messages. A change after a quiet period is sent immediately.
-    package static let streamPause = Nanoseconds.milliseconds(100)
-    package static let receiveBytes = 16 << 10
+    package static let minStreamInterval = Nanoseconds.milliseconds(100)
+    package static let receiveBufferBytes = 16 << 10
 }

@@ -8,7 +8,7 @@ final class AdminListener: Sendable {
 
     /// - Parameter inherited: A socket that already listens on `endpoint`, to be used instead of a new one.
     init(
-        _ endpoint: AdminAddress, _ rights: AdminSocketPermissions, inheriting inherited: Int32? = nil
+        _ endpoint: AdminAddress, _ permissions: AdminSocketPermissions, inheriting inherited: Int32? = nil
     ) throws(AdminServerError) {
         if let inherited {
             socket = FileDescriptor(owning: inherited)
@@ -17,14 +17,15 @@ final class AdminListener: Sendable {
         }
         switch endpoint {
         case .unix(let path):
-            let rights = UnixSocket.Permissions(
-                mode: rights.mode, owner: try Self.user(rights.owner), group: try Self.group(rights.group))
-            do throws(SystemError) { socket = try UnixSocket.listen(on: path, rights: rights) } catch {
+            let permissions = UnixSocket.Permissions(
+                mode: permissions.mode, owner: try Self.user(permissions.owner),
+                group: try Self.group(permissions.group))
+            do throws(SystemError) { socket = try UnixSocket.listen(on: path, permissions: permissions) } catch {
                 throw .system(endpoint, error)
             }
             self.endpoint = endpoint
-        case .tcp(let place):
-            guard let address = place.numericAddress else { throw .noAddress(place) }
+        case .tcp(let hostPort):
+            guard let address = hostPort.numericAddress else { throw .notAnIPAddress(hostPort) }
             do throws(SystemError) { socket = try Socket.listen(on: address) } catch { throw .system(endpoint, error) }
             self.endpoint = .tcp(HostPort(Socket.localAddress(of: socket.raw) ?? address))
         }
@@ -36,7 +37,7 @@ final class AdminListener: Sendable {
         /// The human-readable name of the client: its IP address or local user name.
         var author = ""
         /// The client's IPv4 address or IPv6 /64, or nil for a local user on the Unix socket.
-        var origin: IPAddress?
+        var clientPrefix: IPAddress?
     }
 
     /// Accepts one pending connection, or returns nil if there is none.
@@ -45,25 +46,25 @@ final class AdminListener: Sendable {
         case .tcp:
             var peer = SocketAddress(ip: IPAddress(v4: 0), port: 0)
             guard let accepted = try Socket.accept(from: socket.raw, peer: &peer) else { return nil }
-            client = Peer(author: peer.ip.description, origin: peer.ip.origin)
+            client = Peer(author: peer.ip.description, clientPrefix: peer.ip.clientPrefix)
             return accepted
         case .unix:
             guard let accepted = try UnixSocket.accept(from: socket.raw) else { return nil }
-            client = Peer(author: Self.name(ofUser: UnixSocket.peerUser(of: accepted.raw)), origin: nil)
+            client = Peer(author: Self.name(ofUser: UnixSocket.peerUser(of: accepted.raw)), clientPrefix: nil)
             return accepted
         }
     }
 
     /// Drops this process's reference to the listening socket after another process has received a copy. This process
     /// may still be draining connections when the node restarts, and must not keep the address bound.
-    func leave() {
-        let nothing = FileDescriptor(owning: open("/dev/null", O_RDONLY | O_CLOEXEC))
-        _ = dup2(nothing.raw, socket.raw)
+    func releaseSocket() {
+        let devNull = FileDescriptor(owning: open("/dev/null", O_RDONLY | O_CLOEXEC))
+        _ = dup2(devNull.raw, socket.raw)
         _ = fcntl(socket.raw, F_SETFD, FD_CLOEXEC)
     }
 
     /// Unlinks the Unix socket file, so that clients do not find a socket that is no longer served.
-    func remove() {
+    func removeSocketFile() {
         switch endpoint {
         case .tcp: break
         case .unix(let path): unlink(path)
@@ -78,13 +79,13 @@ final class AdminListener: Sendable {
 
     private static func user(_ name: String?) throws(AdminServerError) -> UInt32? {
         guard let name else { return nil }
-        guard let entry = getpwnam(name) else { throw .unknown("user", name) }
+        guard let entry = getpwnam(name) else { throw .unknownUserOrGroup("user", name) }
         return entry.pointee.pw_uid
     }
 
     private static func group(_ name: String?) throws(AdminServerError) -> UInt32? {
         guard let name else { return nil }
-        guard let entry = getgrnam(name) else { throw .unknown("group", name) }
+        guard let entry = getgrnam(name) else { throw .unknownUserOrGroup("group", name) }
         return entry.pointee.gr_gid
     }
 }

@@ -6,17 +6,17 @@ import TLS
 /// responses. It is created on one thread and afterwards used only by the admin thread.
 final class AdminLoop: @unchecked Sendable {
     enum Event: Sendable {
-        case answer(connection: UInt64, AdminResponse)
+        case response(connection: UInt64, AdminResponse)
         /// There may be changes to publish to event stream subscribers.
-        case news
+        case changesAvailable
         /// The new process of an upgrade accepts connections from now on.
-        case leave
+        case releaseListener
         case stop
     }
 
     /// The mailbox must hold one response per connection, the stop event, and late responses for connections that have
     /// closed.
-    static let mailboxCapacity = 2 * AdminLimits.connections
+    static let mailboxCapacity = 2 * AdminLimits.maxConnections
 
     private enum Token {
         static let listener: UInt64 = 0
@@ -27,27 +27,27 @@ final class AdminLoop: @unchecked Sendable {
     private let listener: AdminListener
     private let mailbox: Mailbox<Event>
     private let handler: AdminHandler
-    private let security: AdminServerTLS?
-    private let hasPostedNews: CoalescingFlag
+    private let tls: AdminServerTLS?
+    private let notificationPending: CoalescingFlag
     private let poller: Poller
     private let fields = FieldTable()
     private var connections: [UInt64: AdminConnection] = [:]
     private var nextToken = Token.firstConnection
     /// The latest time at which to resume accepting connections, or nil if accepting is not paused.
     private var acceptPausedUntil: Instant?
-    private var isLeft = false
+    private var hasReleasedListener = false
     private var isStopping = false
-    private var live = EventStreamSubscribers()
+    private var streams = EventStreamSubscribers()
 
     init(
-        listener: AdminListener, mailbox: Mailbox<Event>, handler: AdminHandler, security: AdminServerTLS?,
-        hasPostedNews: CoalescingFlag
+        listener: AdminListener, mailbox: Mailbox<Event>, handler: AdminHandler, tls: AdminServerTLS?,
+        notificationPending: CoalescingFlag
     ) throws(SystemError) {
         self.listener = listener
         self.mailbox = mailbox
         self.handler = handler
-        self.security = security
-        self.hasPostedNews = hasPostedNews
+        self.tls = tls
+        self.notificationPending = notificationPending
         poller = try Poller(capacity: 64)
         try poller.add(listener.descriptor, .read, token: Token.listener)
         try poller.add(mailbox.descriptor, .read, token: Token.mailbox)
@@ -63,14 +63,14 @@ final class AdminLoop: @unchecked Sendable {
                 return
             }
             expire(at: .now())
-            feedWatchers(at: .now())
-            handler.begin()
+            publishChanges(at: .now())
+            handler.flush()
         }
     }
 
     private func handle(_ token: UInt64, at now: Instant) {
         switch token {
-        case Token.listener: acceptWaiting(at: now)
+        case Token.listener: acceptPending(at: now)
         case Token.mailbox: for event in mailbox.drain() { handle(event, at: now) }
         case _: if let connection = connections[token] { advance(connection, token, at: now) }
         }
@@ -78,65 +78,67 @@ final class AdminLoop: @unchecked Sendable {
 
     private func handle(_ event: Event, at now: Instant) {
         switch event {
-        case .answer(let token, let response):
+        case .response(let token, let response):
             guard let connection = connections[token] else { return }
             if let subscription = response.stream {
-                beginStream(subscription, response, connection, token, at: now)
+                startStream(subscription, response, connection, token, at: now)
             } else {
-                connection.answer(response, at: now)
+                connection.respond(response, at: now)
             }
             advance(connection, token, at: now)
-        case .news:
-            hasPostedNews.clear()
-            live.hasNews = true
-        case .leave:
-            isLeft = true
+        case .changesAvailable:
+            notificationPending.clear()
+            streams.hasChanges = true
+        case .releaseListener:
+            hasReleasedListener = true
             acceptPausedUntil = .distantFuture
             poller.remove(listener.descriptor)
-            listener.leave()
+            listener.releaseSocket()
         case .stop: isStopping = true
         }
     }
 
-    private func acceptWaiting(at now: Instant) {
+    private func acceptPending(at now: Instant) {
         while true {
-            let isCrowded = connections.count >= AdminLimits.strangers
-            let leavers = isCrowded ? AdminConnectionEviction.leavers(among: connections.mapValues(\.guest)) : []
-            guard connections.count < AdminLimits.connections || !leavers.isEmpty else { break }
+            let isNearCapacity = connections.count >= AdminLimits.maxUnauthenticatedConnections
+            let victims =
+                isNearCapacity ? AdminConnectionEviction.victims(among: connections.mapValues(\.evictionCandidate)) : []
+            guard connections.count < AdminLimits.maxConnections || !victims.isEmpty else { break }
             var peer = AdminListener.Peer()
             do throws(SystemError) {
                 guard let socket = try listener.accept(&peer) else { return }
-                for leaver in leavers { close(leaver) }
+                for victim in victims { close(victim) }
                 let token = nextToken
                 let raw = socket.raw
-                guard let connection = connection(socket, peer, at: now) else { continue }
+                guard let connection = makeConnection(socket, peer, at: now) else { continue }
                 try poller.add(raw, [.read, .write, .peerClosed, .edgeTriggered], token: token)
                 nextToken += 1
                 connections[token] = connection
             } catch {
                 Log.warning("admin: \(error)")
-                pauseAccepting(until: now + AdminLimits.acceptPause)
+                pauseAccepting(until: now + AdminLimits.acceptBackoff)
                 return
             }
         }
         pauseAccepting(until: .distantFuture)
     }
 
-    private func connection(
+    private func makeConnection(
         _ socket: consuming FileDescriptor, _ peer: AdminListener.Peer, at now: Instant
     ) -> AdminConnection? {
         do throws(TLSError) {
             return try AdminConnection(
-                socket, author: peer.author, origin: peer.origin, security: security, judge: handler.judge, at: now)
+                socket, author: peer.author, clientPrefix: peer.clientPrefix, tls: tls,
+                checkAdmission: handler.checkAdmission, at: now)
         } catch {
-            security?.note("\(error)", from: peer.author)
+            tls?.logRejection("\(error)", from: peer.author)
             return nil
         }
     }
 
     private func close(_ token: UInt64) {
         connections[token] = nil
-        live.watchers[token] = nil
+        streams.subscribers[token] = nil
     }
 
     private func pauseAccepting(until instant: Instant) {
@@ -145,7 +147,7 @@ final class AdminLoop: @unchecked Sendable {
     }
 
     private func resumeAccepting() {
-        if isLeft { return }
+        if hasReleasedListener { return }
         acceptPausedUntil = nil
         try? poller.modify(listener.descriptor, .read, token: Token.listener)
     }
@@ -153,18 +155,18 @@ final class AdminLoop: @unchecked Sendable {
     private func advance(_ connection: AdminConnection, _ token: UInt64, at now: Instant) {
         while true {
             switch connection.advance(fields, at: now) {
-            case .waits:
+            case .wait:
                 // The connection may be idle again and thus evictable, which makes room for a new one.
                 if acceptPausedUntil == .distantFuture { resumeAccepting() }
                 return
-            case .closes:
+            case .close:
                 close(token)
                 if acceptPausedUntil == .distantFuture { resumeAccepting() }
                 return
-            case .asks(let request):
+            case .request(let request):
                 let mailbox = self.mailbox
                 handler.handle(request) { response in
-                    if !mailbox.post(.answer(connection: token, response)) {
+                    if !mailbox.post(.response(connection: token, response)) {
                         Log.warning("admin: dropped a response, too many are pending")
                     }
                 }
@@ -173,36 +175,37 @@ final class AdminLoop: @unchecked Sendable {
         }
     }
 
-
-    private func beginStream(
-        _ subscription: EventStreamSubscription, _ response: AdminResponse, _ connection: AdminConnection, _ token: UInt64,
+    private func startStream(
+        _ subscription: EventStreamSubscription, _ response: AdminResponse, _ connection: AdminConnection,
+        _ token: UInt64,
         at now: Instant
     ) {
-        guard live.watchers.count < AdminLimits.streams else {
+        guard streams.subscribers.count < AdminLimits.maxStreams else {
             let problem = AdminResponse.problem(
-                503, "this node already serves \(AdminLimits.streams) streams", right: "close one, or use another node")
-            return connection.answer(problem, at: now)
+                503, "this node already serves \(AdminLimits.maxStreams) streams",
+                hint: "close one, or use another node")
+            return connection.respond(problem, at: now)
         }
-        connection.beginStream(response, at: now)
+        connection.startStream(response, at: now)
         guard connection.isStreaming else { return }
         let view = handler.services.live()
         // Publish pending changes first, so that existing subscribers do not miss anything that the new one gets in its
         // initial messages.
-        send(live.feed.messages(on: view), at: now)
-        connection.stream(EventStreamFeed.greeting(subscription, view), at: now)
-        live.watchers[token] = subscription
+        send(streams.feed.messages(on: view), at: now)
+        connection.stream(EventStreamFeed.initialMessages(subscription, view), at: now)
+        streams.subscribers[token] = subscription
     }
 
-    private func feedWatchers(at now: Instant) {
-        guard live.takeRound(at: now) else { return }
-        send(live.feed.messages(on: handler.services.live()), at: now)
+    private func publishChanges(at now: Instant) {
+        guard streams.shouldPublish(at: now) else { return }
+        send(streams.feed.messages(on: handler.services.live()), at: now)
     }
 
     private func send(_ messages: [EventStreamFeed.Message], at now: Instant) {
-        for (token, subscription) in live.watchers {
+        for (token, subscription) in streams.subscribers {
             guard let connection = connections[token] else { continue }
-            let wanted = messages.filter { subscription.topics.contains($0.topic) }
-            connection.stream(wanted.flatMap(\.bytes), at: now)
+            let subscribed = messages.filter { subscription.topics.contains($0.topic) }
+            connection.stream(subscribed.flatMap(\.bytes), at: now)
             if !connection.isStreaming { advance(connection, token, at: now) }
         }
     }
@@ -216,8 +219,8 @@ final class AdminLoop: @unchecked Sendable {
     }
 
     private func timeout(from now: Instant) -> Int32 {
-        let own = min(acceptPausedUntil ?? .distantFuture, live.nextRound)
-        let deadline = connections.values.reduce(own) { min($0, $1.deadline) }
+        let loopDeadline = min(acceptPausedUntil ?? .distantFuture, streams.nextPublish)
+        let deadline = connections.values.reduce(loopDeadline) { min($0, $1.deadline) }
         guard deadline != .distantFuture else { return -1 }
         return Int32(clamping: (deadline - now).count / 1_000_000 + 1)
     }

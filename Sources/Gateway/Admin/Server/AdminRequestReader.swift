@@ -6,7 +6,7 @@ package struct AdminRequestReader {
         case needsMore
         /// The client is waiting for "100 Continue" before it sends the body. This is returned at most once per
         /// request.
-        case wantsContinue
+        case needsContinue
         case request(AdminRequest, isPersistent: Bool)
         /// The request is invalid. Send this response and close the connection.
         case invalid(AdminResponse)
@@ -23,9 +23,9 @@ package struct AdminRequestReader {
     /// The result of checking a request head before any of the body is read.
     package enum Admission: Sendable {
         case refused(AdminResponse)
-        case open
+        case publicEndpoint
         /// The client has presented the credentials that the server requires, if any.
-        case known
+        case authenticated
     }
 
     package typealias AdmissionCheck = (AdminRequest) -> Admission
@@ -33,15 +33,15 @@ package struct AdminRequestReader {
     /// The client identity to assign to subsequent requests.
     var author: String
     /// Whether any request on this connection has been authenticated.
-    package private(set) var isKnown = false
-    private let judge: AdmissionCheck
+    package private(set) var isAuthenticated = false
+    private let checkAdmission: AdmissionCheck
     private var input: [UInt8] = []
     private var progress = ParseProgress()
     private var pending: PendingRequest?
 
-    package init(author: String, judge: @escaping AdmissionCheck) {
+    package init(author: String, checkAdmission: @escaping AdmissionCheck) {
         self.author = author
-        self.judge = judge
+        self.checkAdmission = checkAdmission
     }
 
     /// Whether part of a request has been received.
@@ -52,7 +52,7 @@ package struct AdminRequestReader {
 
     /// Parses the buffered input and returns the next result. Do not call this again after `invalid`.
     package mutating func next(_ fields: borrowing FieldTable) -> Result {
-        if pending == nil, let answer = readHead(fields) { return answer }
+        if pending == nil, let result = readHead(fields) { return result }
         return readBody()
     }
 
@@ -60,13 +60,13 @@ package struct AdminRequestReader {
     private mutating func readHead(_ fields: borrowing FieldTable) -> Result? {
         switch input.withUnsafeMutableBytes({ RequestParser.parse($0, fields: fields, progress: &progress) }) {
         case .incomplete:
-            return input.count < AdminLimits.headBytes ? .needsMore : .invalid(Self.headTooLarge)
-        case .invalid(let fault):
-            return .invalid(Self.answer(to: fault))
+            return input.count < AdminLimits.maxHeadBytes ? .needsMore : .invalid(Self.headTooLarge)
+        case .invalid(let error):
+            return .invalid(Self.response(to: error))
         case .complete(let head):
             progress = ParseProgress()
-            guard head.byteCount <= AdminLimits.headBytes else { return .invalid(Self.headTooLarge) }
-            if let refusal = begin(head, fields) { return .invalid(refusal) }
+            guard head.byteCount <= AdminLimits.maxHeadBytes else { return .invalid(Self.headTooLarge) }
+            if let refusal = startRequest(head, fields) { return .invalid(refusal) }
             input.removeFirst(head.byteCount)
             return nil
         }
@@ -74,28 +74,28 @@ package struct AdminRequestReader {
 
     /// Validates a parsed head and stores it as the pending request. Returns the error response if the head is
     /// rejected, and nil otherwise.
-    private mutating func begin(_ head: RequestHead, _ fields: borrowing FieldTable) -> AdminResponse? {
+    private mutating func startRequest(_ head: RequestHead, _ fields: borrowing FieldTable) -> AdminResponse? {
         let bodyBytes: Int
         switch head.traits.framing {
         case .none: bodyBytes = 0
         case .length(let count):
-            guard count <= UInt64(AdminLimits.bodyBytes) else {
-                return .problem(413, "the body is too large", right: "send at most \(AdminLimits.bodyBytes) bytes")
+            guard count <= UInt64(AdminLimits.maxBodyBytes) else {
+                return .problem(413, "the body is too large", hint: "send at most \(AdminLimits.maxBodyBytes) bytes")
             }
             bodyBytes = Int(count)
-        case .chunked, .untilClose: return .problem(411, "the body has no Content-Length", right: "send Content-Length")
+        case .chunked, .untilClose: return .problem(411, "the body has no Content-Length", hint: "send Content-Length")
         }
         guard let path = AdminRequest.segments(text(head.path)), let query = AdminRequest.query(text(head.query)) else {
-            return .problem(400, "invalid percent-encoding in the URL", right: "encode UTF-8 as in %C3%BC")
+            return .problem(400, "invalid percent-encoding in the URL", hint: "encode UTF-8 as in %C3%BC")
         }
         let request = AdminRequest(
             method: head.traits.method, path: path, query: query, fields: apiFields(head, fields), author: author)
-        switch judge(request) {
-        case .known: isKnown = true
-        case .open: break
+        switch checkAdmission(request) {
+        case .authenticated: isAuthenticated = true
+        case .publicEndpoint: break
         // A rejected request without a body is passed on, so that the connection can stay open. The handler produces
         // the same error response.
-        case .refused(let refusal): if bodyBytes > 0 { return refusal.about(path) }
+        case .refused(let refusal): if bodyBytes > 0 { return refusal.withInstance(path) }
         }
         pending = PendingRequest(
             request: request, isPersistent: head.traits.isPersistent,
@@ -108,7 +108,7 @@ package struct AdminRequestReader {
         guard input.count >= pending.bodyBytes else {
             if !pending.expectsContinue || !input.isEmpty { return .needsMore }
             self.pending?.expectsContinue = false
-            return .wantsContinue
+            return .needsContinue
         }
         self.pending = nil
         pending.request.body = Array(input.prefix(pending.bodyBytes))
@@ -137,14 +137,16 @@ package struct AdminRequestReader {
 
     /// Returns the error response for a parse error. TRACE and CONNECT, which the parser rejects, get 405 because they
     /// are known methods that no resource supports (RFC 9110, section 15.5.6).
-    private static func answer(to fault: HTTPError) -> AdminResponse {
-        guard fault == .unsupportedMethod else { return .problem(fault.status, "\(fault.reason) (\(fault.section))") }
-        var response = AdminResponse.problem(405, "method not allowed", right: "see /v1/openapi.json")
+    private static func response(to error: HTTPError) -> AdminResponse {
+        guard error == .unsupportedMethod else {
+            return .problem(error.status, "\(error.reason) (\(error.rfcSection))")
+        }
+        var response = AdminResponse.problem(405, "method not allowed", hint: "see /v1/openapi.json")
         response.allow = "GET, HEAD, PUT, POST, DELETE"
         return response
     }
 
     private static var headTooLarge: AdminResponse {
-        .problem(431, "the headers are too large", right: "send at most \(AdminLimits.headBytes) bytes")
+        .problem(431, "the headers are too large", hint: "send at most \(AdminLimits.maxHeadBytes) bytes")
     }
 }

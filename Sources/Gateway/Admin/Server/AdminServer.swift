@@ -9,8 +9,8 @@ package final class AdminServer: Sendable {
     private let listener: AdminListener
     private let mailbox: Mailbox<AdminLoop.Event>
     private let thread: Thread
-    private let hasPostedNews: CoalescingFlag
-    private let isLeft = Atomic(false)
+    private let notificationPending: CoalescingFlag
+    private let hasReleasedListener = Atomic(false)
 
     /// Starts listening and serving. An address that other machines can reach is refused unless clients must present a
     /// token or a certificate, because anyone with access can use the whole API.
@@ -18,33 +18,33 @@ package final class AdminServer: Sendable {
     /// If `certificate` is given, the server takes ownership of it, and clients must use TLS and present a certificate
     /// from the same CA.
     package init(
-        _ endpoint: AdminAddress, rights: AdminSocketPermissions = .standard, inheriting inherited: Int32? = nil,
+        _ endpoint: AdminAddress, permissions: AdminSocketPermissions = .standard, inheriting inherited: Int32? = nil,
         handler: AdminHandler, certificate: sending NodeCertificate? = nil
     ) throws(AdminServerError) {
-        guard endpoint.isLocal || handler.needsToken || certificate != nil else {
+        guard endpoint.isLocal || handler.requiresToken || certificate != nil else {
             throw .reachableFromOutside(endpoint)
         }
-        let listener = try AdminListener(endpoint, rights, inheriting: inherited)
+        let listener = try AdminListener(endpoint, permissions, inheriting: inherited)
         self.listener = listener
         self.endpoint = listener.endpoint
         do throws(SystemError) {
             let mailbox = try Mailbox<AdminLoop.Event>(capacity: AdminLoop.mailboxCapacity)
             self.mailbox = mailbox
-            let hasPostedNews = CoalescingFlag()
-            self.hasPostedNews = hasPostedNews
+            let notificationPending = CoalescingFlag()
+            self.notificationPending = notificationPending
             let loop = try AdminLoop(
-                listener: listener, mailbox: mailbox, handler: handler, security: certificate.map(AdminServerTLS.init),
-                hasPostedNews: hasPostedNews)
+                listener: listener, mailbox: mailbox, handler: handler, tls: certificate.map(AdminServerTLS.init),
+                notificationPending: notificationPending)
             thread = try Thread(name: "admin") { loop.run() }
         } catch {
-            listener.remove()
+            listener.removeSocketFile()
             throw .system(endpoint, error)
         }
     }
 
     /// Schedules the publication of changes to event stream subscribers. Safe to call from any thread.
-    package func tellWatchers() {
-        if hasPostedNews.set(), !mailbox.post(.news) { hasPostedNews.clear() }
+    package func notifySubscribers() {
+        if notificationPending.set(), !mailbox.post(.changesAvailable) { notificationPending.clear() }
     }
 
     /// The file descriptor of the listening socket. During an upgrade, the new process receives a copy of it.
@@ -52,35 +52,36 @@ package final class AdminServer: Sendable {
 
     /// Permanently stops accepting connections and leaves them to the new process of an upgrade. Existing connections
     /// are still served.
-    package func leaveToNewProcess() {
-        isLeft.store(true, ordering: .releasing)
-        mailbox.insist(on: .leave)
+    package func releaseListener() {
+        hasReleasedListener.store(true, ordering: .releasing)
+        mailbox.post(blocking: .releaseListener)
     }
 
     /// Closes all connections and waits for the admin thread to exit.
     package func stop() {
-        mailbox.insist(on: .stop)
+        mailbox.post(blocking: .stop)
         thread.join()
-        if !isLeft.load(ordering: .acquiring) { listener.remove() }
+        if !hasReleasedListener.load(ordering: .acquiring) { listener.removeSocketFile() }
     }
 }
 
 package enum AdminServerError: Error, Equatable, Sendable, CustomStringConvertible {
     case reachableFromOutside(AdminAddress)
-    case noAddress(HostPort)
+    case notAnIPAddress(HostPort)
     /// The user or group does not exist on this machine. The payload is `"user"` or `"group"`, followed by the name.
-    case unknown(String, String)
+    case unknownUserOrGroup(String, String)
     case system(AdminAddress, SystemError)
 
     package var description: String {
         switch self {
         case .reachableFromOutside(let address):
             "admin address \(address) can be reached from other machines; use 127.0.0.1, or set adminTls or adminToken"
-        case .noAddress(let place): "the admin API cannot listen on the host name \(place); use an IP address"
-        case .unknown(let what, let name):
-            "adminSocket: this machine has no \(what) \(name); use one that `getent \(what == "user" ? "passwd" : "group")` lists"
+        case .notAnIPAddress(let hostPort):
+            "the admin API cannot listen on the host name \(hostPort); use an IP address"
+        case .unknownUserOrGroup(let kind, let name):
+            "adminSocket: this machine has no \(kind) \(name); use one that `getent \(kind == "user" ? "passwd" : "group")` lists"
         case .system(let address, let error):
-            "cannot serve the admin API on \(address): \(SystemError.message(for: error.code)); \(error.cure)"
+            "cannot serve the admin API on \(address): \(SystemError.message(for: error.code)); \(error.hint)"
         }
     }
 }

@@ -5,7 +5,7 @@ import TLS
 /// Confined to the admin thread.
 package final class AdminServerTLS {
     private let certificate: NodeCertificate
-    private var pace = LogThrottle()
+    private var logLimiter = LogThrottle()
 
     package init(_ certificate: NodeCertificate) { self.certificate = certificate }
 
@@ -17,16 +17,16 @@ package final class AdminServerTLS {
     func member(_ session: BufferedTLSConnection) -> ClusterIdentity? { session.peer(in: certificate.name.cluster) }
 
     /// Logs why a connection was rejected. The log is rate-limited because anyone can trigger a rejection.
-    func note(_ reason: String, from peer: String) {
-        guard let others = pace.next(at: .now()) else { return }
-        Log.warning("admin: refused a connection from \(peer): \(reason)\(others)")
+    func logRejection(_ reason: String, from peer: String) {
+        guard let suppressedSuffix = logLimiter.next(at: .now()) else { return }
+        Log.warning("admin: refused a connection from \(peer): \(reason)\(suppressedSuffix)")
     }
 
     /// The response to a client that sends plaintext HTTP to the TLS port.
-    static var plainAnswer: [UInt8] {
+    static var plaintextErrorResponse: [UInt8] {
         AdminResponse.problem(
             400, "this admin API needs TLS and a client certificate of the cluster's CA",
-            right: "use --config NODEFILE, or --ca, --certificate and --key"
-        ).message(isPersistent: false, isForHead: false)
+            hint: "use --config NODEFILE, or --ca, --certificate and --key"
+        ).serialized(isPersistent: false, isForHead: false)
     }
 }

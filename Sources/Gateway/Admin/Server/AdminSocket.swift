@@ -7,79 +7,83 @@ import TLS
 final class AdminSocket {
     enum ReceiveResult {
         case bytes
-        case waits
-        case ended
+        case wouldBlock
+        case endOfStream
         case failed
     }
 
     /// The maximum plaintext per send, which is one TLS record (RFC 8446, section 5.1). This bounds the ciphertext that
     /// is buffered for a peer that does not read.
-    private static let sendBytes = 16 << 10
+    private static let maxSendBytes = 16 << 10
 
     private let socket: FileDescriptor
-    private let security: AdminServerTLS?
+    private let tls: AdminServerTLS?
     private let peer: String
     private var session: BufferedTLSConnection?
-    private var pending: [UInt8] = []
+    private var pendingCiphertext: [UInt8] = []
     /// The identity in the peer's certificate. Nil before the handshake completes, and without TLS.
     private(set) var member: ClusterIdentity?
 
-    init(_ socket: consuming FileDescriptor, _ security: AdminServerTLS?, peer: String, at now: Instant)
+    init(_ socket: consuming FileDescriptor, _ tls: AdminServerTLS?, peer: String, at now: Instant)
         throws(TLSError)
     {
         self.socket = socket
-        self.security = security
+        self.tls = tls
         self.peer = peer
-        session = try security?.session(at: now)
+        session = try tls?.session(at: now)
     }
 
     /// Reads from the socket and passes the plaintext to `consume`.
-    func receive(_ take: (UnsafeRawBufferPointer) -> Void) -> ReceiveResult {
+    func receive(_ consume: (UnsafeRawBufferPointer) -> Void) -> ReceiveResult {
         while true {
-            let step = withUnsafeTemporaryAllocation(byteCount: AdminLimits.receiveBytes, alignment: 1) { buffer in
+            let step = withUnsafeTemporaryAllocation(byteCount: AdminLimits.receiveBufferBytes, alignment: 1) {
+                buffer in
                 let count = retryingOnInterrupt { recv(socket.raw, buffer.baseAddress!, buffer.count, 0) }
-                if count < 0 { return errno == EAGAIN || errno == EWOULDBLOCK ? ReceiveResult?.some(.waits) : .failed }
-                if count == 0 { return .ended }
-                return decrypt(UnsafeRawBufferPointer(rebasing: buffer[..<count]), take)
+                if count < 0 {
+                    return errno == EAGAIN || errno == EWOULDBLOCK ? ReceiveResult?.some(.wouldBlock) : .failed
+                }
+                if count == 0 { return .endOfStream }
+                return decrypt(UnsafeRawBufferPointer(rebasing: buffer[..<count]), consume)
             }
             if let step { return step }
         }
     }
 
     /// Decrypts `bytes` and passes the plaintext to `consume`. Returns nil if they contained no application data.
-    private func decrypt(_ bytes: UnsafeRawBufferPointer, _ take: (UnsafeRawBufferPointer) -> Void) -> ReceiveResult? {
+    private func decrypt(_ bytes: UnsafeRawBufferPointer, _ consume: (UnsafeRawBufferPointer) -> Void) -> ReceiveResult?
+    {
         guard let session else {
-            take(bytes)
+            consume(bytes)
             return .bytes
         }
         // Hold the plaintext back until the peer's identity has been verified.
-        var plain: [UInt8] = []
-        do throws(TLSError) { try session.receive(bytes) { plain += $0 } } catch {
-            takeOutput(session)
+        var plaintext: [UInt8] = []
+        do throws(TLSError) { try session.receive(bytes) { plaintext += $0 } } catch {
+            bufferCiphertext(session)
             _ = flush()
-            if error == .noTLS, member == nil { answerInPlain() }
-            security?.note("\(error)", from: peer)
+            if error == .notTLS, member == nil { sendPlaintextError() }
+            tls?.logRejection("\(error)", from: peer)
             return .failed
         }
-        takeOutput(session)
+        bufferCiphertext(session)
         _ = flush()
         if session.state != .handshake, member == nil {
-            member = security?.member(session)
+            member = tls?.member(session)
             guard member != nil else {
-                security?.note("its certificate does not belong to this cluster", from: peer)
+                tls?.logRejection("its certificate does not belong to this cluster", from: peer)
                 return .failed
             }
         }
-        guard plain.isEmpty else {
-            plain.withUnsafeBytes(take)
+        guard plaintext.isEmpty else {
+            plaintext.withUnsafeBytes(consume)
             return .bytes
         }
-        return session.state == .closed ? .ended : nil
+        return session.state == .closed ? .endOfStream : nil
     }
 
-    private func answerInPlain() {
-        let answer = AdminServerTLS.plainAnswer
-        _ = Glibc.send(socket.raw, answer, answer.count, Int32(MSG_NOSIGNAL))
+    private func sendPlaintextError() {
+        let response = AdminServerTLS.plaintextErrorResponse
+        _ = Glibc.send(socket.raw, response, response.count, Int32(MSG_NOSIGNAL))
         shutdown(socket.raw, Int32(SHUT_WR))
     }
 
@@ -91,29 +95,29 @@ final class AdminSocket {
             errno = EPIPE
             return -1
         }
-        let part = Array(bytes.prefix(Self.sendBytes))
+        let part = Array(bytes.prefix(Self.maxSendBytes))
         do throws(TLSError) { try session.send(part) } catch {
             errno = EPIPE
             return -1
         }
-        takeOutput(session)
+        bufferCiphertext(session)
         _ = flush()
         return part.count
     }
 
     /// Writes the buffered ciphertext. Returns false, with `errno` set, if some of it remains.
     func flush() -> Bool {
-        while !pending.isEmpty {
-            let count = write(pending[...])
+        while !pendingCiphertext.isEmpty {
+            let count = write(pendingCiphertext[...])
             if count < 0 { return false }
-            pending.removeFirst(count)
+            pendingCiphertext.removeFirst(count)
         }
         return true
     }
 
-    func finish() { shutdown(socket.raw, Int32(SHUT_WR)) }
+    func shutDownWrites() { shutdown(socket.raw, Int32(SHUT_WR)) }
 
-    private func takeOutput(_ session: BufferedTLSConnection) { session.takeOutput { pending += $0 } }
+    private func bufferCiphertext(_ session: BufferedTLSConnection) { session.takeOutput { pendingCiphertext += $0 } }
 
     private func write(_ bytes: ArraySlice<UInt8>) -> Int {
         bytes.withUnsafeBytes { bytes in

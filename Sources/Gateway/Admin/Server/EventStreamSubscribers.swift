@@ -4,19 +4,19 @@ import Synchronization
 /// Tracks the event stream subscribers of the admin server and limits how often changes are published to them.
 struct EventStreamSubscribers {
     /// The subscriptions, keyed by connection token.
-    var watchers: [UInt64: EventStreamSubscription] = [:]
+    var subscribers: [UInt64: EventStreamSubscription] = [:]
     var feed = EventStreamFeed()
-    var hasNews = false
-    private var pausedUntil = Instant.zero
+    var hasChanges = false
+    private var earliestPublish = Instant.zero
 
     /// The time at which pending changes are due to be published, or the distant future if there is nothing to publish.
-    var nextRound: Instant { hasNews && !watchers.isEmpty ? pausedUntil : .distantFuture }
+    var nextPublish: Instant { hasChanges && !subscribers.isEmpty ? earliestPublish : .distantFuture }
 
     /// Returns whether changes are due to be published, and if so starts the next rate-limiting interval.
-    mutating func takeRound(at now: Instant) -> Bool {
-        guard now >= nextRound else { return false }
-        hasNews = false
-        pausedUntil = now + AdminLimits.streamPause
+    mutating func shouldPublish(at now: Instant) -> Bool {
+        guard now >= nextPublish else { return false }
+        hasChanges = false
+        earliestPublish = now + AdminLimits.minStreamInterval
         return true
     }
 }

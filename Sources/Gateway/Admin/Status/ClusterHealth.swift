@@ -14,18 +14,18 @@ package struct ClusterHealth: Sendable {
 
     package init(_ status: StatusDocument) {
         // Older versions do not list problems in their status, so derive them here.
-        problems = status.problems ?? ProblemEvaluator.listed(status).map(ProblemDocument.init)
-        let isGood = problems.allSatisfy { $0.severity == Problem.Severity.warning.word }
-        condition = !status.quorum ? .noQuorum : isGood ? .healthy : .degraded
+        problems = status.problems ?? ProblemEvaluator.sortedProblems(status).map(ProblemDocument.init)
+        let hasOnlyWarnings = problems.allSatisfy { $0.severity == Problem.Severity.warning.name }
+        condition = !status.quorum ? .noQuorum : hasOnlyWarnings ? .healthy : .degraded
     }
 
     package var line: String { problems.isEmpty ? "healthy" : problems.map(\.what).joined(separator: "; ") }
 }
 
 extension ProblemEvaluator {
-    fileprivate static func listed(_ status: StatusDocument) -> [Problem] {
+    fileprivate static func sortedProblems(_ status: StatusDocument) -> [Problem] {
         var list = ProblemList()
-        for problem in problems(of: status, at: .now()) { list.note(problem) }
+        for problem in problems(of: status, at: .now()) { list.record(problem) }
         return list.all
     }
 }
@@ -36,9 +36,9 @@ package struct HealthDocument: Codable, Sendable {
     package var complaints: [String]
     package var problems: [ProblemDocument]
 
-    init(_ verdict: ClusterHealth) {
-        condition = verdict.condition
-        complaints = verdict.problems.map(\.what)
-        problems = verdict.problems
+    init(_ health: ClusterHealth) {
+        condition = health.condition
+        complaints = health.problems.map(\.what)
+        problems = health.problems
     }
 }

@@ -39,7 +39,8 @@ package struct NodeReport: Equatable, Sendable {
         noticeKey: NoticeSigningKey,
         activeRequests: [BackendKey: Int], moved: MovedConnectionCounts = MovedConnectionCounts(),
         rebuilt: RebuiltConnectionCounts = RebuiltConnectionCounts(), ejected: [BackendKey] = [],
-        queues: [UpstreamQueueStatus] = [], renewals: [UInt64] = [], problems: [String] = [], sample: TrafficSample? = nil
+        queues: [UpstreamQueueStatus] = [], renewals: [UInt64] = [], problems: [String] = [],
+        sample: TrafficSample? = nil
     ) {
         self.pid = pid
         self.version = version
@@ -63,7 +64,7 @@ package struct NodeReport: Equatable, Sendable {
     }
 
     package enum Limit {
-        package static let versionBytes = GuardIdentity.versionBytes
+        package static let versionBytes = GuardIdentity.maxVersionBytes
         /// The maximum number of backends whose in-flight requests are reported. Those with the fewest requests are
         /// omitted first.
         package static let backends = 190
@@ -79,9 +80,9 @@ package struct NodeReport: Equatable, Sendable {
 
     /// Returns the wire format of the report, which is at most 64 KiB.
     package func encoded() -> [UInt8] {
-        let whole = encoded(busiestBackends: Limit.backends)
+        let full = encoded(busiestBackends: Limit.backends)
         // With long upstream names the full backend list can exceed the frame limit, so fall back to half of it.
-        return whole.count <= PeerFrameBody.infoLimit ? whole : encoded(busiestBackends: Limit.backends / 2)
+        return full.count <= PeerFrameBody.maxInfoBytes ? full : encoded(busiestBackends: Limit.backends / 2)
     }
 
     private func encoded(busiestBackends: Int) -> [UInt8] {
@@ -121,7 +122,7 @@ package struct NodeReport: Equatable, Sendable {
         }
         writer.write(list: renewals.prefix(Registrations.Limit.count)) { writer, serial in writer.write(serial) }
         writer.write(list: problems.prefix(Limit.problems)) { writer, problem in
-            writer.write(problem.cutOff(atBytes: Limit.problemBytes))
+            writer.write(problem.truncated(toBytes: Limit.problemBytes))
         }
         writer.write(optional: sample)
         return writer.bytes
@@ -132,9 +133,9 @@ package struct NodeReport: Equatable, Sendable {
         let format = try reader.read(UInt8.self)
         guard format == Self.formatVersion else { throw .unknownVersion(format) }
         pid = try reader.read()
-        version = try reader.readText("version", limit: Limit.versionBytes)
+        version = try reader.readString("version", limit: Limit.versionBytes)
         let roleOffset = reader.offset
-        guard let role = NodeRole(code: try reader.read()) else { throw .invalid(what: "role", offset: roleOffset) }
+        guard let role = NodeRole(code: try reader.read()) else { throw .invalid(label: "role", offset: roleOffset) }
         self.role = role
         term = Term(try reader.read())
         commitIndex = LogIndex(try reader.read())
@@ -145,13 +146,13 @@ package struct NodeReport: Equatable, Sendable {
         }
         let fenceOffset = reader.offset
         guard let fence = AddressFence(rawValue: try reader.read()) else {
-            throw .invalid(what: "fence", offset: fenceOffset)
+            throw .invalid(label: "fence", offset: fenceOffset)
         }
         self.fence = fence
         guardIdentity = try reader.readOptional("guard")
         let engineOffset = reader.offset
         guard let engine = EngineKind(code: try reader.read()) else {
-            throw .invalid(what: "engine", offset: engineOffset)
+            throw .invalid(label: "engine", offset: engineOffset)
         }
         self.engine = engine
         noticeKey = NoticeSigningKey(first: try reader.read(), second: try reader.read())
@@ -171,14 +172,14 @@ package struct NodeReport: Equatable, Sendable {
         }
         queues = try reader.readList("queues", limit: Limit.queues) { reader throws(BinaryDecodingError) in
             UpstreamQueueStatus(
-                upstream: try reader.readText("upstream", limit: ClusterCommand.Limit.nameBytes),
+                upstream: try reader.readString("upstream", limit: ClusterCommand.Limit.nameBytes),
                 waiting: Int(try reader.read(UInt32.self)), isUpstreamFull: try reader.read(UInt8.self) == 1)
         }
         renewals = try reader.readList("renewals", limit: Registrations.Limit.count) {
             reader throws(BinaryDecodingError) in try reader.read(UInt64.self)
         }
         problems = try reader.readList("problems", limit: Limit.problems) { reader throws(BinaryDecodingError) in
-            try reader.readText("problem", limit: Limit.problemBytes)
+            try reader.readString("problem", limit: Limit.problemBytes)
         }
         sample = try reader.readOptional("sample")
         try reader.finish()
@@ -196,7 +197,7 @@ extension BinaryWriter {
 
 extension BinaryReader {
     fileprivate mutating func readReportedBackend() throws(BinaryDecodingError) -> BackendKey {
-        let upstream = try readText("upstream", limit: ClusterCommand.Limit.nameBytes)
+        let upstream = try readString("upstream", limit: ClusterCommand.Limit.nameBytes)
         let ip = IPAddress(high: try read(), low: try read())
         return BackendKey(upstream: upstream, address: SocketAddress(ip: ip, port: try read()))
     }

@@ -7,30 +7,30 @@ package struct NodeReportScheduler: Sendable {
     package static let interval = Nanoseconds.milliseconds(100)
     /// The time between two reports while their content is unchanged. Such reports only show that the node is alive, so
     /// this must be well below `StatusSources.reportTimeout`.
-    package static let restInterval = Nanoseconds.milliseconds(450)
+    package static let idleInterval = Nanoseconds.milliseconds(450)
 
     /// The last report that was sent, without its traffic sample.
-    private var told: NodeReport?
+    private var lastSent: NodeReport?
     private var nextReport = Instant.zero
-    private var nextSign = Instant.zero
+    private var nextKeepAlive = Instant.zero
 
     package init() {}
 
     /// Returns whether a report is due. A change of role, term or held addresses makes one due immediately.
     package func isDue(_ role: NodeRole, _ term: Term, _ heldAddresses: [IPAddress], at now: Instant) -> Bool {
-        guard let told, now < nextReport else { return true }
-        return role != told.role || term != told.term || heldAddresses != told.heldAddresses
+        guard let lastSent, now < nextReport else { return true }
+        return role != lastSent.role || term != lastSent.term || heldAddresses != lastSent.heldAddresses
     }
 
     /// Returns whether `report` should be sent, and if so records it as sent. An unchanged report is sent only as a
     /// keep-alive.
-    package mutating func takes(_ report: NodeReport, at now: Instant) -> Bool {
+    package mutating func shouldSend(_ report: NodeReport, at now: Instant) -> Bool {
         nextReport = now + Self.interval
-        var lasting = report
-        lasting.sample = nil
-        guard report.sample != nil || lasting != told || now >= nextSign else { return false }
-        nextSign = now + Self.restInterval
-        told = lasting
+        var withoutSample = report
+        withoutSample.sample = nil
+        guard report.sample != nil || withoutSample != lastSent || now >= nextKeepAlive else { return false }
+        nextKeepAlive = now + Self.idleInterval
+        lastSent = withoutSample
         return true
     }
 }

@@ -16,9 +16,9 @@ package struct ProblemDocument: Codable, Equatable, Sendable {
     package var since: String
 
     package init(_ problem: Problem) {
-        severity = problem.severity.word
+        severity = problem.severity.name
         subject = problem.subject
-        what = problem.what
+        what = problem.summary
         effect = problem.effect
         command = problem.command
         since = problem.since.description
@@ -27,7 +27,7 @@ package struct ProblemDocument: Codable, Equatable, Sendable {
 
 extension Problem.Severity {
     /// The name of the severity in the API and in metrics.
-    package var word: String {
+    package var name: String {
         switch self {
         case .outage: "outage"
         case .degraded: "degraded"

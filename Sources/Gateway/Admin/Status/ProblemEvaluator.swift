@@ -8,15 +8,15 @@ import Raft
 /// here, which can inspect the whole status.
 package enum ProblemEvaluator {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
-        quorum, leader, configuration, addresses, nodes, outdatedNodes, certificates, managedCertificates,
-        unservedUpstreams, lostBackends,
+        quorum, leader, configuration, addresses, nodes, outdatedNodes, certificateFiles, managedCertificates,
+        unavailableUpstreams, downBackends,
     ]
 
     /// A problem without a start time, which cannot be derived from the status.
     private struct Finding {
         var subject: String
         var severity: Problem.Severity
-        var what: String
+        var summary: String
         var effect: String
         var command: String?
     }
@@ -24,7 +24,7 @@ package enum ProblemEvaluator {
     /// Returns the problems that can be derived from `status` alone, with `now` as their start time.
     package static func problems(of status: StatusDocument, at now: WallTime) -> [Problem] {
         rules.flatMap { $0(status) }.map {
-            Problem($0.subject, $0.severity, what: $0.what, effect: $0.effect, command: $0.command, since: now)
+            Problem($0.subject, $0.severity, summary: $0.summary, effect: $0.effect, command: $0.command, since: now)
         }
     }
 
@@ -34,7 +34,7 @@ package enum ProblemEvaluator {
         return [
             Finding(
                 subject: "quorum", severity: .outage,
-                what: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(missing)",
+                summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(missing)",
                 effect: "no node holds the virtual addresses, and changes are refused",
                 command: missing.isEmpty ? "gwnode status --stale" : "systemctl start gwnode")
         ]
@@ -44,7 +44,7 @@ package enum ProblemEvaluator {
         guard status.quorum, status.leader == nil else { return [] }
         return [
             Finding(
-                subject: "leader", severity: .outage, what: "the cluster has no leader",
+                subject: "leader", severity: .outage, summary: "the cluster has no leader",
                 effect: "no node holds the virtual addresses until one is elected", command: "gwnode events")
         ]
     }
@@ -53,7 +53,7 @@ package enum ProblemEvaluator {
         guard status.revision == 0 else { return [] }
         return [
             Finding(
-                subject: "configuration", severity: .outage, what: "the cluster has no gateway configuration",
+                subject: "configuration", severity: .outage, summary: "the cluster has no gateway configuration",
                 effect: "clients get no response", command: "gwnode config apply FILE")
         ]
     }
@@ -64,16 +64,16 @@ package enum ProblemEvaluator {
         let witness = status.nodes.first { $0.id == status.leader && status.isWitness($0) }
         return status.virtualAddresses.filter { $0.holder == nil }.map { address in
             let subject = "virtual address \(address.address)"
-            let what = "\(subject) is not held by any node"
+            let summary = "\(subject) is not held by any node"
             if isExternal {
                 return Finding(
-                    subject: subject, severity: .warning, what: "\(what): all nodes have the provider \"none\"",
+                    subject: subject, severity: .warning, summary: "\(summary): all nodes have the provider \"none\"",
                     effect: "clients reach it only if something else routes it to the nodes; "
                         + "otherwise set virtualAddress in the node files")
             }
             return Finding(
                 subject: subject, severity: .outage,
-                what: what + (witness.map { ": the leader \($0.name) is a witness" } ?? ""),
+                summary: summary + (witness.map { ": the leader \($0.name) is a witness" } ?? ""),
                 effect: "clients of this address get no response", command: "gwnode events")
         }
     }
@@ -86,7 +86,7 @@ package enum ProblemEvaluator {
             else { return nil }
             return Finding(
                 subject: "version of \(node.name)", severity: .degraded,
-                what: "\(node.name) is too old: it supports feature level \(level), and the cluster is at \(needed)",
+                summary: "\(node.name) is too old: it supports feature level \(level), and the cluster is at \(needed)",
                 effect: "it skips newer changes, so it serves clients with outdated routes and access rules; "
                     + "install the current version on \(node.name) and upgrade it",
                 command: "gwnode upgrade --config NODEFILE")
@@ -95,33 +95,36 @@ package enum ProblemEvaluator {
 
     @Sendable private static func nodes(_ status: StatusDocument) -> [Finding] {
         let voters = status.nodes.filter { $0.member == .voter }
-        let spare = voters.count(where: \.alive) - (voters.count / 2 + 1)
+        let tolerableFailures = voters.count(where: \.alive) - (voters.count / 2 + 1)
         return status.nodes.filter { !$0.alive }.map { node in
             let effect =
                 !status.quorum || node.member != .voter
                 ? "clients of this node's own address get no response"
-                : spare > 0
-                    ? "the other nodes serve clients; the cluster tolerates \(counted(spare, "more failure"))"
+                : tolerableFailures > 0
+                    ? "the other nodes serve clients; the cluster tolerates \(counted(tolerableFailures, "more failure"))"
                     : "the other nodes serve clients; one more failure is an outage"
             return Finding(
-                subject: "node \(node.name)", severity: .degraded, what: "\(node.name) is unreachable", effect: effect,
+                subject: "node \(node.name)", severity: .degraded, summary: "\(node.name) is unreachable",
+                effect: effect,
                 command: host(of: node).map { "ssh \($0) journalctl -u gwnode -n 50" })
         }
     }
 
     /// Returns the host to log in to for inspecting `node`, or nil if the node is on a loopback address.
     private static func host(of node: StatusDocument.Node) -> String? {
-        guard let place = HostPort(parsing: node.raft), place.numericAddress?.ip.isLoopback != true else { return nil }
-        return place.host
+        guard let hostPort = HostPort(parsing: node.raft), hostPort.numericAddress?.ip.isLoopback != true else {
+            return nil
+        }
+        return hostPort.host
     }
 
     /// Returns the certificate file problems that nodes list in their reports, which is the only kind that older
     /// versions report.
-    @Sendable private static func certificates(_ status: StatusDocument) -> [Finding] {
+    @Sendable private static func certificateFiles(_ status: StatusDocument) -> [Finding] {
         status.nodes.filter(\.alive).flatMap { node in
             node.problems.map { problem in
                 Finding(
-                    subject: "\(node.name) \(problem)", severity: .degraded, what: "\(node.name): \(problem)",
+                    subject: "\(node.name) \(problem)", severity: .degraded, summary: "\(node.name): \(problem)",
                     effect: "clients get the previous certificate, or none",
                     command: "gwnode validate FILE")
             }
@@ -134,19 +137,20 @@ package enum ProblemEvaluator {
         let now = WallTime.now().description
         return (status.certificates ?? []).compactMap { certificate in
             guard let problem = certificate.problem else { return nil }
-            let valid = certificate.expiresAt.flatMap { $0 > now ? $0 : nil }
+            let validUntil = certificate.expiresAt.flatMap { $0 > now ? $0 : nil }
             let effect =
-                valid.map { "the current certificate stays in use until \($0.prefix(10))" } ?? "its HTTPS clients are refused"
+                validUntil.map { "the current certificate stays in use until \($0.prefix(10))" }
+                ?? "its HTTPS clients are refused"
             return Finding(
-                subject: "ACME certificate \(certificate.name)", severity: valid == nil ? .outage : .warning,
-                what: "no new certificate for \(certificate.name): \(problem)",
+                subject: "ACME certificate \(certificate.name)", severity: validUntil == nil ? .outage : .warning,
+                summary: "no new certificate for \(certificate.name): \(problem)",
                 effect: effect + (certificate.help.map { "; \($0)" } ?? ""))
         }
     }
 
     /// Returns an outage for each upstream without a usable backend. Upstreams that no route uses are skipped because
     /// they affect no clients.
-    @Sendable private static func unservedUpstreams(_ status: StatusDocument) -> [Finding] {
+    @Sendable private static func unavailableUpstreams(_ status: StatusDocument) -> [Finding] {
         status.upstreams.filter { $0.routed != false && !$0.backends.contains(where: \.isUsable) }.map { upstream in
             let idle = upstream.backends.first { $0.healthy && !$0.isUsable }
             let reasons = upstream.backends.map { backend in
@@ -156,12 +160,12 @@ package enum ProblemEvaluator {
             let name = upstream.backends.isEmpty ? upstream.names?.first?.name : nil
             return Finding(
                 subject: "upstream \(upstream.name)", severity: .outage,
-                what: reasons.isEmpty
+                summary: reasons.isEmpty
                     ? "upstream \(upstream.name) has no backends\(name.map { ": \($0) has no address" } ?? "")"
                     : "upstream \(upstream.name) has no usable backend: \(list(reasons))",
                 effect: "clients get 503",
                 command: idle.map { "gwnode backend enable \(upstream.name) \($0.address)" }
-                    ?? name.map { DNSNameReport.command(asking: String($0.prefix { $0 != ":" })) }
+                    ?? name.map { DNSNameReport.diagnosticCommand(for: String($0.prefix { $0 != ":" })) }
                     ?? (reasons.isEmpty
                         ? "gwnode backend add \(upstream.name) ADDRESS" : "gwnode backend list"))
         }
@@ -169,7 +173,7 @@ package enum ProblemEvaluator {
 
     /// Returns the upstreams that are degraded by unhealthy backends. Disabled backends are skipped because the
     /// operator already knows that they get no requests.
-    @Sendable private static func lostBackends(_ status: StatusDocument) -> [Finding] {
+    @Sendable private static func downBackends(_ status: StatusDocument) -> [Finding] {
         status.upstreams.compactMap { upstream in
             let down = upstream.backends.filter { !$0.healthy && $0.mode != BackendMode.disabled.rawValue }
             let usable = upstream.backends.count(where: \.isUsable)
@@ -177,7 +181,7 @@ package enum ProblemEvaluator {
             let reasons = down.map { "\($0.address) is down (\($0.reason))" }
             return Finding(
                 subject: "backends of \(upstream.name)", severity: .degraded,
-                what: "\(upstream.name) \(list(reasons))",
+                summary: "\(upstream.name) \(list(reasons))",
                 effect: usable == 0
                     ? "no route uses it" : "\(usable) of \(upstream.backends.count) backends get its requests",
                 command: "gwnode backend list")
@@ -185,8 +189,8 @@ package enum ProblemEvaluator {
     }
 
     private static func list(_ reasons: [String]) -> String {
-        let shown = reasons.prefix(3).joined(separator: ", ")
-        return reasons.count > 3 ? "\(shown) and \(reasons.count - 3) more" : shown
+        let firstReasons = reasons.prefix(3).joined(separator: ", ")
+        return reasons.count > 3 ? "\(firstReasons) and \(reasons.count - 3) more" : firstReasons
     }
 }
 
@@ -198,25 +202,27 @@ extension StatusSources {
     /// Returns all current problems, most severe first: those derived from `status` and those that live nodes have
     /// reported.
     func problems(of status: StatusDocument) -> ProblemList {
-        var noted: [Problem] = []
-        for (id, supplement) in aliveSupplements {
+        var reported: [Problem] = []
+        for (id, reportExtension) in aliveExtensions {
             let name = status.nodes.first { $0.id == id.number }?.name ?? "node \(id)"
-            for var problem in supplement.problems.all {
+            for var problem in reportExtension.problems.all {
                 problem.subject = "\(name) \(problem.subject)"
-                problem.what = "\(name): \(problem.what)"
-                noted.append(problem)
+                problem.summary = "\(name): \(problem.summary)"
+                reported.append(problem)
             }
         }
-        let seen = ProblemEvaluator.problems(of: status, at: .now()).filter { problem in
+        let derived = ProblemEvaluator.problems(of: status, at: .now()).filter { problem in
             // Skip duplicates. A node lists its certificate problems both in its report extension and, for older
             // versions, in its report.
-            !noted.contains { $0.what.contains(problem.what) }
+            !reported.contains { $0.summary.contains(problem.summary) }
         }
         var list = ProblemList()
-        for problem in beginnings?.date(noted + seen, at: now) ?? noted + seen { list.note(problem) }
+        for problem in problemStartTimes?.backdate(reported + derived, at: now) ?? reported + derived {
+            list.record(problem)
+        }
         return list
     }
 
     /// Returns all current problems, for callers that do not need the rest of the status.
-    package func judge() -> ProblemList { problems(of: describe()) }
+    package func currentProblems() -> ProblemList { problems(of: documentWithoutProblems()) }
 }

@@ -3,13 +3,15 @@ import Raft
 
 extension StatusDocument {
     package var eligibility: LeaderEligibility {
-        var known: [NodeID: NodeCapabilities] = [:]
+        var capabilities: [NodeID: NodeCapabilities] = [:]
         for node in nodes {
             guard let level = node.featureLevel else { continue }
-            known[NodeID(node.id)] = NodeCapabilities(newestLevel: level, canHoldAddresses: node.canHoldAddresses)
+            capabilities[NodeID(node.id)] = NodeCapabilities(
+                newestLevel: level, canHoldAddresses: node.canHoldAddresses)
         }
         return LeaderEligibility(
-            known, level: featureLevel ?? Int(FeatureLevel.released.rawValue), hasAddresses: !virtualAddresses.isEmpty)
+            capabilities, level: featureLevel ?? Int(FeatureLevel.released.rawValue),
+            hasAddresses: !virtualAddresses.isEmpty)
     }
 
     /// Returns whether `node` is eligible to lead, which witnesses and outdated nodes are not.

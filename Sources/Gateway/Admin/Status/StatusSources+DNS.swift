@@ -3,14 +3,14 @@ import Posix
 extension StatusSources {
     /// The DNS reports of the leader, which resolves names for the cluster, or this node's own if the leader has sent
     /// none.
-    private var nameReports: [DNSNameReport] {
-        let asking = aliveSupplements.first { $0.node == leader }?.supplement.names ?? []
-        return asking.isEmpty ? ownSupplement.names : asking
+    private var dnsReports: [DNSNameReport] {
+        let leaderReports = aliveExtensions.first { $0.node == leader }?.supplement.dnsReports ?? []
+        return leaderReports.isEmpty ? localExtension.dnsReports : leaderReports
     }
 
-    func nameDocuments(of upstream: Upstream) -> [StatusDocument.Name]? {
+    func dnsNameDocuments(of upstream: Upstream) -> [StatusDocument.Name]? {
         if upstream.names.isEmpty { return nil }
-        let reports = nameReports
+        let reports = dnsReports
         return upstream.names.map { name in
             let report = reports.first { $0.name == name.name.text }
             let backends = upstream.backends.filter { backend in

@@ -5,10 +5,10 @@ extension StatusSources {
     package struct LastReport: Sendable {
         /// A process that sends reports without an extension for this long is assumed not to support extensions.
         /// Versions that do support them send one immediately and then every 2 s.
-        package static let firstSupplementTimeout = Nanoseconds.milliseconds(2500)
+        package static let firstExtensionTimeout = Nanoseconds.milliseconds(2500)
         /// A report extension expires if it is not repeated within this time. The PID alone cannot reveal a restart,
         /// because in a container the next process gets the same PID.
-        package static let supplementLifetime = Nanoseconds.seconds(10)
+        package static let extensionLifetime = Nanoseconds.seconds(10)
 
         package var report: NodeReport
         package var at: Instant
@@ -17,35 +17,35 @@ extension StatusSources {
         package var sampledAt: Instant
         /// The report extension from the process that sent `report`. It has default values if that process sends none,
         /// as is the case for the first release.
-        package var supplement: ReportExtension { didSet { onlyReportsSince = at } }
-        private var onlyReportsSince: Instant
+        package var reportExtension: ReportExtension { didSet { withoutExtensionSince = at } }
+        private var withoutExtensionSince: Instant
 
         /// - Parameter previous: The entry for the same peer before this report arrived.
         package init(
-            report: NodeReport, at: Instant, after earlier: LastReport? = nil, supplement: ReportExtension? = nil
+            report: NodeReport, at: Instant, after previous: LastReport? = nil, reportExtension: ReportExtension? = nil
         ) {
             self.report = report
             self.at = at
-            self.supplement =
-                supplement.flatMap { $0.pid == report.pid ? $0 : nil }
+            self.reportExtension =
+                reportExtension.flatMap { $0.pid == report.pid ? $0 : nil }
                 ?? ReportExtension(pid: report.pid, newestLevel: FeatureLevel.released.rawValue)
-            sample = report.sample ?? earlier?.sample
-            sampledAt = report.sample == nil ? earlier?.sampledAt ?? .zero : at
-            if let earlier, earlier.report.pid == report.pid, at - earlier.at < StatusSources.silenceLimit {
-                onlyReportsSince = earlier.onlyReportsSince
+            sample = report.sample ?? previous?.sample
+            sampledAt = report.sample == nil ? previous?.sampledAt ?? .zero : at
+            if let previous, previous.report.pid == report.pid, at - previous.at < StatusSources.reportTimeout {
+                withoutExtensionSince = previous.withoutExtensionSince
             } else {
-                onlyReportsSince = at
+                withoutExtensionSince = at
             }
         }
 
         /// The peer's capabilities, or nil while its first report extension may still be in flight.
         package var capabilities: NodeCapabilities? {
-            let first = NodeCapabilities(newestLevel: Int(FeatureLevel.released.rawValue))
-            let waited = at - onlyReportsSince
-            if supplement.newestLevel > FeatureLevel.released.rawValue {
-                return waited < Self.supplementLifetime ? supplement.capabilities : first
+            let baseline = NodeCapabilities(newestLevel: Int(FeatureLevel.released.rawValue))
+            let waited = at - withoutExtensionSince
+            if reportExtension.newestLevel > FeatureLevel.released.rawValue {
+                return waited < Self.extensionLifetime ? reportExtension.capabilities : baseline
             }
-            return waited < Self.firstSupplementTimeout ? nil : first
+            return waited < Self.firstExtensionTimeout ? nil : baseline
         }
     }
 }

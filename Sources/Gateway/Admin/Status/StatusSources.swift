@@ -18,7 +18,7 @@ package struct StatusSources: Sendable {
     }
 
     /// A node is shown as unreachable if no report has arrived from it for this long.
-    package static let silenceLimit = Nanoseconds.seconds(1)
+    package static let reportTimeout = Nanoseconds.seconds(1)
 
     package var cluster: String
     package var now: Instant
@@ -27,10 +27,10 @@ package struct StatusSources: Sendable {
     package var leader: NodeID?
     package var hasQuorum: Bool
     package var isStale: Bool
-    package var ownReport: NodeReport
-    package var ownSample: TrafficSample?
-    package var ownSupplement: ReportExtension
-    package var sightings: [NodeID: LastReport]
+    package var localReport: NodeReport
+    package var localSample: TrafficSample?
+    package var localExtension: ReportExtension
+    package var lastReports: [NodeID: LastReport]
     /// The peers to which this node has an open connection. This reveals a process exit immediately, without waiting
     /// for `reportTimeout`.
     package var connected: [NodeID]
@@ -40,13 +40,13 @@ package struct StatusSources: Sendable {
     package var localBackends: [BackendKey: LocalBackend]
     /// The start times of problems that this node has seen before. If nil, derived problems are reported as starting
     /// now.
-    package var beginnings: ProblemStartTimeTracker?
+    package var problemStartTimes: ProblemStartTimeTracker?
 
     package init(
         cluster: String, now: Instant, node: NodeID, directory: MemberDirectory, leader: NodeID?,
-        hasQuorum: Bool, isStale: Bool, ownReport: NodeReport, ownSample: TrafficSample? = nil,
-        ownSupplement: ReportExtension? = nil,
-        sightings: [NodeID: LastReport], connected: [NodeID],
+        hasQuorum: Bool, isStale: Bool, localReport: NodeReport, localSample: TrafficSample? = nil,
+        localExtension: ReportExtension? = nil,
+        lastReports: [NodeID: LastReport], connected: [NodeID],
         state: ClusterState, configuration: GatewayConfiguration?, localBackends: [BackendKey: LocalBackend]
     ) {
         self.cluster = cluster
@@ -56,10 +56,10 @@ package struct StatusSources: Sendable {
         self.leader = leader
         self.hasQuorum = hasQuorum
         self.isStale = isStale
-        self.ownReport = ownReport
-        self.ownSample = ownSample
-        self.ownSupplement = ownSupplement ?? ReportExtension(pid: ownReport.pid)
-        self.sightings = sightings
+        self.localReport = localReport
+        self.localSample = localSample
+        self.localExtension = localExtension ?? ReportExtension(pid: localReport.pid)
+        self.lastReports = lastReports
         self.connected = connected
         self.state = state
         self.configuration = configuration
@@ -67,18 +67,18 @@ package struct StatusSources: Sendable {
     }
 
     package func document() -> StatusDocument {
-        var document = describe()
+        var document = documentWithoutProblems()
         document.problems = problems(of: document).all.map(ProblemDocument.init)
         let older = state.level < .newest ? members(below: .newest) : []
         document.olderMembers = older.isEmpty ? nil : older
         return document
     }
 
-    func describe() -> StatusDocument {
+    func documentWithoutProblems() -> StatusDocument {
         let routed = Set(configuration?.routes.flatMap(\.upstreams) ?? [])
         let reports = aliveReports
         var document = StatusDocument(
-            cluster: cluster, term: ownReport.term.number, leader: leader?.number, quorum: hasQuorum,
+            cluster: cluster, term: localReport.term.number, leader: leader?.number, quorum: hasQuorum,
             stale: isStale, revision: state.revision.number,
             virtualAddresses: (configuration?.virtualAddresses ?? []).map { address in
                 StatusDocument.VirtualAddress(address: address.description, holder: holder(of: address)?.number)
@@ -89,7 +89,7 @@ package struct StatusSources: Sendable {
                     name: upstream.name, algorithm: upstream.algorithm.rawValue,
                     backends: upstream.backends.map { describe($0, of: upstream.name, reports) },
                     queue: queue(of: upstream), scaling: scalingDocument(of: upstream),
-                    routed: routed.contains(upstream.name), names: nameDocuments(of: upstream))
+                    routed: routed.contains(upstream.name), names: dnsNameDocuments(of: upstream))
             })
         document.featureLevel = Int(state.level.rawValue)
         document.certificates = certificateDocuments
@@ -101,19 +101,19 @@ package struct StatusSources: Sendable {
     }
 
     /// The latest report extension of each live node.
-    package var aliveSupplements: [(node: NodeID, supplement: ReportExtension)] {
+    package var aliveExtensions: [(node: NodeID, supplement: ReportExtension)] {
         aliveReports.compactMap { id, _ in
-            id == node ? (id, ownSupplement) : sightings[id].map { (id, $0.supplement) }
+            id == node ? (id, localExtension) : lastReports[id].map { (id, $0.reportExtension) }
         }
     }
 
     func isAlive(_ id: NodeID) -> Bool { aliveReport(of: id) != nil }
 
     private func aliveReport(of id: NodeID) -> NodeReport? {
-        if id == node { return ownReport }
-        guard connected.contains(id), let sighting = sightings[id] else { return nil }
-        guard now - sighting.at < Self.silenceLimit else { return nil }
-        return sighting.report
+        if id == node { return localReport }
+        guard connected.contains(id), let lastReport = lastReports[id] else { return nil }
+        guard now - lastReport.at < Self.reportTimeout else { return nil }
+        return lastReport.report
     }
 
     /// Returns the node that holds `address`. After a failover, the former holder's last report may still list the
@@ -124,12 +124,12 @@ package struct StatusSources: Sendable {
 
     private func describe(_ member: MemberDirectory.Entry) -> StatusDocument.Node {
         let alive = aliveReport(of: member.id)
-        let report = alive ?? sightings[member.id]?.report
+        let report = alive ?? lastReports[member.id]?.report
         let committed = aliveReports.map(\.report.commitIndex.number).max() ?? 0
         let applied = report?.appliedIndex.number
-        let capabilities = member.id == node ? ownSupplement.capabilities : sightings[member.id]?.capabilities
+        let capabilities = member.id == node ? localExtension.capabilities : lastReports[member.id]?.capabilities
         return StatusDocument.Node(
-            id: member.id.number, name: member.name, member: member.standing, transition: member.transition,
+            id: member.id.number, name: member.name, member: member.votingRole, transition: member.transition,
             drained: member.isDrained,
             role: alive?.role ?? .unreachable, alive: alive != nil,
             term: report?.term.number, commitIndex: report?.commitIndex.number, appliedIndex: applied,
@@ -148,12 +148,12 @@ package struct StatusSources: Sendable {
     ) -> StatusDocument.Backend {
         let key = BackendKey(upstream: upstream, address: backend.address)
         let record = state.backends[key] ?? BackendRecord()
-        let (isHealthy, reason) = judge(record, localBackends[key])
+        let (isHealthy, reason) = effectiveHealth(record, localBackends[key])
         return StatusDocument.Backend(
             address: backend.address.description, weight: backend.weight, mode: record.mode.rawValue,
             healthy: isHealthy,
             activeRequests: reports.reduce(0) { $0 + ($1.report.activeRequests[key] ?? 0) },
-            reason: reason + elsewhere(ejected: key, reports),
+            reason: reason + remoteEjections(ejected: key, reports),
             registration: state.registrations.key(of: backend.address, in: upstream)?.id)
     }
 
@@ -162,17 +162,17 @@ package struct StatusSources: Sendable {
             report.queues.first { $0.upstream == upstream.name }.map { (node, $0) }
         }
         if queues.isEmpty { return nil }
-        let places = queues.map { node, queue in
+        let descriptions = queues.map { node, queue in
             let name = directory.members.first { $0.id == node }?.name ?? "node \(node.number)"
             return "\(queue.waiting) at \(name), where \(queue.reason(of: upstream.limits))"
         }
         return StatusDocument.Queue(
-            waiting: queues.reduce(0) { $0 + $1.1.waiting }, reason: places.joined(separator: "; "))
+            waiting: queues.reduce(0) { $0 + $1.1.waiting }, reason: descriptions.joined(separator: "; "))
     }
 
     /// Returns a suffix for the health reason that names the other nodes that have ejected the backend. Each node
     /// decides on ejections independently.
-    private func elsewhere(ejected key: BackendKey, _ reports: [(node: NodeID, report: NodeReport)]) -> String {
+    private func remoteEjections(ejected key: BackendKey, _ reports: [(node: NodeID, report: NodeReport)]) -> String {
         let others = reports.filter { $0.node != node && $0.report.ejected.contains(key) }
         if others.isEmpty { return "" }
         return "; ejected by \(others.compactMap { directory[$0.node]?.name }.joined(separator: ", "))"
@@ -180,11 +180,13 @@ package struct StatusSources: Sendable {
 
     /// Returns a backend's health according to the cluster's verdict while there is a quorum, and according to this
     /// node's own verdict otherwise.
-    private func judge(_ record: BackendRecord, _ local: LocalBackend?) -> (isHealthy: Bool, reason: String) {
-        let own = local?.verdict ?? .unknown
-        let verdict = hasQuorum ? record.agreedVerdict : own
+    private func effectiveHealth(_ record: BackendRecord, _ local: LocalBackend?) -> (isHealthy: Bool, reason: String) {
+        let localVerdict = local?.verdict ?? .unknown
+        let verdict = hasQuorum ? record.agreedVerdict : localVerdict
         if verdict.status == .down { return (false, verdict.reason) }
-        if own.status == .down { return (true, "up for the cluster, unreachable from this node: \(own.reason)") }
+        if localVerdict.status == .down {
+            return (true, "up for the cluster, unreachable from this node: \(localVerdict.reason)")
+        }
         if let avoidance = local?.avoidance { return (true, "\(avoidance)") }
         return (true, verdict.reason)
     }

@@ -7,11 +7,11 @@ package enum AuthMethod: Hashable, Sendable, CustomStringConvertible {
     /// The client authenticates through the entry of `authProviders` with this name.
     case provider(String)
 
-    package init(_ word: String) {
-        switch word {
+    package init(_ keyword: String) {
+        switch keyword {
         case "key": self = .key
         case "basic": self = .basic
-        case _: self = .provider(word)
+        case _: self = .provider(keyword)
         }
     }
 
@@ -30,7 +30,7 @@ package struct AuthProvider: Equatable, Sendable {
         /// Accepts a consumer's API key in this header only.
         case key(header: String)
         /// Accepts JSON Web Tokens as bearer tokens.
-        case token(JWTSettings)
+        case jwt(JWTSettings)
         case forward(ForwardAuthSettings)
     }
 

@@ -11,7 +11,8 @@ extension SchemaField where Value == [AuthProvider] {
     static var authProviders: SchemaField {
         .optional(
             "authProviders", .array(of: .authProvider, count: 0...GatewayConfiguration.Limit.authProviders),
-            default: [], "Authentication methods that routes can list in auth, besides the built-in \"key\" and \"basic\"."
+            default: [],
+            "Authentication methods that routes can list in auth, besides the built-in \"key\" and \"basic\"."
         ).since(.second).definingNames.example(
             "[{ name: \"accounts\", type: \"jwt\", issuer: \"https://id.example.org\", audiences: [\"shop\"], "
                 + "keys: \"https://id.example.org/jwks.json\" }]")
@@ -19,25 +20,25 @@ extension SchemaField where Value == [AuthProvider] {
 }
 
 extension Schema where Value == AuthProvider {
-    fileprivate static let authProvider = tagged("type", default: nil as AuthProviderType?) { word in
-        switch word {
+    fileprivate static let authProvider = tagged("type", default: nil as AuthProviderType?) { providerType in
+        switch providerType {
         case .key:
             object(
                 name, type,
                 .required(
-                    "header", Schema<String>.headerName(isFree: HeaderEdits.isFreeInRequests),
+                    "header", Schema<String>.headerName(isAllowed: HeaderEdits.isEditableInRequests),
                     "Request header that carries the consumer's API key. Other headers are ignored."
                 ).example("\"X-Token\""),
                 make: { name, _, header in AuthProvider(name: name, .key(header: header)) })
         case .jwt:
-            object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .token) { name, settings in
-                AuthProvider(name: name, .token(settings))
+            object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .jwt) { name, settings in
+                AuthProvider(name: name, .jwt(settings))
             }.rule(
-                at: "keys", \.hasKeysForItsAlgorithms, wrong: "no key matches an accepted algorithm",
-                right: "set algorithms; a shared secret needs HS256, HS384 or HS512"
+                at: "keys", \.hasKeysForItsAlgorithms, message: "no key matches an accepted algorithm",
+                hint: "set algorithms; a shared secret needs HS256, HS384 or HS512"
             ).rule(
-                at: "groupSeparators", \.hasClaimForItsSeparators, wrong: "has no effect without groupsClaim",
-                right: "set groupsClaim, or remove it")
+                at: "groupSeparators", \.hasClaimForItsSeparators, message: "has no effect without groupsClaim",
+                hint: "set groupsClaim, or remove it")
         case .forward:
             object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .forward) { name, settings in
                 AuthProvider(name: name, .forward(settings))
@@ -50,7 +51,8 @@ extension Schema where Value == AuthProvider {
             "name",
             .name.distinct().rule(
                 { if case .provider = AuthMethod($0) { true } else { false } },
-                wrong: "is built in", right: "use another name"), "Name by which routes refer to the provider in auth.")
+                message: "is built in", hint: "use another name"), "Name by which routes refer to the provider in auth."
+        )
     }
 
     private static var type: SchemaField<AuthProviderType> {
@@ -63,16 +65,16 @@ extension Schema where Value == AuthProvider {
 
 extension AuthProvider {
     fileprivate var hasClaimForItsSeparators: Bool {
-        guard case .token(let settings) = kind else { return true }
+        guard case .jwt(let settings) = kind else { return true }
         return settings.groupSeparators == nil || settings.groupsClaim != nil
     }
 
     /// False if the JWT keys are inline in the configuration and none of them fits an accepted algorithm. Keys from a
     /// URL or file are not checked.
     fileprivate var hasKeysForItsAlgorithms: Bool {
-        guard case .token(let settings) = kind, case .text(let text) = settings.keys,
+        guard case .jwt(let settings) = kind, case .inline(let text) = settings.keys,
             let keys = try? VerificationKeySet(reading: Array(text.utf8))
         else { return true }
-        return settings.algorithms.contains { algorithm in keys.all.contains { $0.isFor(algorithm) } }
+        return settings.algorithms.contains { algorithm in keys.all.contains { $0.supports(algorithm) } }
     }
 }

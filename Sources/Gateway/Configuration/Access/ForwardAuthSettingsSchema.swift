@@ -11,7 +11,7 @@ extension SchemaFieldGroup where Value == ForwardAuthSettings {
         ).example("\"/oauth2/auth\""),
         .optional(
             "copyHeaders",
-            .array(of: .headerName(isFree: HeaderEdits.isFreeForIdentity).distinct(), count: 0...16),
+            .array(of: .headerName(isAllowed: HeaderEdits.isUsableForIdentity).distinct(), count: 0...16),
             default: [],
             "Headers to copy from the auth response to the backend. The first names the consumer, as PROVIDER/VALUE."
         ).example("[\"X-Auth-Request-User\"]"),
@@ -25,15 +25,15 @@ extension SchemaFieldGroup where Value == ForwardAuthSettings {
 extension HeaderEdits {
     /// Returns true if an auth provider may use the header to pass the client's identity to backends. The `X-Consumer-`
     /// headers are reserved for the gateway.
-    static func isFreeForIdentity(_ name: String) -> Bool {
-        isFreeInRequests(name) && !name.lowercased().hasPrefix("x-consumer-")
+    static func isUsableForIdentity(_ name: String) -> Bool {
+        isEditableInRequests(name) && !name.lowercased().hasPrefix("x-consumer-")
     }
 }
 
 extension GatewayConfiguration {
     /// Whether no route has more than one forward-auth provider. A request can wait for only one auth subrequest at a
     /// time.
-    var haveRoutesOneForwardProvider: Bool {
+    var hasAtMostOneForwardProviderPerRoute: Bool {
         let names = Set(authProviders.compactMap { if case .forward = $0.kind { $0.name } else { nil } })
         return routes.allSatisfy { route in
             route.behavior.auth.count { if case .provider(let name) = $0 { names.contains(name) } else { false } } <= 1

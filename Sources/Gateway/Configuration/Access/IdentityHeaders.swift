@@ -3,7 +3,7 @@ extension AuthProvider {
     var identityHeaders: [String] {
         switch kind {
         case .key: []
-        case .token(let settings): settings.headers.map(\.name)
+        case .jwt(let settings): settings.headers.map(\.name)
         case .forward(let settings): settings.copyHeaders
         }
     }
@@ -21,7 +21,7 @@ extension RouteBehavior {
     func foreignIdentityHeaders(of providers: [AuthProvider]) -> [String] {
         let names = providers.filter { !auth.contains(.provider($0.name)) }.flatMap(\.identityHeaders)
         if names.isEmpty { return [] }
-        let kept = ["authorization", "cookie"] + requestHeaders.keep.map { $0.lowercased() }
-        return names.filter { !kept.contains($0.lowercased()) }
+        let preserved = ["authorization", "cookie"] + requestHeaders.keep.map { $0.lowercased() }
+        return names.filter { !preserved.contains($0.lowercased()) }
     }
 }

@@ -6,7 +6,7 @@ package struct JWTSettings: Equatable, Sendable {
     package enum KeySource: Hashable, Sendable {
         case url(String)
         case file(String)
-        case text(String)
+        case inline(String)
     }
 
     /// A claim that a token must have, with its allowed values.
@@ -49,7 +49,7 @@ package struct JWTSettings: Equatable, Sendable {
     package var groupSeparators: String?
 
     package init(
-        issuer: String? = nil, audiences: [String] = [], keys: KeySource, algorithms: [JWTAlgorithm] = .withPublicKeys,
+        issuer: String? = nil, audiences: [String] = [], keys: KeySource, algorithms: [JWTAlgorithm] = .asymmetric,
         leeway: Nanoseconds = .seconds(60), conditions: [ClaimCondition] = [], headers: [ClaimHeader] = [],
         consumerClaim: String = "sub", groupsClaim: String? = nil, groupSeparators: String? = nil
     ) {

@@ -2,7 +2,7 @@ import Posix
 
 extension SchemaFieldGroup where Value == JWTSettings {
     /// The configuration keys of an auth provider of type `jwt`.
-    static let token = SchemaFieldGroup(
+    static let jwt = SchemaFieldGroup(
         issuer, audiences, keys, algorithms, leeway, claims, claimHeaders, consumerClaim, groupsClaim, groupSeparators,
         make: {
             issuer, audiences, keys, algorithms, leeway, conditions, headers, consumerClaim, groupsClaim, separators in
@@ -34,7 +34,7 @@ extension SchemaFieldGroup where Value == JWTSettings {
     private static var algorithms: SchemaField<[JWTAlgorithm]> {
         .optional(
             "algorithms", .array(of: .choice.distinct { $0.rawValue }, count: 1...JWTAlgorithm.allCases.count),
-            default: .withPublicKeys,
+            default: .asymmetric,
             "Accepted signature algorithms. The HS algorithms use a shared secret and must be listed explicitly.")
     }
 
@@ -65,8 +65,10 @@ extension SchemaFieldGroup where Value == JWTSettings {
     }
 
     private static var groupsClaim: SchemaField<String?> {
-        .optional("groupsClaim", Schema<String>.claimText, "Claim that lists the consumer's groups. Default: no groups.")
-            .example("\"groups\"")
+        .optional(
+            "groupsClaim", Schema<String>.claimText, "Claim that lists the consumer's groups. Default: no groups."
+        )
+        .example("\"groups\"")
     }
 
     private static var groupSeparators: SchemaField<String?> {
@@ -81,10 +83,10 @@ extension SchemaFieldGroup where Value == JWTSettings {
 extension Schema where Value == String {
     /// The schema of a JWT claim's name or value.
     static var claimText: Schema {
-        let noun = "a string of 1 to 256 bytes"
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a string of 1 to 256 bytes"
+        return text(expected) { text throws(SchemaValueError) in
             guard 1...256 ~= text.utf8.count else {
-                throw SchemaValueError(wrong: "the string is empty or too long", right: "use \(noun)")
+                throw SchemaValueError(message: "the string is empty or too long", hint: "use \(expected)")
             }
             return text
         }
@@ -93,24 +95,26 @@ extension Schema where Value == String {
 
 extension Schema where Value == JWTSettings.KeySource {
     fileprivate static var tokenKeys: Schema {
-        text("a URL, a path, a JWK set, or a public key in PEM", write: { _ in "\"…\"" }) { text throws(SchemaValueError) in
+        text("a URL, a path, a JWK set, or a public key in PEM", write: { _ in "\"…\"" }) {
+            text throws(SchemaValueError) in
             if text.hasPrefix("https://") || text.hasPrefix("http://") {
                 guard text.utf8.count <= IssuerKeys.Limit.urlBytes else {
-                    throw SchemaValueError(wrong: "the URL is too long", right: "use a URL of at most \(IssuerKeys.Limit.urlBytes) bytes")
+                    throw SchemaValueError(
+                        message: "the URL is too long", hint: "use a URL of at most \(IssuerKeys.Limit.urlBytes) bytes")
                 }
                 return .url(text)
             }
             let first = text.first { !$0.isWhitespace }
             guard first == "{" || first == "-" else {
                 guard 1...1024 ~= text.utf8.count, !text.utf8.contains(0) else {
-                    throw SchemaValueError(wrong: "not a valid path", right: "use the path of a file with a JWK set")
+                    throw SchemaValueError(message: "not a valid path", hint: "use the path of a file with a JWK set")
                 }
                 return .file(text)
             }
             do throws(VerificationKeyError) { _ = try VerificationKeySet(reading: Array(text.utf8)) } catch {
-                throw SchemaValueError(wrong: "\(error)", right: "use a JWK set, or a public key in PEM")
+                throw SchemaValueError(message: "\(error)", hint: "use a JWK set, or a public key in PEM")
             }
-            return .text(text)
+            return .inline(text)
         }
     }
 }
@@ -126,11 +130,11 @@ extension Schema where Value == [JWTSettings.ClaimCondition] {
 extension Schema where Value == [String] {
     /// The schema of a claim's allowed values: a single value or an array.
     fileprivate static var claimValues: Schema {
-        let noun = "a string, a whole number, true or false, or an array of these"
-        return Schema(.scalar(noun)) { node, reader in
-            let values = node.claimTexts
+        let expected = "a string, a whole number, true or false, or an array of these"
+        return Schema(.scalar(expected)) { node, reader in
+            let values = node.claimStrings
             if !values.isEmpty { return values }
-            reader.report(at: node.offset, "found \(node.kind)", "use \(noun)")
+            reader.report(at: node.offset, "found \(node.kind)", "use \(expected)")
             return nil
         }
     }
@@ -141,7 +145,7 @@ extension Schema where Value == [JWTSettings.ClaimHeader] {
         Schema<[SchemaEntry<String>]>.entries(
             of: .claimText, maximumCount: 16,
             key: { name throws(SchemaValueError) in
-                try checkHeaderName(name, isFree: HeaderEdits.isFreeForIdentity)
+                try checkHeaderName(name, isAllowed: HeaderEdits.isUsableForIdentity)
             }
         ).map(write: { _ in "{}" }) { $0.map { JWTSettings.ClaimHeader(name: $0.key, claim: $0.value) } }
     }

@@ -14,8 +14,8 @@ extension JSON5Parser {
             }
         }
         throw JSON5SyntaxError(
-            offset: opening, wrong: "the string that begins here is not closed on its line",
-            right: "expected a \(Unicode.Scalar(quote)) at its end")
+            offset: opening, message: "the string that begins here is not closed on its line",
+            hint: "expected a \(Unicode.Scalar(quote)) at its end")
     }
 
     /// Parses an escape sequence whose backslash has already been consumed.
@@ -33,10 +33,10 @@ extension JSON5Parser {
         case "0" where !nextIsDigit: text.append(0)
         case "0"..."9":
             throw JSON5SyntaxError(
-                offset: start, wrong: "JSON5 has no octal escapes", right: "use \\x and two hexadecimal digits")
+                offset: start, message: "JSON5 has no octal escapes", hint: "use \\x and two hexadecimal digits")
         case "x": text.append(contentsOf: Unicode.Scalar(UInt8(try parseHexDigits(2, from: start))).utf8Bytes)
         case "u": text.append(contentsOf: try parseUnicodeEscape(from: start).utf8Bytes)
-        case "\r": _ = take("\n")
+        case "\r": _ = consumeIf("\n")
         case _ where isLineEnd(scalar): break
         case _: text.append(contentsOf: scalar.utf8Bytes)
         }
@@ -47,14 +47,14 @@ extension JSON5Parser {
     mutating func parseUnicodeEscape(from start: Int) throws(JSON5SyntaxError) -> Unicode.Scalar {
         let first = try parseHexDigits(4, from: start)
         if let scalar = Unicode.Scalar(first) { return scalar }
-        if first < 0xdc00, take("\\"), take("u") {
+        if first < 0xdc00, consumeIf("\\"), consumeIf("u") {
             let second = try parseHexDigits(4, from: start)
             if 0xdc00...0xdfff ~= second {
                 return Unicode.Scalar(0x10000 + (first - 0xd800) << 10 + (second - 0xdc00))!
             }
         }
         throw JSON5SyntaxError(
-            offset: start, wrong: "unpaired surrogate", right: "write both halves, as in \\uD83D\\uDE00")
+            offset: start, message: "unpaired surrogate", hint: "write both halves, as in \\uD83D\\uDE00")
     }
 
     private mutating func parseHexDigits(_ count: Int, from start: Int) throws(JSON5SyntaxError) -> UInt32 {
@@ -62,7 +62,7 @@ extension JSON5Parser {
         for _ in 0..<count {
             guard let digit = peek?.hexadecimalValue else {
                 throw JSON5SyntaxError(
-                    offset: start, wrong: "incomplete escape sequence", right: "expected \(count) hexadecimal digits")
+                    offset: start, message: "incomplete escape sequence", hint: "expected \(count) hexadecimal digits")
             }
             value = value << 4 | UInt32(digit)
             offset += 1
@@ -76,36 +76,38 @@ extension JSON5Parser {
         if isNegative || peek == UInt8(ascii: "+") { offset += 1 }
         let sign = isNegative ? "-" : ""
         if let first = peek, Unicode.Scalar(first).properties.isAlphabetic {
-            return try parseNumberWord(from: start, isNegative: isNegative)
+            return try parseInfinityOrNaN(from: start, isNegative: isNegative)
         }
         let number: (value: Double?, integer: Int?)
         if peek == UInt8(ascii: "0"), offset + 1 < bytes.count, bytes[offset + 1] | 0x20 == UInt8(ascii: "x") {
             offset += 2
-            let digits = takeDigits(radix: 16)
+            let digits = consumeDigits(radix: 16)
             number = (digits.isEmpty ? nil : hexadecimalValue(digits), Int(sign + digits, radix: 16))
         } else {
             let text = try parseDecimal(from: start)
             let value = Double(text)
-            number = (value, Int(sign + text) ?? value.flatMap { wholeNumber(isNegative ? -$0 : $0) })
+            number = (value, Int(sign + text) ?? value.flatMap { exactInteger(isNegative ? -$0 : $0) })
         }
         if let next = peekScalar, isIdentifierPart(next) || next == "." {
             throw JSON5SyntaxError(
-                offset: start, wrong: "\(found) inside a number",
-                right: "use a number alone, or a string in quotes such as \"500ms\"")
+                offset: start, message: "\(nextDescription) inside a number",
+                hint: "use a number alone, or a string in quotes such as \"500ms\"")
         }
         let literal = String(decoding: bytes[start..<offset], as: UTF8.self)
         guard let value = number.value else {
-            throw JSON5SyntaxError(offset: start, wrong: "\(quoted(literal)) is not a number", right: "expected digits")
+            throw JSON5SyntaxError(
+                offset: start, message: "\(quoted(literal)) is not a number", hint: "expected digits")
         }
         return JSON5Number(literal: literal, value: isNegative ? -value : value, integer: number.integer)
     }
 
-    private mutating func parseNumberWord(from start: Int, isNegative: Bool) throws(JSON5SyntaxError) -> JSON5Number {
-        let word = try parseIdentifier() ?? ""
-        guard word == "Infinity" || word == "NaN" else {
-            throw JSON5SyntaxError(offset: start, wrong: "a sign without a number", right: "expected digits after it")
+    private mutating func parseInfinityOrNaN(from start: Int, isNegative: Bool) throws(JSON5SyntaxError) -> JSON5Number
+    {
+        let keyword = try parseIdentifier() ?? ""
+        guard keyword == "Infinity" || keyword == "NaN" else {
+            throw JSON5SyntaxError(offset: start, message: "a sign without a number", hint: "expected digits after it")
         }
-        let magnitude = word == "NaN" ? Double.nan : .infinity
+        let magnitude = keyword == "NaN" ? Double.nan : .infinity
         let literal = String(decoding: bytes[start..<offset], as: UTF8.self)
         return JSON5Number(literal: literal, value: isNegative ? -magnitude : magnitude, integer: nil)
     }
@@ -113,28 +115,28 @@ extension JSON5Parser {
     /// Consumes an unsigned decimal number and returns its text, normalized so that a decimal point has a digit on each
     /// side.
     private mutating func parseDecimal(from start: Int) throws(JSON5SyntaxError) -> String {
-        let whole = takeDigits(radix: 10)
-        if whole.utf8.count > 1 && whole.utf8.first == UInt8(ascii: "0") {
+        let integerPart = consumeDigits(radix: 10)
+        if integerPart.utf8.count > 1 && integerPart.utf8.first == UInt8(ascii: "0") {
             throw JSON5SyntaxError(
-                offset: start, wrong: "a number with a leading zero",
-                right: "remove the zero, or use 0x for hexadecimal")
+                offset: start, message: "a number with a leading zero",
+                hint: "remove the zero, or use 0x for hexadecimal")
         }
-        let fraction = take(".") ? takeDigits(radix: 10) : ""
-        guard !whole.isEmpty || !fraction.isEmpty else { return "" }
-        var text = fraction.isEmpty ? whole : "\(whole.isEmpty ? "0" : whole).\(fraction)"
-        if take("e") || take("E") {
-            let isNegative = take("-")
-            if !isNegative { _ = take("+") }
-            let exponent = takeDigits(radix: 10)
+        let fraction = consumeIf(".") ? consumeDigits(radix: 10) : ""
+        guard !integerPart.isEmpty || !fraction.isEmpty else { return "" }
+        var text = fraction.isEmpty ? integerPart : "\(integerPart.isEmpty ? "0" : integerPart).\(fraction)"
+        if consumeIf("e") || consumeIf("E") {
+            let isNegative = consumeIf("-")
+            if !isNegative { _ = consumeIf("+") }
+            let exponent = consumeDigits(radix: 10)
             guard !exponent.isEmpty else {
-                throw JSON5SyntaxError(offset: start, wrong: "an exponent without digits", right: "write it as in 1e3")
+                throw JSON5SyntaxError(offset: start, message: "an exponent without digits", hint: "write it as in 1e3")
             }
             text += isNegative ? "e-\(exponent)" : "e\(exponent)"
         }
         return text
     }
 
-    private mutating func takeDigits(radix: UInt8) -> String {
+    private mutating func consumeDigits(radix: UInt8) -> String {
         let start = offset
         while let digit = peek?.hexadecimalValue, digit < radix { offset += 1 }
         return String(decoding: bytes[start..<offset], as: UTF8.self)
@@ -145,7 +147,7 @@ extension JSON5Parser {
     }
 
     /// Converts the value to an integer if that is exact. A `Double` represents every integer only up to 2^53.
-    private func wholeNumber(_ value: Double) -> Int? {
+    private func exactInteger(_ value: Double) -> Int? {
         abs(value) <= 9_007_199_254_740_992 ? Int(exactly: value) : nil
     }
 }

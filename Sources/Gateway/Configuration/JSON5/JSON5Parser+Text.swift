@@ -13,37 +13,37 @@ extension JSON5Parser {
 
     var nextIsDigit: Bool { peek.map { UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 } ?? false }
 
-    mutating func take(_ character: Unicode.Scalar) -> Bool {
+    mutating func consumeIf(_ character: Unicode.Scalar) -> Bool {
         guard peek == UInt8(ascii: character) else { return false }
         offset += 1
         return true
     }
 
-    func failure(_ wrong: String, _ right: String) -> JSON5SyntaxError {
-        JSON5SyntaxError(offset: offset, wrong: wrong, right: right)
+    func syntaxError(_ message: String, _ hint: String) -> JSON5SyntaxError {
+        JSON5SyntaxError(offset: offset, message: message, hint: hint)
     }
 
     /// A description of the next character, for error messages.
-    var found: String {
+    var nextDescription: String {
         guard let scalar = peekScalar else { return "the end of the file" }
         return scalar.isPrintable && scalar != " " ? "`\(scalar)`" : "the character \(scalar.codePoint)"
     }
 
     /// Skips whitespace and comments inside an object or array. Throws if the input ends, because the container is
     /// still open.
-    mutating func skipBlanks(inside container: String, openedAt opening: Int) throws(JSON5SyntaxError) {
-        try skipBlanks()
+    mutating func skipWhitespace(inside container: String, openedAt opening: Int) throws(JSON5SyntaxError) {
+        try skipWhitespace()
         guard offset == bytes.count else { return }
         let bracket = Unicode.Scalar(bytes[opening])
         throw JSON5SyntaxError(
-            offset: opening, wrong: "the \(container) that begins here is never closed",
-            right: bracket == "{" ? "expected a `}` at its end" : "expected a `]` at its end")
+            offset: opening, message: "the \(container) that begins here is never closed",
+            hint: bracket == "{" ? "expected a `}` at its end" : "expected a `]` at its end")
     }
 
     /// Skips whitespace and comments.
-    mutating func skipBlanks() throws(JSON5SyntaxError) {
+    mutating func skipWhitespace() throws(JSON5SyntaxError) {
         while let scalar = peekScalar {
-            if isBlank(scalar) {
+            if isWhitespace(scalar) {
                 offset += UTF8.width(scalar)
             } else if starts(with: "//") {
                 skipLine()
@@ -65,8 +65,8 @@ extension JSON5Parser {
         while !starts(with: "*/") {
             guard offset < bytes.count else {
                 throw JSON5SyntaxError(
-                    offset: start, wrong: "the comment that begins here is never closed",
-                    right: "expected a */ at its end")
+                    offset: start, message: "the comment that begins here is never closed",
+                    hint: "expected a */ at its end")
             }
             offset += 1
         }
@@ -77,7 +77,7 @@ extension JSON5Parser {
         offset + 2 <= bytes.count && bytes[offset] == marker.utf8Start[0] && bytes[offset + 1] == marker.utf8Start[1]
     }
 
-    private func isBlank(_ scalar: Unicode.Scalar) -> Bool {
+    private func isWhitespace(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar {
         case " ", "\t", "\u{b}", "\u{c}", "\u{feff}": true
         case _: isLineEnd(scalar) || (scalar.value >= 0x80 && scalar.properties.generalCategory == .spaceSeparator)
@@ -96,8 +96,9 @@ extension JSON5Parser {
             let scalar: Unicode.Scalar
             if next == "\\" {
                 offset += 1
-                guard take("u") else {
-                    throw failure("\(found) after a backslash in a key", "expected \\u and four hexadecimal digits")
+                guard consumeIf("u") else {
+                    throw syntaxError(
+                        "\(nextDescription) after a backslash in a key", "expected \\u and four hexadecimal digits")
                 }
                 scalar = try parseUnicodeEscape(from: start)
             } else {
@@ -106,8 +107,8 @@ extension JSON5Parser {
             guard name.isEmpty ? isIdentifierStart(scalar) : isIdentifierPart(scalar) else {
                 if next == "\\" {
                     throw JSON5SyntaxError(
-                        offset: start, wrong: "this character is not allowed in an unquoted key",
-                        right: "put the key in quotes")
+                        offset: start, message: "this character is not allowed in an unquoted key",
+                        hint: "put the key in quotes")
                 }
                 break
             }

@@ -14,22 +14,22 @@ package struct JSON5Parser {
     package static func parse(_ bytes: [UInt8]) throws(JSON5SyntaxError) -> JSON5Value {
         guard bytes.count <= Limit.bytes else {
             throw JSON5SyntaxError(
-                offset: 0, wrong: "the file has \(bytes.count) bytes", right: "at most \(Limit.bytes) are allowed")
+                offset: 0, message: "the file has \(bytes.count) bytes", hint: "at most \(Limit.bytes) are allowed")
         }
         do throws(UTF8.ValidationError) {
             _ = try UTF8Span(validating: bytes.span)
         } catch {
             throw JSON5SyntaxError(
-                offset: error.byteOffsets.lowerBound, wrong: "the bytes here are not UTF-8",
-                right: "save the file in UTF-8")
+                offset: error.byteOffsets.lowerBound, message: "the bytes here are not UTF-8",
+                hint: "save the file in UTF-8")
         }
         var parser = JSON5Parser(bytes: bytes)
-        try parser.skipBlanks()
+        try parser.skipWhitespace()
         let value = try parser.parseValue(depth: 0)
-        try parser.skipBlanks()
+        try parser.skipWhitespace()
         guard parser.offset == bytes.count else {
-            throw parser.failure(
-                "\(parser.found) after the end of the value", "expected nothing but comments here")
+            throw parser.syntaxError(
+                "\(parser.nextDescription) after the end of the value", "expected nothing but comments here")
         }
         return value
     }
@@ -38,7 +38,7 @@ package struct JSON5Parser {
 
     private mutating func parseValue(depth: Int) throws(JSON5SyntaxError) -> JSON5Value {
         guard depth < Limit.depth else {
-            throw failure("nested deeper than \(Limit.depth) levels", "use a flatter structure")
+            throw syntaxError("nested deeper than \(Limit.depth) levels", "use a flatter structure")
         }
         let start = offset
         let content: JSON5Value.Content
@@ -48,7 +48,7 @@ package struct JSON5Parser {
         case UInt8(ascii: "\""), UInt8(ascii: "'"): content = .string(try parseString())
         case UInt8(ascii: "+"), UInt8(ascii: "-"), UInt8(ascii: "."): content = .number(try parseNumber())
         case _ where nextIsDigit: content = .number(try parseNumber())
-        case _: content = try parseWord()
+        case _: content = try parseKeyword()
         }
         return JSON5Value(content: content, offset: start, end: offset)
     }
@@ -58,20 +58,20 @@ package struct JSON5Parser {
         offset += 1
         var members: [JSON5Member] = []
         while true {
-            try skipBlanks(inside: "object", openedAt: opening)
-            if take("}") { return members }
+            try skipWhitespace(inside: "object", openedAt: opening)
+            if consumeIf("}") { return members }
             let keyOffset = offset
             let key = try parseKey()
-            try skipBlanks(inside: "object", openedAt: opening)
-            guard take(":") else {
-                throw failure("\(found) after the key \(quoted(key))", "expected a colon and a value")
+            try skipWhitespace(inside: "object", openedAt: opening)
+            guard consumeIf(":") else {
+                throw syntaxError("\(nextDescription) after the key \(quoted(key))", "expected a colon and a value")
             }
-            try skipBlanks(inside: "object", openedAt: opening)
+            try skipWhitespace(inside: "object", openedAt: opening)
             members.append(JSON5Member(key: key, keyOffset: keyOffset, value: try parseValue(depth: depth)))
-            try skipBlanks(inside: "object", openedAt: opening)
-            if take("}") { return members }
-            guard take(",") else {
-                throw failure("\(found) after the value of \(quoted(key))", "expected a comma or `}`")
+            try skipWhitespace(inside: "object", openedAt: opening)
+            if consumeIf("}") { return members }
+            guard consumeIf(",") else {
+                throw syntaxError("\(nextDescription) after the value of \(quoted(key))", "expected a comma or `}`")
             }
         }
     }
@@ -81,38 +81,40 @@ package struct JSON5Parser {
         offset += 1
         var elements: [JSON5Value] = []
         while true {
-            try skipBlanks(inside: "array", openedAt: opening)
-            if take("]") { return elements }
+            try skipWhitespace(inside: "array", openedAt: opening)
+            if consumeIf("]") { return elements }
             elements.append(try parseValue(depth: depth))
-            try skipBlanks(inside: "array", openedAt: opening)
-            if take("]") { return elements }
-            guard take(",") else { throw failure("\(found) after an element", "expected a comma or `]`") }
+            try skipWhitespace(inside: "array", openedAt: opening)
+            if consumeIf("]") { return elements }
+            guard consumeIf(",") else {
+                throw syntaxError("\(nextDescription) after an element", "expected a comma or `]`")
+            }
         }
     }
 
     private mutating func parseKey() throws(JSON5SyntaxError) -> String {
         if peek == UInt8(ascii: "\"") || peek == UInt8(ascii: "'") { return try parseString() }
-        guard let word = try parseIdentifier() else {
-            throw failure("\(found) instead of a key", "expected a key or `}`")
+        guard let identifier = try parseIdentifier() else {
+            throw syntaxError("\(nextDescription) instead of a key", "expected a key or `}`")
         }
-        return word
+        return identifier
     }
 
-    private mutating func parseWord() throws(JSON5SyntaxError) -> JSON5Value.Content {
+    private mutating func parseKeyword() throws(JSON5SyntaxError) -> JSON5Value.Content {
         let start = offset
-        guard let word = try parseIdentifier() else {
-            throw failure(
-                "\(found) instead of a value", "expected a string, number, true, false, null, `{` or `[`")
+        guard let identifier = try parseIdentifier() else {
+            throw syntaxError(
+                "\(nextDescription) instead of a value", "expected a string, number, true, false, null, `{` or `[`")
         }
-        switch word {
+        switch identifier {
         case "true": return .boolean(true)
         case "false": return .boolean(false)
         case "null": return .null
-        case "Infinity": return .number(JSON5Number(literal: word, value: .infinity, integer: nil))
-        case "NaN": return .number(JSON5Number(literal: word, value: .nan, integer: nil))
+        case "Infinity": return .number(JSON5Number(literal: identifier, value: .infinity, integer: nil))
+        case "NaN": return .number(JSON5Number(literal: identifier, value: .nan, integer: nil))
         case _:
             throw JSON5SyntaxError(
-                offset: start, wrong: "the word \(quoted(word)) without quotes", right: "put a string in quotes")
+                offset: start, message: "the word \(quoted(identifier)) without quotes", hint: "put a string in quotes")
         }
     }
 }

@@ -55,8 +55,8 @@ package struct JSON5Number: Equatable, Sendable {
 package struct JSON5SyntaxError: Error, Sendable {
     /// The byte offset of the error in the source text.
     package var offset: Int
-    package var wrong: String
-    package var right: String
+    package var message: String
+    package var hint: String
 }
 
 extension JSON5Value {

@@ -4,7 +4,7 @@ import Posix
 package struct CORSPolicy: Hashable, Sendable {
     package enum Origins: Hashable, Sendable {
         case any
-        case these([Origin])
+        case only([Origin])
     }
 
     /// An allowed origin, serialized as browsers send it: in lowercase and without the scheme's default port.
@@ -30,7 +30,7 @@ package struct CORSPolicy: Hashable, Sendable {
 
     package init(
         origins: Origins = .any, methods: [String]? = nil, headers: [String]? = nil, exposedHeaders: [String] = [],
-        credentials: Bool = false, maximumAge: Nanoseconds = CORSPolicy.standardMaximumAge
+        credentials: Bool = false, maximumAge: Nanoseconds = CORSPolicy.defaultMaximumAge
     ) {
         self.origins = origins
         self.methods = methods
@@ -40,5 +40,5 @@ package struct CORSPolicy: Hashable, Sendable {
         self.maximumAge = maximumAge
     }
 
-    package static let standardMaximumAge = Nanoseconds.seconds(600)
+    package static let defaultMaximumAge = Nanoseconds.seconds(600)
 }

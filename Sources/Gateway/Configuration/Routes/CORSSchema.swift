@@ -5,14 +5,14 @@ extension Schema where Value == CORSPolicy? {
         origins, methods, headers, exposed, credentials, maximumAge,
         make: { origins, methods, headers, exposed, credentials, maximumAge in
             CORSPolicy(
-                origins: origins.contains(anyOrigin) ? .any : .these(origins.map(CORSPolicy.Origin.init)),
+                origins: origins.contains(anyOrigin) ? .any : .only(origins.map(CORSPolicy.Origin.init)),
                 methods: methods, headers: headers, exposedHeaders: exposed, credentials: credentials,
                 maximumAge: maximumAge)
         }
     ).rule(
         at: "credentials", { $0.map { !$0.credentials || $0.origins != .any } ?? true },
-        wrong: "with credentials, any website could act as the user", right: "set origins"
-    ).orShort(.boolean) { $0 ? CORSPolicy() : nil }.map(write: { _ in "false" }) { $0 }
+        message: "with credentials, any website could act as the user", hint: "set origins"
+    ).orShorthand(.boolean) { $0 ? CORSPolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var origins: SchemaField<[String]> {
         .optional(
@@ -51,7 +51,7 @@ extension Schema where Value == CORSPolicy? {
 
     private static var maximumAge: SchemaField<Nanoseconds> {
         .optional(
-            "maximumAge", .duration(from: .zero, to: .seconds(86_400)), default: CORSPolicy.standardMaximumAge,
+            "maximumAge", .duration(from: .zero, to: .seconds(86_400)), default: CORSPolicy.defaultMaximumAge,
             "How long browsers may cache the result of a preflight request."
         ).example("\"1h\"")
     }
@@ -74,33 +74,35 @@ extension CORSPolicy.Origin {
 extension Schema where Value == String {
     /// The schema of an origin, which it normalizes to the form that browsers send.
     fileprivate static var corsOrigin: Schema {
-        let noun =
+        let expected =
             "an origin such as \"https://example.org\", \"https://*.example.org\" or \"http://localhost:3000\", or \"*\""
-        return text(noun) { text throws(SchemaValueError) in
+        return text(expected) { text throws(SchemaValueError) in
             if text == anyOrigin { return text }
-            let fault = SchemaValueError(wrong: "\(quoted(text)) is not an origin", right: "use \(noun)")
-            guard let range = text.firstRange(of: "://") else { throw fault }
+            let invalid = SchemaValueError(message: "\(quoted(text)) is not an origin", hint: "use \(expected)")
+            guard let range = text.firstRange(of: "://") else { throw invalid }
             let scheme = text[..<range.lowerBound].lowercased()
             var host = text[range.upperBound...].lowercased()
-            let standardPort = scheme == "https" ? ":443" : scheme == "http" ? ":80" : nil
-            if let standardPort, host.hasSuffix(standardPort) { host.removeLast(standardPort.count) }
-            let named = host.hasPrefix("*.") ? String(host.dropFirst(2)) : host
+            let defaultPort = scheme == "https" ? ":443" : scheme == "http" ? ":80" : nil
+            if let defaultPort, host.hasSuffix(defaultPort) { host.removeLast(defaultPort.count) }
+            let baseHost = host.hasPrefix("*.") ? String(host.dropFirst(2)) : host
             guard scheme.utf8.first.map({ 0x61...0x7a ~= $0 }) ?? false,
                 scheme.utf8.allSatisfy({ $0.isASCIILetterOrDigit || "+-.".utf8.contains($0) }),
-                isHostAndPort(named)
-            else { throw fault }
+                isHostAndPort(baseHost)
+            else { throw invalid }
             return "\(scheme)://\(host)"
         }
     }
 
     static var method: Schema {
-        let noun = "a method such as \"GET\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a method such as \"GET\""
+        return text(expected) { text throws(SchemaValueError) in
             guard 1...32 ~= text.utf8.count, text.utf8.allSatisfy(ByteSet.token.contains) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a method", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a method", hint: "use \(expected)")
             }
             guard text == text.uppercased() else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not uppercase, and methods are case-sensitive", right: "use \(quoted(text.uppercased()))")
+                throw SchemaValueError(
+                    message: "\(quoted(text)) is not uppercase, and methods are case-sensitive",
+                    hint: "use \(quoted(text.uppercased()))")
             }
             return text
         }

@@ -25,7 +25,7 @@ package struct CachePolicy: Hashable, Sendable {
     package var askOtherNodes: Bool
 
     package init(
-        objectBytes: Int = CachePolicy.standardObjectBytes, lifetime: Nanoseconds = .zero,
+        objectBytes: Int = CachePolicy.defaultObjectBytes, lifetime: Nanoseconds = .zero,
         key: Key = Key(),
         ignoreCookies: Bool = false, askOtherNodes: Bool = true
     ) {
@@ -36,5 +36,5 @@ package struct CachePolicy: Hashable, Sendable {
         self.askOtherNodes = askOtherNodes
     }
 
-    package static let standardObjectBytes = 1 << 20
+    package static let defaultObjectBytes = 1 << 20
 }

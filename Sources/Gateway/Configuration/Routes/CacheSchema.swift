@@ -8,11 +8,11 @@ extension Schema where Value == CachePolicy? {
                 objectBytes: objectBytes, lifetime: lifetime, key: key, ignoreCookies: ignoreCookies,
                 askOtherNodes: askOtherNodes)
         }
-    ).orShort(.boolean) { $0 ? CachePolicy() : nil }.map(write: { _ in "false" }) { $0 }
+    ).orShorthand(.boolean) { $0 ? CachePolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var objectBytes: SchemaField<Int> {
         .optional(
-            "objectBytes", .size(1...(1 << 30)), default: CachePolicy.standardObjectBytes,
+            "objectBytes", .size(1...(1 << 30)), default: CachePolicy.defaultObjectBytes,
             "Largest response body to cache."
         ).example("\"10MB\"")
     }

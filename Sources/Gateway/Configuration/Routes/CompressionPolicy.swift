@@ -23,8 +23,8 @@ package struct CompressionPolicy: Hashable, Sendable {
     package var levels: Levels
 
     package init(
-        encodings: [ContentCoding] = ContentCoding.allCases, types: [String] = CompressionPolicy.standardTypes,
-        minimumBytes: Int = CompressionPolicy.standardMinimumBytes, levels: Levels = Levels()
+        encodings: [ContentCoding] = ContentCoding.allCases, types: [String] = CompressionPolicy.defaultTypes,
+        minimumBytes: Int = CompressionPolicy.defaultMinimumBytes, levels: Levels = Levels()
     ) {
         self.encodings = encodings
         self.types = types
@@ -32,9 +32,9 @@ package struct CompressionPolicy: Hashable, Sendable {
         self.levels = levels
     }
 
-    package static let standardMinimumBytes = 1024
+    package static let defaultMinimumBytes = 1024
 
-    package static let standardTypes = [
+    package static let defaultTypes = [
         "text/*", "application/json", "application/javascript", "application/xml", "application/wasm",
         "application/*+json", "application/*+xml", "image/svg+xml",
     ]

@@ -4,7 +4,7 @@ extension Schema where Value == CompressionPolicy? {
         make: { encodings, types, minimumBytes, levels in
             CompressionPolicy(encodings: encodings, types: types, minimumBytes: minimumBytes, levels: levels)
         }
-    ).orShort(.boolean) { $0 ? CompressionPolicy() : nil }.map(write: { _ in "false" }) { $0 }
+    ).orShorthand(.boolean) { $0 ? CompressionPolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var encodings: SchemaField<[ContentCoding]> {
         .optional(
@@ -16,14 +16,14 @@ extension Schema where Value == CompressionPolicy? {
 
     private static var types: SchemaField<[String]> {
         .optional(
-            "types", .array(of: .mediaType.distinct(), count: 1...64), default: CompressionPolicy.standardTypes,
+            "types", .array(of: .mediaType.distinct(), count: 1...64), default: CompressionPolicy.defaultTypes,
             "Media types to compress. Each can contain one `*` wildcard."
         ).example("[\"text/*\", \"application/json\"]")
     }
 
     private static var minimumBytes: SchemaField<Int> {
         .optional(
-            "minimumBytes", .size(0...(1 << 30)), default: CompressionPolicy.standardMinimumBytes,
+            "minimumBytes", .size(0...(1 << 30)), default: CompressionPolicy.defaultMinimumBytes,
             "Smallest body to compress."
         ).example("\"4KB\"")
     }
@@ -38,26 +38,31 @@ extension Schema where Value == CompressionPolicy? {
 
 extension Schema where Value == CompressionPolicy.Levels {
     fileprivate static let compressionLevels = object(
-        .optional("zstd", Schema<Int>.integer(1...12), default: CompressionPolicy.Levels().zstd, "Zstandard compression level.")
-            .example("5"),
+        .optional(
+            "zstd", Schema<Int>.integer(1...12), default: CompressionPolicy.Levels().zstd,
+            "Zstandard compression level."
+        )
+        .example("5"),
         .optional("br", Schema<Int>.integer(0...9), default: CompressionPolicy.Levels().br, "Brotli compression level.")
             .example("5"),
-        .optional("gzip", Schema<Int>.integer(1...9), default: CompressionPolicy.Levels().gzip, "gzip compression level.")
-            .example("6"),
+        .optional(
+            "gzip", Schema<Int>.integer(1...9), default: CompressionPolicy.Levels().gzip, "gzip compression level."
+        )
+        .example("6"),
         make: { zstd, br, gzip in CompressionPolicy.Levels(zstd: zstd, br: br, gzip: gzip) })
 }
 
 extension Schema where Value == String {
     /// The schema of a media type pattern, which it converts to lowercase.
     fileprivate static var mediaType: Schema {
-        let noun = "a media type such as \"text/html\", \"text/*\" or \"application/*+json\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a media type such as \"text/html\", \"text/*\" or \"application/*+json\""
+        return text(expected) { text throws(SchemaValueError) in
             let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-            let isWhole = parts.count == 2 && parts.allSatisfy { !$0.isEmpty } && text.utf8.count <= 128
-            let stars = text.utf8.count { $0 == UInt8(ascii: "*") }
-            let isPlain = text.utf8.allSatisfy { $0.isASCIILetterOrDigit || "/*+-._".utf8.contains($0) }
-            guard isWhole, stars < 2, isPlain else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a media type", right: "use \(noun)")
+            let hasTypeAndSubtype = parts.count == 2 && parts.allSatisfy { !$0.isEmpty } && text.utf8.count <= 128
+            let wildcards = text.utf8.count { $0 == UInt8(ascii: "*") }
+            let hasValidCharacters = text.utf8.allSatisfy { $0.isASCIILetterOrDigit || "/*+-._".utf8.contains($0) }
+            guard hasTypeAndSubtype, wildcards < 2, hasValidCharacters else {
+                throw SchemaValueError(message: "\(quoted(text)) is not a media type", hint: "use \(expected)")
             }
             return text.lowercased()
         }

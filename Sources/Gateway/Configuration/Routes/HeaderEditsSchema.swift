@@ -2,17 +2,17 @@ import Posix
 
 extension Schema where Value == HeaderEdits {
     static let requestHeaders = object(
-        of: changes(isFree: HeaderEdits.isFreeInRequests), SchemaFieldGroup(keep, make: { $0 })
+        of: changes(isAllowed: HeaderEdits.isEditableInRequests), SchemaFieldGroup(keep, make: { $0 })
     ) { changes, keep in
         HeaderEdits(set: changes.set, add: changes.add, remove: changes.remove, keep: keep)
     }.checkingNames
 
-    static let responseHeaders = object(of: changes(isFree: { isFreeInResponses($0) })).checkingNames
+    static let responseHeaders = object(of: changes(isAllowed: { isEditableInResponses($0) })).checkingNames
 
-    private static func isFreeInResponses(_ name: String) -> Bool {
+    private static func isEditableInResponses(_ name: String) -> Bool {
         switch KnownField.named(name) {
-        case .unknown, .proxyStatement, .host, .expect, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded,
-            .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .imitation, .dropped:
+        case .unknown, .proxyAsserted, .host, .expect, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded,
+            .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .lookalike, .dropped:
             true
         case .connection, .contentLength, .transferEncoding, .te, .trailer, .upgrade, .http2Settings, .keepAlive,
             .proxyConnection, .date:
@@ -26,17 +26,17 @@ extension Schema where Value == HeaderEdits {
 
     private static var keep: SchemaField<[String]> {
         .optional(
-            "keep", .array(of: .headerName(isFree: HeaderEdits.isFreeForIdentity), count: 0...maximumNames),
+            "keep", .array(of: .headerName(isAllowed: HeaderEdits.isUsableForIdentity), count: 0...maximumNames),
             default: [],
             "Headers from claimHeaders or copyHeaders to accept from clients, unless this route's auth sets them."
         ).since(.third).example("[\"X-Tenant\"]")
     }
 
-    private static func changes(isFree: @escaping @Sendable (String) -> Bool) -> SchemaFieldGroup<HeaderEdits> {
-        let name = Schema<String>.headerName(isFree: isFree)
+    private static func changes(isAllowed: @escaping @Sendable (String) -> Bool) -> SchemaFieldGroup<HeaderEdits> {
+        let name = Schema<String>.headerName(isAllowed: isAllowed)
         let lines = Schema<[SchemaEntry<Template>]>.entries(
             of: .headerValue, maximumCount: maximumNames,
-            key: { text throws(SchemaValueError) in try checkHeaderName(text, isFree: isFree) }
+            key: { text throws(SchemaValueError) in try checkHeaderName(text, isAllowed: isAllowed) }
         ).map(write: { _ in "{}" }) { $0.map { HeaderLine(name: $0.key, value: $0.value) } }
         return SchemaFieldGroup(
             .optional("set", lines, default: [], "Headers to set, replacing any with the same name.")
@@ -52,23 +52,23 @@ extension Schema where Value == HeaderEdits {
 
     private var checkingNames: Schema {
         rule(
-            { Set($0.names).count == $0.names.count }, wrong: "a header is listed twice",
-            right: "list each once, in set, add or remove; case does not matter"
+            { Set($0.names).count == $0.names.count }, message: "a header is listed twice",
+            hint: "list each once, in set, add or remove; case does not matter"
         ).rule(
-            { $0.names.count <= Self.maximumNames && $0.bytes <= Self.maximumBytes },
-            wrong: "the headers are too many or too long",
-            right: "use at most \(Self.maximumNames) headers with \(Self.maximumBytes) bytes in total")
+            { $0.names.count <= Self.maximumNames && $0.byteCount <= Self.maximumBytes },
+            message: "the headers are too many or too long",
+            hint: "use at most \(Self.maximumNames) headers with \(Self.maximumBytes) bytes in total")
     }
 }
 
 extension HeaderEdits {
     /// Returns true if the gateway does not itself interpret or set this request header, so that a route may edit it.
-    static func isFreeInRequests(_ name: String) -> Bool {
+    static func isEditableInRequests(_ name: String) -> Bool {
         switch KnownField.named(name) {
-        case .unknown, .proxyStatement: true
+        case .unknown, .proxyAsserted: true
         case .host, .connection, .contentLength, .transferEncoding, .te, .trailer, .upgrade, .http2Settings, .expect,
             .keepAlive, .proxyConnection, .date, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded,
-            .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .imitation, .dropped:
+            .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .lookalike, .dropped:
             false
         }
     }
@@ -78,10 +78,10 @@ extension HeaderEdits {
         (set + add).map { $0.name.lowercased() } + (remove + keep).map { $0.lowercased() }
     }
 
-    fileprivate var bytes: Int {
+    fileprivate var byteCount: Int {
         (set + add).reduce(0) { sum, line in
-            line.value.pieces.reduce(sum + line.name.utf8.count + 4) { sum, piece in
-                switch piece {
+            line.value.parts.reduce(sum + line.name.utf8.count + 4) { sum, part in
+                switch part {
                 case .text(let text): sum + text.utf8.count
                 case .variable: sum
                 }
@@ -91,9 +91,9 @@ extension HeaderEdits {
 }
 
 extension Schema where Value == String {
-    static func headerName(isFree: @escaping @Sendable (String) -> Bool = { _ in true }) -> Schema {
+    static func headerName(isAllowed: @escaping @Sendable (String) -> Bool = { _ in true }) -> Schema {
         text("a header such as \"X-Env\"") { text throws(SchemaValueError) in
-            try checkHeaderName(text, isFree: isFree)
+            try checkHeaderName(text, isAllowed: isAllowed)
             return text
         }
     }
@@ -102,18 +102,18 @@ extension Schema where Value == String {
 /// Throws unless `name` is a valid header name that may be used here.
 ///
 /// - Parameter isAllowed: Returns false for headers that the gateway reserves for itself.
-func checkHeaderName(_ name: String, isFree: (String) -> Bool) throws(SchemaValueError) {
+func checkHeaderName(_ name: String, isAllowed: (String) -> Bool) throws(SchemaValueError) {
     guard 1...128 ~= name.utf8.count, name.utf8.allSatisfy(ByteSet.token.contains) else {
-        throw SchemaValueError(wrong: "\(quoted(name)) is not a header name", right: "use a name such as \"X-Env\"")
+        throw SchemaValueError(message: "\(quoted(name)) is not a header name", hint: "use a name such as \"X-Env\"")
     }
-    guard !isFree(name) else { return }
-    let right = name.lowercased() == "host" ? "use host in rewrite" : "remove it"
-    throw SchemaValueError(wrong: "\(quoted(name)) is set by the gateway itself", right: right)
+    guard !isAllowed(name) else { return }
+    let hint = name.lowercased() == "host" ? "use host in rewrite" : "remove it"
+    throw SchemaValueError(message: "\(quoted(name)) is set by the gateway itself", hint: hint)
 }
 
 extension KnownField {
     static func named(_ name: String) -> KnownField {
         let bytes = Array(name.utf8)
-        return ofName(bytes.span.bytes, ByteSlice(offset: 0, count: bytes.count))
+        return classifyToken(bytes.span.bytes, ByteSlice(offset: 0, count: bytes.count))
     }
 }

@@ -1,7 +1,7 @@
 extension Schema where Value == RouteMatch.ValueTest {
     /// The schema of a test on the value of a header or query parameter.
     static let matchTest = {
-        let others = Schema<RouteMatch.ValueTest?>.object(
+        let objectForm = Schema<RouteMatch.ValueTest?>.object(
             .optional("prefix", Schema<String>.matchText, "Prefix that the value must start with.").example("\"de\""),
             .optional("regex", Schema<String>.pattern, "Regular expression that must match the whole value.")
                 .example("\"[0-9]+\""),
@@ -12,17 +12,19 @@ extension Schema where Value == RouteMatch.ValueTest {
                 case (nil, nil), (_?, _?): nil
                 }
             })
-        return others.rule({ $0 != nil }, wrong: "needs exactly one test", right: "use prefix or regex").map { $0! }
-            .orShort(word) { $0 }
+        return objectForm.rule({ $0 != nil }, message: "needs exactly one test", hint: "use prefix or regex").map {
+            $0!
+        }
+        .orShorthand(scalarForm) { $0 }
     }()
 
-    private static let word = {
-        let noun = "a string, true or false"
+    private static let scalarForm = {
+        let expected = "a string, true or false"
         let text = Schema<String>.matchText
-        return Schema(.scalar(noun)) { node, reader in
-            if case .boolean(let isThere) = node.content { return isThere ? .present : .absent }
+        return Schema(.scalar(expected)) { node, reader in
+            if case .boolean(let isPresent) = node.content { return isPresent ? .present : .absent }
             if case .string = node.content { return text.read(node, &reader).map { .equal($0) } }
-            reader.report(at: node.offset, "found \(node.kind)", "use \(noun)")
+            reader.report(at: node.offset, "found \(node.kind)", "use \(expected)")
             return nil
         }
     }()
@@ -35,25 +37,27 @@ extension Schema where Value == String {
             .example("\"/users/[0-9]+\""), make: { $0 })
 
     fileprivate static var matchText: Schema {
-        let noun = "a string of at most 1024 bytes"
-        return text(noun) { text throws(SchemaValueError) in
-            guard text.utf8.count <= 1024 else { throw SchemaValueError(wrong: "the string is too long", right: "use \(noun)") }
+        let expected = "a string of at most 1024 bytes"
+        return text(expected) { text throws(SchemaValueError) in
+            guard text.utf8.count <= 1024 else {
+                throw SchemaValueError(message: "the string is too long", hint: "use \(expected)")
+            }
             return text
         }
     }
 
     fileprivate static var pattern: Schema {
-        let noun = "a regular expression such as \"/users/[0-9]+\""
-        let text = text(noun) { text throws(SchemaValueError) in
+        let expected = "a regular expression such as \"/users/[0-9]+\""
+        let text = text(expected) { text throws(SchemaValueError) in
             do throws(RegexSyntaxError) {
                 _ = try LinearRegex(text)
                 return text
             } catch {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a regular expression", right: error.description)
+                throw SchemaValueError(message: "\(quoted(text)) is not a regular expression", hint: error.description)
             }
         }
         return Schema(text.shape, write: text.write) { node, reader in
-            if let escape = reader.lostEscape(in: node) {
+            if let escape = reader.droppedEscape(in: node) {
                 reader.report(
                     at: node.offset, "\(quoted("\\" + escape)) means \(quoted(escape)) in a JSON5 string",
                     "write the backslash twice, or use a class such as [0-9] or [.]")
@@ -67,7 +71,7 @@ extension Schema where Value == String {
 extension SchemaReader {
     /// Returns the first character in a string literal that looks like a regex escape but has only one backslash, as in
     /// `\d`. JSON5 does not preserve such a backslash.
-    fileprivate func lostEscape(in node: JSON5Value) -> String? {
+    fileprivate func droppedEscape(in node: JSON5Value) -> String? {
         var literal = literal(of: node)
         while let start = literal.firstIndex(of: .backslash), let next = literal[(start + 1)...].first {
             if "dDwWsSbB.+*?()[]{}|^-/".utf8.contains(next) { return String(decoding: [next], as: UTF8.self) }

@@ -26,13 +26,13 @@ package struct RouteRedirect: Hashable, Sendable {
     /// The redirect status: 301, 302, 303, 307 or 308.
     package var status: Int
 
-    package init(to: Template, status: Int = RouteRedirect.standardStatus) {
+    package init(to: Template, status: Int = RouteRedirect.defaultStatus) {
         self.to = to
         self.status = status
     }
 
     /// The default redirect status. With 307, the client preserves method and body and does not cache the redirect.
-    package static let standardStatus = 307
+    package static let defaultStatus = 307
 }
 
 /// The local response that a route with `respond` sends without contacting a backend.
@@ -44,13 +44,13 @@ package struct RouteResponse: Hashable, Sendable {
     /// The value of the `Content-Type` header.
     package var type: String
 
-    package init(status: Int = 200, body: Template? = nil, type: String = RouteResponse.standardType) {
+    package init(status: Int = 200, body: Template? = nil, type: String = RouteResponse.defaultType) {
         self.status = status
         self.body = body
         self.type = type
     }
 
-    package static let standardType = "text/plain; charset=utf-8"
+    package static let defaultType = "text/plain; charset=utf-8"
     /// The maximum size of a body template, including its placeholders.
-    package static let maximumBody = 65_536
+    package static let maxBodyBytes = 65_536
 }

@@ -26,17 +26,17 @@ enum RouteActionSchema {
         let keys = group.fields.map(\.key)
         return SchemaFieldGroup<RouteAction>(group.fields) { members, reader in
             let action = group.read(members, &reader)
-            let written = keys.filter { members[$0] != nil }
-            guard let key = written.last, written.count == 1 else {
+            let presentKeys = keys.filter { members[$0] != nil }
+            guard let key = presentKeys.last, presentKeys.count == 1 else {
                 reader.report(
-                    at: written.last.flatMap { members[$0]?.offset } ?? members["path"]?.offset ?? 0,
-                    written.isEmpty
+                    at: presentKeys.last.flatMap { members[$0]?.offset } ?? members["path"]?.offset ?? 0,
+                    presentKeys.isEmpty
                         ? "the route has no upstream, redirect or response"
-                        : "has \(written.joined(separator: " and "))",
+                        : "has \(presentKeys.joined(separator: " and "))",
                     "use one of \(keys.joined(separator: ", "))")
                 return nil
             }
-            if key == redirect.key || key == respond.key { refuseKeysForBackends(members, &reader) }
+            if key == redirect.key || key == respond.key { rejectBackendOnlyKeys(members, &reader) }
             return action ?? nil
         }
     }()
@@ -50,8 +50,8 @@ enum RouteActionSchema {
         return respond.map { .respond($0) }
     }
 
-    private static func refuseKeysForBackends(_ members: [String: JSON5Value], _ reader: inout SchemaReader) {
-        for key in RouteSettings.keysForBackends.sorted() {
+    private static func rejectBackendOnlyKeys(_ members: [String: JSON5Value], _ reader: inout SchemaReader) {
+        for key in RouteSettings.backendOnlyKeys.sorted() {
             guard let value = members[key] else { continue }
             reader.inside(key: key) { $0.report(at: value.offset, "the route has no backend", "remove it") }
         }
@@ -62,7 +62,7 @@ extension Schema where Value == [WeightedUpstream] {
     static let split = array(
         of: Schema<WeightedUpstream>.object(upstream, weight, make: WeightedUpstream.init), count: 2...16
     ).rule(
-        { $0.contains { $0.weight > 0 } }, wrong: "all weights are 0", right: "give one of them a weight above 0")
+        { $0.contains { $0.weight > 0 } }, message: "all weights are 0", hint: "give one of them a weight above 0")
 
     private static var upstream: SchemaField<String> {
         .required("upstream", .upstreamName.distinct(), "Name of the upstream.").example("\"beta\"")
@@ -79,12 +79,14 @@ extension Schema where Value == [WeightedUpstream] {
 extension Schema where Value == String {
     /// The schema of a reference to an upstream: its name, or the address of a single backend as a shorthand.
     static var upstreamName: Schema {
-        let named = name.reference(to: "upstreams[].name", "upstream")
+        let nameSchema = name.reference(to: "upstreams[].name", "upstream")
         let address = Schema<HostPort>.backendAddress
-        let noun = "the name of an upstream, or \(address.shape.summary)"
-        return Schema(.scalar(noun), write: { quoted($0) }) { node, reader in
-            guard case .string(let text) = node.content, text.contains(":") else { return named.read(node, &reader) }
-            reader.need(.second)
+        let expected = "the name of an upstream, or \(address.shape.summary)"
+        return Schema(.scalar(expected), write: { quoted($0) }) { node, reader in
+            guard case .string(let text) = node.content, text.contains(":") else {
+                return nameSchema.read(node, &reader)
+            }
+            reader.requireLevel(.second)
             return address.read(node, &reader)?.description
         }
     }
@@ -95,9 +97,11 @@ extension GatewayConfiguration {
     static func upstreams(namedByAddressIn routes: [Route]) -> [Upstream] {
         let names = Set(routes.flatMap { $0.upstreams + ($0.behavior.mirror.map { [$0.upstream] } ?? []) })
         return names.sorted().compactMap { name in
-            guard let place = HostPort(parsing: name) else { return nil }
-            if let address = place.numericAddress { return Upstream(name: name, backends: [Backend(address: address)]) }
-            return Upstream(name: name, backends: [], names: [BackendDNSName(host: place.host, port: place.port)])
+            guard let hostPort = HostPort(parsing: name) else { return nil }
+            if let address = hostPort.numericAddress {
+                return Upstream(name: name, backends: [Backend(address: address)])
+            }
+            return Upstream(name: name, backends: [], names: [BackendDNSName(host: hostPort.host, port: hostPort.port)])
         }
     }
 }

@@ -120,16 +120,16 @@ package struct ErrorPage: Hashable, Sendable {
     /// The value of the `Content-Type` header.
     package var type: String
     /// Whether the page also replaces error responses from backends, not only the gateway's local error responses.
-    package var ofBackends: Bool
+    package var replacesBackendErrors: Bool
 
     package init(
-        statuses: ClosedRange<Int>, body: Template, type: String = RouteResponse.standardType,
-        ofBackends: Bool = false
+        statuses: ClosedRange<Int>, body: Template, type: String = RouteResponse.defaultType,
+        replacesBackendErrors: Bool = false
     ) {
         self.statuses = statuses
         self.body = body
         self.type = type
-        self.ofBackends = ofBackends
+        self.replacesBackendErrors = replacesBackendErrors
     }
 }
 

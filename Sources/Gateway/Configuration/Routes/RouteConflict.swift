@@ -3,10 +3,10 @@
 struct RouteConflict: Equatable {
     enum Kind: Equatable {
         /// The two routes have the same host, path, conditions and listeners.
-        case same(place: String)
+        case duplicate(key: String)
         case ambiguous
         /// One host and path has too many routes to compare each request with all of them.
-        case tooMany(place: String)
+        case tooMany(key: String)
     }
 
     /// The index of the earlier conflicting route in the file. `second` is the index of the later one.
@@ -14,51 +14,54 @@ struct RouteConflict: Equatable {
     var second: Int
     var kind: Kind
 
-    func wrong(firstOnLine line: Int) -> String {
+    func message(firstOnLine line: Int) -> String {
         switch kind {
-        case .same(let place): "\(quoted(place)) is listed twice"
+        case .duplicate(let key): "\(quoted(key)) is listed twice"
         case .ambiguous: "matches the same requests as the route on line \(line), and neither is more specific"
-        case .tooMany(let place): "there are more than \(RouteConflict.mostPerPlace) routes for \(quoted(place))"
+        case .tooMany(let key): "there are more than \(RouteConflict.maxRoutesPerKey) routes for \(quoted(key))"
         }
     }
 
-    func right(firstOnLine line: Int) -> String {
+    func hint(firstOnLine line: Int) -> String {
         switch kind {
-        case .same: "the first is on line \(line)"
+        case .duplicate: "the first is on line \(line)"
         case .ambiguous: "add a condition to the match of one of them"
         case .tooMany: "use fewer routes, and let the backend distinguish the requests"
         }
     }
 
-    static let mostPerPlace = 256
+    static let maxRoutesPerKey = 256
 
     /// Returns the conflicts among the routes, at most one for each route.
     static func find(in routes: [Route]) -> [RouteConflict] {
-        var places: [HostPathKey: [Int]] = [:]
-        places.reserveCapacity(routes.count)
-        var ties: [RouteConflict] = []
+        var routesByKey: [HostPathKey: [Int]] = [:]
+        routesByKey.reserveCapacity(routes.count)
+        var conflicts: [RouteConflict] = []
         for (index, route) in routes.enumerated() {
             var found: RouteConflict?
-            for place in route.places {
-                if found == nil { found = tie(of: index, at: place, with: places[place] ?? [], in: routes) }
-                places[place, default: []].append(index)
+            for key in route.hostPathKeys {
+                if found == nil { found = conflict(of: index, at: key, with: routesByKey[key] ?? [], in: routes) }
+                routesByKey[key, default: []].append(index)
             }
-            if let found { ties.append(found) }
+            if let found { conflicts.append(found) }
         }
-        return ties
+        return conflicts
     }
 
-    private static func tie(of index: Int, at place: HostPathKey, with others: [Int], in routes: [Route]) -> RouteConflict? {
+    private static func conflict(of index: Int, at key: HostPathKey, with others: [Int], in routes: [Route])
+        -> RouteConflict?
+    {
         guard let first = others.first else { return nil }
-        if others.count >= mostPerPlace {
-            return RouteConflict(first: first, second: index, kind: .tooMany(place: place.description))
+        if others.count >= maxRoutesPerKey {
+            return RouteConflict(first: first, second: index, kind: .tooMany(key: key.description))
         }
         let (route, rank) = (routes[index], routes[index].rank)
         guard let other = others.first(where: { routes[$0].rank == rank && !routes[$0].excludes(route) }) else {
             return nil
         }
-        let isSame = routes[other].match == route.match && routes[other].listeners == route.listeners
-        return RouteConflict(first: other, second: index, kind: isSame ? .same(place: place.description) : .ambiguous)
+        let isDuplicate = routes[other].match == route.match && routes[other].listeners == route.listeners
+        return RouteConflict(
+            first: other, second: index, kind: isDuplicate ? .duplicate(key: key.description) : .ambiguous)
     }
 }
 
@@ -72,7 +75,7 @@ private struct HostPathKey: Hashable, CustomStringConvertible {
 }
 
 extension Route {
-    fileprivate var places: [HostPathKey] {
+    fileprivate var hostPathKeys: [HostPathKey] {
         hosts.flatMap { host in paths.map { HostPathKey(host: host, path: $0, type: pathType) } }
     }
 }

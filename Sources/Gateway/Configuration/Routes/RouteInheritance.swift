@@ -27,26 +27,26 @@ struct RouteInheritance {
         if case .array(let elements)? = file.member("policies")?.value.content {
             for policy in elements {
                 guard case .string(let name)? = policy.member("name")?.value.content else { continue }
-                var attempt = reader
-                if RouteSettings.policySchema.read(policy, &attempt) != nil { policies[name] = policy }
+                var scratchReader = reader
+                if RouteSettings.policySchema.read(policy, &scratchReader) != nil { policies[name] = policy }
             }
         }
         if let defaults = file.member("routeDefaults")?.value, case .object(let members) = defaults.content {
-            var attempt = reader
-            if RouteSettings.defaultsSchema.read(defaults, &attempt) != nil { self.defaults = members }
+            var scratchReader = reader
+            if RouteSettings.defaultsSchema.read(defaults, &scratchReader) != nil { self.defaults = members }
         }
     }
 
     private func resolve(_ route: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
         guard case .object(let own) = route.content else { return route }
         var inherited: [JSON5Member] = []
-        for (name, place) in policyNames(of: route) {
+        for (name, node) in policyNames(of: route) {
             guard let policy = policies[name], case .object(let members) = policy.content else { continue }
             let settings = members.filter { $0.key != "name" }
             if let key = Self.firstConflict(inherited, settings) {
                 reader.inside(key: "policies") {
                     $0.report(
-                        at: place.offset, "\(quoted(name)) sets \(key), but another policy of this route does too",
+                        at: node.offset, "\(quoted(name)) sets \(key), but another policy of this route does too",
                         "set it in one of them, or in the route")
                 }
             }
@@ -54,7 +54,7 @@ struct RouteInheritance {
         }
         inherited = Self.merged(inherited, over: defaults)
         let hasBackends = !own.contains { $0.key == "redirect" || $0.key == "respond" }
-        if !hasBackends { inherited.removeAll { RouteSettings.keysForBackends.contains($0.key) } }
+        if !hasBackends { inherited.removeAll { RouteSettings.backendOnlyKeys.contains($0.key) } }
         if inherited.isEmpty { return route }
         return JSON5Value(content: .object(Self.merged(own, over: inherited)), offset: route.offset, end: route.end)
     }
@@ -69,9 +69,9 @@ struct RouteInheritance {
 
     // MARK: Merging
 
-    private static func merged(_ near: [JSON5Member], over far: [JSON5Member]) -> [JSON5Member] {
-        var result = near
-        for member in far {
+    private static func merged(_ overrides: [JSON5Member], over base: [JSON5Member]) -> [JSON5Member] {
+        var result = overrides
+        for member in base {
             guard let index = result.firstIndex(where: { $0.key == member.key }) else {
                 result.append(member)
                 continue
@@ -81,18 +81,20 @@ struct RouteInheritance {
         return result
     }
 
-    private static func merged(_ near: JSON5Value, over far: JSON5Value, of key: String) -> JSON5Value {
-        let near = whole(near, of: key)
-        guard case .object(let own) = near.content, case .object(let others) = whole(far, of: key).content else {
-            return near
+    private static func merged(_ overrides: JSON5Value, over base: JSON5Value, of key: String) -> JSON5Value {
+        let overrides = expandShorthand(overrides, of: key)
+        guard case .object(let own) = overrides.content,
+            case .object(let others) = expandShorthand(base, of: key).content
+        else {
+            return overrides
         }
-        let isOfHeaders = key == "requestHeaders" || key == "responseHeaders"
-        let members = isOfHeaders ? mergedHeaders(own, over: others) : merged(own, over: others)
-        return JSON5Value(content: .object(members), offset: near.offset, end: near.end)
+        let isHeaderEdits = key == "requestHeaders" || key == "responseHeaders"
+        let members = isHeaderEdits ? mergedHeaders(own, over: others) : merged(own, over: others)
+        return JSON5Value(content: .object(members), offset: overrides.offset, end: overrides.end)
     }
 
     /// Expands the string shorthand of `rewrite` to its object form. Other values are returned unchanged.
-    private static func whole(_ value: JSON5Value, of key: String) -> JSON5Value {
+    private static func expandShorthand(_ value: JSON5Value, of key: String) -> JSON5Value {
         guard key == "rewrite", case .string = value.content else { return value }
         let prefix = JSON5Member(implied: "replacePrefix", value)
         return JSON5Value(content: .object([prefix]), offset: value.offset, end: value.end)
@@ -100,15 +102,16 @@ struct RouteInheritance {
 
     /// Merges two sets of header edits. If `overrides` mentions a header in any list, all edits of that header in
     /// `base` are dropped.
-    private static func mergedHeaders(_ near: [JSON5Member], over far: [JSON5Member]) -> [JSON5Member] {
-        let named = Set(near.flatMap { headerNames(in: $0.value) })
-        var result = near
-        for var member in far {
+    private static func mergedHeaders(_ overrides: [JSON5Member], over base: [JSON5Member]) -> [JSON5Member] {
+        let overriddenNames = Set(overrides.flatMap { headerNames(in: $0.value) })
+        var result = overrides
+        for var member in base {
             switch member.value.content {
             case .object(let lines):
-                member.value.content = .object(lines.filter { !named.contains($0.key.lowercased()) })
+                member.value.content = .object(lines.filter { !overriddenNames.contains($0.key.lowercased()) })
             case .array(let names):
-                member.value.content = .array(names.filter { Set(headerNames(in: $0)).isDisjoint(with: named) })
+                member.value.content = .array(
+                    names.filter { Set(headerNames(in: $0)).isDisjoint(with: overriddenNames) })
             case .null, .boolean, .number, .string: break
             }
             guard let index = result.firstIndex(where: { $0.key == member.key }) else {
@@ -137,9 +140,9 @@ struct RouteInheritance {
     /// Returns the dotted path of the first key that both objects set, or nil if there is none.
     private static func firstConflict(_ one: [JSON5Member], _ other: [JSON5Member]) -> String? {
         for member in one {
-            guard let same = other.first(where: { $0.key == member.key }) else { continue }
-            guard case .object(let own) = whole(member.value, of: member.key).content,
-                case .object(let others) = whole(same.value, of: member.key).content
+            guard let counterpart = other.first(where: { $0.key == member.key }) else { continue }
+            guard case .object(let own) = expandShorthand(member.value, of: member.key).content,
+                case .object(let others) = expandShorthand(counterpart.value, of: member.key).content
             else { return member.key }
             if let inner = firstConflict(own, others) { return "\(member.key).\(inner)" }
         }

@@ -3,22 +3,23 @@ extension Schema where Value == [Route] {
         let list = array(of: .route, count: 0...GatewayConfiguration.Limit.routes)
         return Schema(list.shape, write: list.write) { node, reader in
             guard let routes = list.read(node, &reader), case .array(let elements) = node.content else { return nil }
-            let places = routes.reduce(0) { $0 + $1.hosts.count * $1.paths.count }
-            guard places <= GatewayConfiguration.Limit.places else {
+            let pairCount = routes.reduce(0) { $0 + $1.hosts.count * $1.paths.count }
+            guard pairCount <= GatewayConfiguration.Limit.hostPathPairs else {
                 reader.report(
-                    at: node.offset, "found \(places) pairs of host and path",
-                    "use at most \(GatewayConfiguration.Limit.places)")
+                    at: node.offset, "found \(pairCount) pairs of host and path",
+                    "use at most \(GatewayConfiguration.Limit.hostPathPairs)")
                 return nil
             }
-            let ties = RouteConflict.find(in: routes)
-            for tie in ties {
-                let line = reader.line(at: elements[tie.first].offset)
-                reader.inside(index: tie.second) {
+            let conflicts = RouteConflict.find(in: routes)
+            for conflict in conflicts {
+                let line = reader.line(at: elements[conflict.first].offset)
+                reader.inside(index: conflict.second) {
                     $0.report(
-                        at: elements[tie.second].offset, tie.wrong(firstOnLine: line), tie.right(firstOnLine: line))
+                        at: elements[conflict.second].offset, conflict.message(firstOnLine: line),
+                        conflict.hint(firstOnLine: line))
                 }
             }
-            return ties.isEmpty ? routes : nil
+            return conflicts.isEmpty ? routes : nil
         }
     }()
 }

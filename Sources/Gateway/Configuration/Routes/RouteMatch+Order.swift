@@ -26,7 +26,7 @@ extension Route {
         if !listeners.isEmpty, !other.listeners.isEmpty, Set(listeners).isDisjoint(with: other.listeners) {
             return true
         }
-        let (own, others) = (match.takenMethods, other.match.takenMethods)
+        let (own, others) = (match.matchedMethods, other.match.matchedMethods)
         if !own.isEmpty, !others.isEmpty, own.isDisjoint(with: others) { return true }
         return RouteMatch.exclude(match.headers, other.match.headers) { $0.lowercased() }
             || RouteMatch.exclude(match.query, other.match.query) { $0 }
@@ -34,7 +34,7 @@ extension Route {
 }
 
 extension RouteMatch {
-    fileprivate var takenMethods: Set<String> { Set(methods + (methods.contains("GET") ? ["HEAD"] : [])) }
+    fileprivate var matchedMethods: Set<String> { Set(methods + (methods.contains("GET") ? ["HEAD"] : [])) }
 
     fileprivate static func exclude(
         _ one: [Condition], _ other: [Condition], named name: (String) -> String

@@ -5,11 +5,11 @@ extension Schema where Value == RouteMatch {
             "Methods to match. GET also matches HEAD. Default: all methods."
         ).example("[\"GET\", \"PUT\"]"),
         .optional(
-            "headers", conditions(key: headerName),
+            "headers", conditions(key: checkMatchHeaderName),
             default: [], "Headers to match. A string is the exact value, true means present, and false means absent."
         ).example("{ \"X-Beta\": \"1\", \"Accept-Language\": { prefix: \"de\" } }"),
         .optional(
-            "query", conditions(key: parameterName), default: [],
+            "query", conditions(key: checkParameterName), default: [],
             "Decoded query parameters to match, with the same tests as headers. Only the first occurrence is tested."
         ).example("{ preview: true }"),
         .optional(
@@ -28,16 +28,18 @@ extension Schema where Value == RouteMatch {
             }
     }
 
-    private static func headerName(_ name: String) throws(SchemaValueError) {
+    private static func checkMatchHeaderName(_ name: String) throws(SchemaValueError) {
         if name.lowercased() == "host" {
-            throw SchemaValueError(wrong: "\(quoted(name)) cannot be matched as a header", right: "use the route's host key")
+            throw SchemaValueError(
+                message: "\(quoted(name)) cannot be matched as a header", hint: "use the route's host key")
         }
-        try checkHeaderName(name, isFree: { _ in true })
+        try checkHeaderName(name, isAllowed: { _ in true })
     }
 
-    private static func parameterName(_ name: String) throws(SchemaValueError) {
+    private static func checkParameterName(_ name: String) throws(SchemaValueError) {
         guard 1...128 ~= name.utf8.count else {
-            throw SchemaValueError(wrong: "\(quoted(name)) is not a parameter name", right: "use a name of 1 to 128 bytes")
+            throw SchemaValueError(
+                message: "\(quoted(name)) is not a parameter name", hint: "use a name of 1 to 128 bytes")
         }
     }
 }

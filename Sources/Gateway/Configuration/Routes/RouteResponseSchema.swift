@@ -5,7 +5,7 @@ extension Schema where Value == RouteRedirect {
         )
         .example("\"https://example.org/new{rest}{query}\""),
         .optional(
-            "status", .redirectStatus, default: RouteRedirect.standardStatus,
+            "status", .redirectStatus, default: RouteRedirect.defaultStatus,
             "Redirect status. 307 and 308 preserve the method and body; browsers cache 301 and 308."
         ).example("301"),
         make: RouteRedirect.init)
@@ -15,7 +15,7 @@ extension Schema where Value == Int {
     fileprivate static var redirectStatus: Schema {
         let statuses = [301, 302, 303, 307, 308]
         return integer(301...308).rule(
-            { statuses.contains($0) }, wrong: "not a redirect status", right: "use 301, 302, 303, 307 or 308")
+            { statuses.contains($0) }, message: "not a redirect status", hint: "use 301, 302, 303, 307 or 308")
     }
 }
 
@@ -31,10 +31,10 @@ extension Schema where Value == RouteResponse {
         make: RouteResponse.init
     ).rule(
         at: "body", { $0.body == nil || ![204, 205, 304].contains($0.status) },
-        wrong: "a response with this status cannot have a body", right: "remove it")
+        message: "a response with this status cannot have a body", hint: "remove it")
 
     fileprivate static var bodyType: SchemaField<String> {
-        .optional("type", .contentType, default: RouteResponse.standardType, "Content-Type of the body.")
+        .optional("type", .contentType, default: RouteResponse.defaultType, "Content-Type of the body.")
             .example("\"text/html\"")
     }
 }
@@ -45,8 +45,8 @@ extension Schema where Value == [ErrorPage] {
         key: { text throws(SchemaValueError) in
             if errorStatuses(text) == nil {
                 throw SchemaValueError(
-                    wrong: "\(quoted(text)) is not an error status or a range",
-                    right: "use one such as \"404\" or \"500-599\"")
+                    message: "\(quoted(text)) is not an error status or a range",
+                    hint: "use one such as \"404\" or \"500-599\"")
             }
         }
     ).map(write: { _ in "{}" }) { entries -> [ErrorPage] in
@@ -57,21 +57,22 @@ extension Schema where Value == [ErrorPage] {
         }.sorted { $0.statuses.count < $1.statuses.count }
     }.rule(
         { pages in
-            !pages.indices.contains { one in
-                pages[..<one].contains {
-                    $0.statuses.count == pages[one].statuses.count && $0.statuses.overlaps(pages[one].statuses)
+            !pages.indices.contains { index in
+                pages[..<index].contains {
+                    $0.statuses.count == pages[index].statuses.count && $0.statuses.overlaps(pages[index].statuses)
                 }
             }
-        }, wrong: "two ranges of the same size overlap", right: "make one of them narrower")
+        }, message: "two ranges of the same size overlap", hint: "make one of them narrower")
 
     private static let page = Schema<ErrorPage>.object(
-        .required("body", .body, "Body of the error page. The status code does not change.").example("\"<h1>Back soon</h1>\""),
+        .required("body", .body, "Body of the error page. The status code does not change.").example(
+            "\"<h1>Back soon</h1>\""),
         Schema<RouteResponse>.bodyType,
         .optional(
             "backends", .boolean, default: false,
             "Also replace error responses from backends, not only the gateway's own."
         ).example("true"),
-        make: { ErrorPage(statuses: 400...599, body: $0, type: $1, ofBackends: $2) })
+        make: { ErrorPage(statuses: 400...599, body: $0, type: $1, replacesBackendErrors: $2) })
 
     private static func errorStatuses(_ text: String) -> ClosedRange<Int>? {
         guard let range = ClosedRange(statuses: text), range.lowerBound >= 400 else { return nil }
@@ -81,12 +82,12 @@ extension Schema where Value == [ErrorPage] {
 
 extension Schema where Value == String {
     fileprivate static var contentType: Schema {
-        let noun = "a content type such as \"text/html\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a content type such as \"text/html\""
+        return text(expected) { text throws(SchemaValueError) in
             let parts = text.prefix { $0 != ";" }.split(separator: "/", omittingEmptySubsequences: false)
             guard text.utf8.count <= 128, parts.count == 2, text.utf8.allSatisfy({ 0x20...0x7e ~= $0 }),
                 parts.allSatisfy({ part in !part.isEmpty && part.utf8.allSatisfy(ByteSet.token.contains) })
-            else { throw SchemaValueError(wrong: "\(quoted(text)) is not a content type", right: "use \(noun)") }
+            else { throw SchemaValueError(message: "\(quoted(text)) is not a content type", hint: "use \(expected)") }
             return text
         }
     }

@@ -2,14 +2,14 @@
 extension GatewayConfiguration {
     /// Whether no route mirrors to an upstream that uses the PROXY protocol. A PROXY header names a single client, but
     /// mirrored requests of many clients share a connection.
-    var haveMirrorsNoProxyHeader: Bool {
-        let introduced = Set(upstreams.lazy.filter { $0.proxyProtocol != nil }.map(\.name))
-        let mirrored = introduced.isEmpty ? [] : routes.compactMap { $0.behavior.mirror?.upstream }
-        return introduced.isDisjoint(with: mirrored)
+    var neverMirrorsWithProxyProtocol: Bool {
+        let proxyProtocolUpstreams = Set(upstreams.lazy.filter { $0.proxyProtocol != nil }.map(\.name))
+        let mirrored = proxyProtocolUpstreams.isEmpty ? [] : routes.compactMap { $0.behavior.mirror?.upstream }
+        return proxyProtocolUpstreams.isDisjoint(with: mirrored)
     }
 
     /// Whether no route edits the request ID header, which the gateway manages unless request IDs are off.
-    var leaveRoutesTheRequestID: Bool {
+    var neverEditsRequestIDHeader: Bool {
         if tracing.requestID == .off { return true }
         let name = tracing.requestIDField.lowercased()
         return !routes.contains { route in

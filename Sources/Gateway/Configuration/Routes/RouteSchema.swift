@@ -3,18 +3,19 @@ import Posix
 extension Schema where Value == Route {
     /// The schema of an element of `routes`, read after policies and defaults have been merged into it.
     static let route = object(
-        of: places, RouteActionSchema.group, policies, RouteSettings.group
-    ) { (places: RouteSelector, action: RouteAction, _: [String], settings: RouteSettings) in
+        of: selector, RouteActionSchema.group, policies, RouteSettings.group
+    ) { (selector: RouteSelector, action: RouteAction, _: [String], settings: RouteSettings) in
         Route(
-            name: places.name, hosts: places.hosts, paths: places.paths, pathType: places.pathType, match: places.match,
-            listeners: places.listeners, everyHost: places.everyHost, action: action, policy: settings.policy,
+            name: selector.name, hosts: selector.hosts, paths: selector.paths, pathType: selector.pathType,
+            match: selector.match,
+            listeners: selector.listeners, everyHost: selector.everyHost, action: action, policy: settings.policy,
             behavior: settings.behavior)
     }.rule(
         at: "everyHost", { !$0.everyHost || $0.hosts == [.any] },
-        wrong: "the route has its own host", right: "remove host or everyHost"
+        message: "the route has its own host", hint: "remove host or everyHost"
     ).rule(
         at: "consumers", { $0.behavior.consumers.isEmpty || !$0.behavior.auth.isEmpty },
-        wrong: "the route does not authenticate clients", right: "add auth: [\"key\"]")
+        message: "the route does not authenticate clients", hint: "add auth: [\"key\"]")
 
     /// A route's name and the keys that select which requests it matches.
     private struct RouteSelector: Sendable {
@@ -39,10 +40,10 @@ extension Schema where Value == Route {
             "Names of policies whose settings apply to this route. The route's own settings take precedence."
         ).since(.second).example("[\"api\"]"), make: { $0 })
 
-    private static let places = SchemaFieldGroup(
+    private static let selector = SchemaFieldGroup(
         name, host, path, pathType, match, listeners, everyHost,
         make: { name, hosts, paths, type, match, listeners, everyHost in
-            let paths = type == .exact ? paths : paths.map(withoutSlash)
+            let paths = type == .exact ? paths : paths.map(withoutTrailingSlash)
             return RouteSelector(
                 name: name, hosts: hosts, paths: paths, pathType: type, match: match, listeners: listeners,
                 everyHost: everyHost)
@@ -97,7 +98,7 @@ extension Schema where Value == Route {
         ).since(.second).example("true")
     }
 
-    private static func withoutSlash(_ path: String) -> String {
+    private static func withoutTrailingSlash(_ path: String) -> String {
         path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
     }
 }

@@ -22,7 +22,7 @@ struct RouteSettings: Sendable {
         })
 
     /// The route keys that only apply to requests that are proxied to a backend.
-    static let keysForBackends: Set = [
+    static let backendOnlyKeys: Set = [
         "timeouts", "retries", "retryPolicy", "rewrite", "requestHeaders", "mirror", "pathReadings",
     ]
 
@@ -36,7 +36,7 @@ struct RouteSettings: Sendable {
     static let maximumPolicies = 16
 
     /// The comma-separated keys that a policy can set, for the configuration reference.
-    static let keys = group.fields.map(\.key).joined(separator: ", ")
+    static let keyList = group.fields.map(\.key).joined(separator: ", ")
 
     static let none = RouteSettings(policy: .none, behavior: .none)
 
@@ -55,7 +55,8 @@ extension RouteSettings {
 
     private static var retries: SchemaField<Int?> {
         .optional(
-            "retries", Schema<Int>.integer(0...10), "Maximum number of retries for this route. Default: the upstream's value."
+            "retries", Schema<Int>.integer(0...10),
+            "Maximum number of retries for this route. Default: the upstream's value."
         ).example("0")
     }
 
@@ -132,7 +133,7 @@ extension RouteSettings {
 
     private static var auth: SchemaField<[AuthMethod]> {
         .optional(
-            "auth", .array(of: .authMethod.distinct(), count: 0...AccessRules.maximumMethods), default: [],
+            "auth", .array(of: .authMethod.distinct(), count: 0...AccessRules.maxAuthMethods), default: [],
             "Accepted authentication methods: \"key\" (API key), \"basic\" (name and password) or the name of an "
                 + "auth provider. Clients that pass none of them get 401. Default: no authentication."
         ).since(.second).example("[\"key\"]")
@@ -148,10 +149,13 @@ extension RouteSettings {
     private static var pathReadings: SchemaField<[PathInterpretationKind]> {
         .optional(
             "pathReadings",
-            .array(of: Schema<PathInterpretationKind>.choice.distinct { $0.rawValue }, count: 0...PathInterpretationKind.allCases.count),
+            .array(
+                of: Schema<PathInterpretationKind>.choice.distinct { $0.rawValue },
+                count: 0...PathInterpretationKind.allCases.count),
             default: PathInterpretationKind.allCases,
             "How backends might interpret a path: %2F and %5C as slashes, or ignoring ;parameters, letter case "
-                + "or a final %0A. A request gets 400 if, interpreted that way, it would reach access rules that " + "this route lacks. [] disables the check."
+                + "or a final %0A. A request gets 400 if, interpreted that way, it would reach access rules that "
+                + "this route lacks. [] disables the check."
         ).since(.third).example("[\"slashes\", \"parameters\"]")
     }
 
@@ -174,7 +178,7 @@ extension RouteSettings {
             "rateLimits",
             .array(
                 of: .name.distinct().reference(to: "rateLimits[].name", "rate limit"),
-                count: 0...RateLimitRules.maximumCount),
+                count: 0...RateLimitRules.maxRulesPerRoute),
             default: [], "Names of the rate limits to apply. Requests that exceed any of them get 429."
         ).since(.second).example("[\"per-client\"]")
     }
@@ -193,10 +197,12 @@ extension Schema where Value == RouteRewrite {
             "replacePrefix", Schema<String>.routePath,
             "Replaces the matched path prefix. On the route \"/api\", \"/\" turns \"/api/users\" into \"/users\"."
         ).example("\"/v2\""),
-        .optional("host", Schema<String>.hostField, "Host header to send to backends. Default: the one that the client sent.")
-            .example("\"shop.internal\""),
+        .optional(
+            "host", Schema<String>.hostField, "Host header to send to backends. Default: the one that the client sent."
+        )
+        .example("\"shop.internal\""),
         make: { prefix, host in RouteRewrite(prefix: prefix, host: host) }
-    ).orShort(Schema<String>.routePath.shape) { [JSON5Member(implied: "replacePrefix", $0)] }
+    ).orShorthand(Schema<String>.routePath.shape) { [JSON5Member(implied: "replacePrefix", $0)] }
 }
 
 extension Schema where Value == [IPNetwork] {

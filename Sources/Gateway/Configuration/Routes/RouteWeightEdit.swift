@@ -11,7 +11,7 @@ package struct RouteWeightEdit: Equatable, Sendable {
         self.weight = weight
     }
 
-    package static let weights = 0...1000
+    package static let weightRange = 0...1000
 
     package enum EditError: Error, Equatable, Sendable {
         /// No route with a traffic split has this name.
@@ -29,26 +29,26 @@ package struct RouteWeightEdit: Equatable, Sendable {
         let splits = routes.compactMap { route in
             route["split"]?.elements.map { (names: Self.names(of: route), shares: $0) }
         }
-        let found = splits.filter { $0.names.contains(route) }
-        guard let split = found.first else {
+        let matches = splits.filter { $0.names.contains(route) }
+        guard let split = matches.first else {
             throw .unknownRoute(route, known: splits.compactMap(\.names.first))
         }
-        guard found.count == 1 else { throw .ambiguousRoute(route, known: found.compactMap(\.names.first)) }
+        guard matches.count == 1 else { throw .ambiguousRoute(route, known: matches.compactMap(\.names.first)) }
         guard let share = split.shares.first(where: { $0["upstream"]?.string == upstream }) else {
             throw .unknownUpstream(upstream, route: route, known: split.shares.compactMap { $0["upstream"]?.string })
         }
         if share["weight"]?.integer ?? 1 == weight { return nil }
-        return bytes.replacing([share.replacement(givingWeight: weight, behind: "upstream")])
+        return bytes.replacing([share.replacement(settingWeight: weight, after: "upstream")])
     }
 
     /// Returns the names by which a route can be identified, the most specific first.
     private static func names(of route: JSON5Value) -> [String] {
-        func texts(_ key: String) -> [String] {
+        func strings(_ key: String) -> [String] {
             route[key].map { $0.elements?.compactMap(\.string) ?? [$0.string].compactMap(\.self) } ?? []
         }
-        let (hosts, paths) = (texts("host"), texts("path"))
+        let (hosts, paths) = (strings("host"), strings("path"))
         // These labels have the form that metrics, logs and `gwnode top` use.
         let labels = (hosts.isEmpty ? ["*"] : hosts).flatMap { host in paths.map { "\(host) \($0)" } }
-        return texts("name") + hosts.flatMap { host in paths.map { host + $0 } } + paths + labels
+        return strings("name") + hosts.flatMap { host in paths.map { host + $0 } } + paths + labels
     }
 }

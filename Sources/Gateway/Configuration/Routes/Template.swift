@@ -27,16 +27,16 @@ package struct Template: Hashable, Sendable {
         case variable(Variable)
     }
 
-    package private(set) var pieces: [Part] = []
+    package private(set) var parts: [Part] = []
 
     /// Creates a template of literal text, without parsing placeholders.
     package init(_ text: String) {
-        if !text.isEmpty { pieces = [.text(text)] }
+        if !text.isEmpty { parts = [.text(text)] }
     }
 
     /// The error for the first placeholder in a template that names no known variable.
     package struct UnknownVariableError: Error {
-        package var word: String
+        package var name: String
     }
 
     /// Parses a template. Only an alphanumeric name in braces is a placeholder, so JSON and CSS remain literal. A
@@ -50,26 +50,26 @@ package struct Template: Hashable, Sendable {
                 continue
             }
             let isEscaped = rest.first == byte
-            let word = (isEscaped ? rest.dropFirst() : rest).prefix(while: \.isASCIILetterOrDigit)
-            guard !word.isEmpty, rest[word.endIndex...].first == UInt8(ascii: "}") else {
+            let identifier = (isEscaped ? rest.dropFirst() : rest).prefix(while: \.isASCIILetterOrDigit)
+            guard !identifier.isEmpty, rest[identifier.endIndex...].first == UInt8(ascii: "}") else {
                 text.append(byte)
                 continue
             }
-            let name = String(decoding: word, as: UTF8.self)
-            rest = rest[(word.endIndex + 1)...]
+            let name = String(decoding: identifier, as: UTF8.self)
+            rest = rest[(identifier.endIndex + 1)...]
             if isEscaped {
                 text += "{\(name)}".utf8
                 continue
             }
-            guard let variable = Variable(rawValue: name) else { throw UnknownVariableError(word: name) }
+            guard let variable = Variable(rawValue: name) else { throw UnknownVariableError(name: name) }
             append(text)
             text = []
-            pieces.append(.variable(variable))
+            parts.append(.variable(variable))
         }
         append(text)
     }
 
     private mutating func append(_ text: [UInt8]) {
-        if !text.isEmpty { pieces.append(.text(String(decoding: text, as: UTF8.self))) }
+        if !text.isEmpty { parts.append(.text(String(decoding: text, as: UTF8.self))) }
     }
 }

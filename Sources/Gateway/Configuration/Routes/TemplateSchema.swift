@@ -1,13 +1,13 @@
 extension Schema where Value == Template {
     /// The schema of the body of a local response or error page.
     static var body: Schema {
-        requestText("a string of at most \(RouteResponse.maximumBody) bytes") {
-            $0.utf8.count <= RouteResponse.maximumBody
+        template("a string of at most \(RouteResponse.maxBodyBytes) bytes") {
+            $0.utf8.count <= RouteResponse.maxBodyBytes
         }
     }
 
     static var headerValue: Schema {
-        requestText("a string of at most \(maximumHeaderValue) printable ASCII characters") { text in
+        template("a string of at most \(maximumHeaderValue) printable ASCII characters") { text in
             text.utf8.count <= maximumHeaderValue && text.utf8.first != 0x20 && text.utf8.last != 0x20
                 && text.utf8.allSatisfy { 0x20...0x7e ~= $0 }
         }
@@ -18,35 +18,35 @@ extension Schema where Value == Template {
     /// The schema of a redirect target: an absolute URL or a path. Client input must never be able to select another
     /// host.
     static var redirectTarget: Schema {
-        let noun = "a URL such as \"https://example.org{path}{query}\", or a path such as \"/new{rest}\""
-        let schema = requestText(noun) { text in
+        let expected = "a URL such as \"https://example.org{path}{query}\", or a path such as \"/new{rest}\""
+        let schema = template(expected) { text in
             text.utf8.count <= 2048 && text.utf8.allSatisfy { 0x21...0x7e ~= $0 && !"\"<>\\^`|".utf8.contains($0) }
         }
         return schema.rule(
-            \.isRedirectTarget, wrong: "has no host, or a host that clients could choose", right: "use \(noun)")
+            \.isRedirectTarget, message: "has no host, or a host that clients could choose", hint: "use \(expected)")
     }
 
     /// The schema of a sign-in redirect target. The client is not authenticated yet, so `{consumer}` is not allowed.
     static var signInTarget: Schema {
         redirectTarget.rule(
-            { !$0.pieces.contains(.variable(.consumer)) },
-            wrong: "uses {consumer}, but clients are redirected before they are authenticated",
-            right: "use {url} or another placeholder")
+            { !$0.parts.contains(.variable(.consumer)) },
+            message: "uses {consumer}, but clients are redirected before they are authenticated",
+            hint: "use {url} or another placeholder")
     }
 
-    private static func requestText(_ noun: String, isGood: @escaping @Sendable (String) -> Bool) -> Schema {
-        text(noun) { text throws(SchemaValueError) in
-            guard isGood(text) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not allowed here", right: "use \(noun)")
+    private static func template(_ expected: String, isValid: @escaping @Sendable (String) -> Bool) -> Schema {
+        text(expected) { text throws(SchemaValueError) in
+            guard isValid(text) else {
+                throw SchemaValueError(message: "\(quoted(text)) is not allowed here", hint: "use \(expected)")
             }
             do throws(Template.UnknownVariableError) {
                 return try Template(parsing: text)
             } catch {
                 let known = Template.Variable.allCases.map { "{\($0.rawValue)}" }
                 throw SchemaValueError(
-                    wrong: "\(quoted("{\(error.word)}")) is unknown",
-                    right: SchemaReader.advice(for: "{\(error.word)}", among: known, else: "use a known placeholder")
-                        + "; for literal text, write \(quoted("{{\(error.word)}"))")
+                    message: "\(quoted("{\(error.name)}")) is unknown",
+                    hint: SchemaReader.suggestion(for: "{\(error.name)}", among: known, else: "use a known placeholder")
+                        + "; for literal text, write \(quoted("{{\(error.name)}"))")
             }
         }
     }
@@ -55,8 +55,8 @@ extension Schema where Value == Template {
 extension Template {
     fileprivate var isRedirectTarget: Bool {
         // Expand the template with sample values. `@` marks the variables that must not be part of a host.
-        let sample = pieces.map { piece in
-            switch piece {
+        let sample = parts.map { part in
+            switch part {
             case .text(let text): text
             case .variable(.scheme): "https"
             case .variable(.host): "host"
@@ -66,7 +66,7 @@ extension Template {
             }
         }.joined()
         // A leading `//` would start a host, as in a scheme-relative URL.
-        if sample.hasPrefix("/") { return pieces.first.map { !$0.begins(with: "//") } ?? false }
+        if sample.hasPrefix("/") { return parts.first.map { !$0.starts(with: "//") } ?? false }
         guard let scheme = ["https://", "http://"].first(where: sample.hasPrefix) else { return false }
         let host = sample.dropFirst(scheme.count).prefix { $0 != "/" && $0 != "?" }
         return !host.isEmpty && !host.contains("@")
@@ -74,7 +74,7 @@ extension Template {
 }
 
 extension Template.Part {
-    fileprivate func begins(with start: String) -> Bool {
+    fileprivate func starts(with start: String) -> Bool {
         switch self {
         case .text(let text): text.hasPrefix(start)
         case .variable: false

@@ -9,15 +9,15 @@ package struct ConfigurationProblem: Equatable, Sendable, CustomStringConvertibl
     /// The key path of the invalid value, such as `upstreams[0].backends[2].weight`. It is `syntax` for a parse error
     /// and `file` for a problem with the whole file.
     package var path: String
-    package var wrong: String
+    package var message: String
     /// Describes a valid value or tells the user how to fix the problem.
-    package var right: String
+    package var hint: String
 
     static func isBefore(_ one: ConfigurationProblem, _ other: ConfigurationProblem) -> Bool {
         (one.line, one.column) < (other.line, other.column)
     }
 
-    package var description: String { "\(file):\(line):\(column): \(path): \(wrong); \(right)" }
+    package var description: String { "\(file):\(line):\(column): \(path): \(message); \(hint)" }
 }
 
 /// All problems in a configuration file, in file order. The list is never empty.

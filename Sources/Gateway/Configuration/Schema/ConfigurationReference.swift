@@ -61,23 +61,25 @@ private struct ReferenceWriter {
                 let condition = "`\(key)` \(words.map { "`\"\($0)\"`" }.joined(separator: ", "))"
                 collect(Section(path: path, fields: fields), condition: condition)
             }
-        case .short(let short, let whole):
-            collect(short, at: path, condition: condition)
-            collect(whole, at: path, condition: condition)
+        case .shorthand(let shorthand, let full):
+            collect(shorthand, at: path, condition: condition)
+            collect(full, at: path, condition: condition)
         }
     }
 
     private mutating func collect(_ section: Section, condition: String?) {
         if sections.contains(where: { $0.section == section }) { return }
         sections.append((section, condition))
-        for field in section.fields where field.hasSections {
+        for field in section.fields where field.documentsNestedKeys {
             let path = section.path.isEmpty ? field.key : "\(section.path).\(field.key)"
             collect(field.shape, at: path, condition: condition)
         }
     }
 
     /// Groups the tag values whose alternatives have the same keys, and sorts the groups by their first tag value.
-    private func grouped(_ alternatives: [String: [SchemaFieldShape]]) -> [(fields: [SchemaFieldShape], words: [String])] {
+    private func grouped(_ alternatives: [String: [SchemaFieldShape]]) -> [(
+        fields: [SchemaFieldShape], words: [String]
+    )] {
         Dictionary(grouping: alternatives.keys.sorted()) { alternatives[$0] ?? [] }
             .map { (fields: $0.key, words: $0.value) }
             .sorted { ($0.words.first ?? "") < ($1.words.first ?? "") }
@@ -95,18 +97,19 @@ private struct ReferenceWriter {
     }
 
     private func row(_ field: SchemaFieldShape, withExample hasExample: Bool) -> String {
-        let standard = field.isRequired ? "required" : field.defaultText.map { "`\($0)`" } ?? ""
+        let defaultCell = field.isRequired ? "required" : field.defaultText.map { "`\($0)`" } ?? ""
         let example = hasExample ? [field.example.map { "`\(field.key): \($0)`" } ?? ""] : []
-        let cells = ["`\(field.key)`", kind(of: field.shape), standard, field.documentation] + example
+        let cells = ["`\(field.key)`", kind(of: field.shape), defaultCell, field.documentation] + example
         return "| " + cells.map { $0.replacing("|", with: "\\|") }.joined(separator: " | ") + " |\n"
     }
 
     private func kind(of shape: SchemaShape) -> String {
         switch shape {
         case .scalar, .dictionary, .object, .tagged: shape.summary
-        case .array(.scalar(let noun, _), let count): "an array of \(count.lowerBound) to \(count.upperBound) elements, each \(noun)"
+        case .array(.scalar(let expected, _), let count):
+            "an array of \(count.lowerBound) to \(count.upperBound) elements, each \(expected)"
         case .array: shape.summary
-        case .short(let short, let whole): "\(kind(of: short)), or \(kind(of: whole))"
+        case .shorthand(let shorthand, let full): "\(kind(of: shorthand)), or \(kind(of: full))"
         }
     }
 }

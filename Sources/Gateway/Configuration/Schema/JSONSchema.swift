@@ -24,7 +24,7 @@ package enum JSONSchema {
         case .scalar(_, .boolean): ["type": "boolean"]
         case .scalar(_, .integer(let range)):
             ["type": "integer", "minimum": .integer(range.lowerBound), "maximum": .integer(range.upperBound)]
-        case .scalar(_, .words(let words)): ["enum": .array(words.map { .string($0) })]
+        case .scalar(_, .keywords(let keywords)): ["enum": .array(keywords.map { .string($0) })]
         case .array(let element, let count):
             [
                 "type": "array", "items": describe(element), "minItems": .integer(count.lowerBound),
@@ -33,7 +33,7 @@ package enum JSONSchema {
         case .dictionary(let element): ["type": "object", "additionalProperties": describe(element)]
         case .object(let fields): describe(fields)
         case .tagged(let key, let alternatives): ["anyOf": .array(describe(alternatives, by: key))]
-        case .short(let short, let whole): ["anyOf": .array([describe(short), describe(whole)])]
+        case .shorthand(let shorthand, let full): ["anyOf": .array([describe(shorthand), describe(full)])]
         }
     }
 
@@ -55,15 +55,15 @@ package enum JSONSchema {
     /// that contains its default.
     private static func describe(_ alternatives: [String: [SchemaFieldShape]], by key: String) -> [JSONValue] {
         let groups = Dictionary(grouping: alternatives.keys.sorted()) { alternatives[$0] ?? [] }
-        return groups.sorted { $0.value[0] < $1.value[0] }.map { fields, words in
-            let own = fields.map { field in
+        return groups.sorted { $0.value[0] < $1.value[0] }.map { fields, keywords in
+            let narrowed = fields.map { field in
                 guard field.key == key else { return field }
                 var field = field
-                field.shape = .scalar("", .words(words))
-                field.isRequired = field.isRequired || !words.contains { field.defaultText == quoted($0) }
+                field.shape = .scalar("", .keywords(keywords))
+                field.isRequired = field.isRequired || !keywords.contains { field.defaultText == quoted($0) }
                 return field
             }
-            return describe(own)
+            return describe(narrowed)
         }
     }
 

@@ -56,7 +56,7 @@ extension Schema {
                     do throws(SchemaValueError) {
                         try check(member.key)
                     } catch {
-                        reader.report(at: member.keyOffset, error.wrong, error.right)
+                        reader.report(at: member.keyOffset, error.message, error.hint)
                         return nil
                     }
                     return element.read(member.value, &reader).map { SchemaEntry(key: member.key, value: $0) }
@@ -69,26 +69,27 @@ extension Schema {
     /// Returns a schema that also accepts a shorthand, which `convert` turns into a value. Using the shorthand requires
     /// the feature level.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func orShort<Shorthand: Sendable>(
-        _ short: Schema<Shorthand>, since level: FeatureLevel = .second, _ convert: @escaping @Sendable (Shorthand) -> Value
+    func orShorthand<Shorthand: Sendable>(
+        _ shorthand: Schema<Shorthand>, since level: FeatureLevel = .second,
+        _ convert: @escaping @Sendable (Shorthand) -> Value
     ) -> Schema {
-        Schema(.short(short.shape, whole: shape), write: write) { node, reader in
-            if shape.takes(node.content) { return read(node, &reader) }
-            reader.need(level)
-            return short.read(node, &reader).map(convert)
+        Schema(.shorthand(shorthand.shape, full: shape), write: write) { node, reader in
+            if shape.accepts(node.content) { return read(node, &reader) }
+            reader.requireLevel(level)
+            return shorthand.read(node, &reader).map(convert)
         }
     }
 
     /// Returns a schema that also accepts a shorthand, which `members` expands into an object. Using the shorthand
     /// requires the feature level.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func orShort(
-        _ short: SchemaShape, since level: FeatureLevel = .second,
+    func orShorthand(
+        _ shorthand: SchemaShape, since level: FeatureLevel = .second,
         meaning members: @escaping @Sendable (JSON5Value) -> [JSON5Member]
     ) -> Schema {
-        Schema(.short(short, whole: shape), write: write) { node, reader in
-            if shape.takes(node.content) { return read(node, &reader) }
-            reader.need(level)
+        Schema(.shorthand(shorthand, full: shape), write: write) { node, reader in
+            if shape.accepts(node.content) { return read(node, &reader) }
+            reader.requireLevel(level)
             return read(JSON5Value(content: .object(members(node)), offset: node.offset, end: node.end), &reader)
         }
     }
@@ -97,12 +98,12 @@ extension Schema {
     /// level 2.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func oneOrMore<Element: Sendable & CustomStringConvertible>(
-        _ element: Schema<Element>, upTo most: Int
+        _ element: Schema<Element>, upTo maximumCount: Int
     ) -> Schema where Value == [Element] {
-        let list = Schema.array(of: element.distinct(), count: 1...most)
-        return Schema(.short(element.shape, whole: list.shape), write: { element.write($0[0]) }) { node, reader in
+        let list = Schema.array(of: element.distinct(), count: 1...maximumCount)
+        return Schema(.shorthand(element.shape, full: list.shape), write: { element.write($0[0]) }) { node, reader in
             guard case .array = node.content else { return element.read(node, &reader).map { [$0] } }
-            reader.need(.second)
+            reader.requireLevel(.second)
             return list.read(node, &reader)
         }
     }
@@ -131,15 +132,15 @@ extension Schema {
     }
 
     private static func tag<Tag: KeywordEnum>(of node: JSON5Value, _ key: String, default fallback: Tag?) -> Tag? {
-        guard let written = node.member(key) else { return fallback }
-        guard case .string(let word) = written.value.content else { return nil }
-        return Tag(rawValue: word)
+        guard let member = node.member(key) else { return fallback }
+        guard case .string(let keyword) = member.value.content else { return nil }
+        return Tag(rawValue: keyword)
     }
 
     private var fields: [SchemaFieldShape] {
         switch shape {
         case .object(let fields): fields
-        case .scalar, .array, .dictionary, .tagged, .short: []
+        case .scalar, .array, .dictionary, .tagged, .shorthand: []
         }
     }
 

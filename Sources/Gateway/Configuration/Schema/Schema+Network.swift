@@ -2,10 +2,10 @@ import Posix
 
 extension Schema where Value == IPAddress {
     static var ipAddress: Schema {
-        let noun = "an address such as \"192.0.2.10\" or \"2001:db8::10\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "an address such as \"192.0.2.10\" or \"2001:db8::10\""
+        return text(expected) { text throws(SchemaValueError) in
             guard let address = IPAddress(text) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not an IP address", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not an IP address", hint: "use \(expected)")
             }
             return address
         }
@@ -15,15 +15,15 @@ extension Schema where Value == IPAddress {
 extension Schema where Value == SocketAddress {
     /// The schema of an IP address with a non-zero port.
     static var socketAddress: Schema {
-        let noun = "an address and port such as \"192.0.2.10:8080\" or \"[2001:db8::10]:8080\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "an address and port such as \"192.0.2.10:8080\" or \"[2001:db8::10]:8080\""
+        return text(expected) { text throws(SchemaValueError) in
             if let address = SocketAddress(text), address.port > 0 { return address }
             if let named = HostPort(parsing: text), named.numericAddress == nil {
                 throw SchemaValueError(
-                    wrong: "\(quoted(named.host)) is a name, not an IP address",
-                    right: "use \(noun)")
+                    message: "\(quoted(named.host)) is a name, not an IP address",
+                    hint: "use \(expected)")
             }
-            throw SchemaValueError(wrong: "\(quoted(text)) is not an address and port", right: "use \(noun)")
+            throw SchemaValueError(message: "\(quoted(text)) is not an address and port", hint: "use \(expected)")
         }
     }
 }
@@ -31,21 +31,21 @@ extension Schema where Value == SocketAddress {
 extension Schema where Value == SocketAddress {
     /// The schema of a name server's IP address, with an optional port that defaults to 53.
     static var nameServer: Schema {
-        let noun = "an address such as \"192.0.2.53\" or \"127.0.0.1:5353\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "an address such as \"192.0.2.53\" or \"127.0.0.1:5353\""
+        return text(expected) { text throws(SchemaValueError) in
             if let ip = IPAddress(text) { return SocketAddress(ip: ip, port: ResolvConf.port) }
             if let address = SocketAddress(text), address.port > 0 { return address }
-            throw SchemaValueError(wrong: "\(quoted(text)) is not an IP address", right: "use \(noun)")
+            throw SchemaValueError(message: "\(quoted(text)) is not an IP address", hint: "use \(expected)")
         }
     }
 }
 
 extension Schema where Value == HostPort {
     static var hostPort: Schema {
-        let noun = "a host and port such as \"gw1.example.org:8101\" or \"192.0.2.11:8101\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a host and port such as \"gw1.example.org:8101\" or \"192.0.2.11:8101\""
+        return text(expected) { text throws(SchemaValueError) in
             guard let endpoint = HostPort(parsing: text) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a host and port", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a host and port", hint: "use \(expected)")
             }
             return endpoint
         }
@@ -54,14 +54,14 @@ extension Schema where Value == HostPort {
 
 extension Schema where Value == HostPattern {
     static var hostPattern: Schema {
-        let noun = "a host name such as \"example.org\" or \"*.example.org\", without a port, or \"*\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a host name such as \"example.org\" or \"*.example.org\", without a port, or \"*\""
+        return text(expected) { text throws(SchemaValueError) in
             if text == "*" { return .any }
             let lower = text.lowercased()
             if lower.hasPrefix("*."), isHostName(lower.dropFirst(2)) { return .wildcard(String(lower.dropFirst(2))) }
             if isHostName(lower[...]) { return .exact(lower) }
             if let address = IPAddress(lower) { return .exact(address.isIPv4 ? "\(address)" : "[\(address)]") }
-            throw SchemaValueError(wrong: "\(quoted(text)) is not a host name", right: "use \(noun)")
+            throw SchemaValueError(message: "\(quoted(text)) is not a host name", hint: "use \(expected)")
         }
     }
 }
@@ -83,52 +83,52 @@ func isHostName(_ text: Substring) -> Bool {
 extension Schema where Value == String {
     /// The schema of a route's path, which must be in the normalized form that requests are matched in.
     static var routePath: Schema {
-        let noun = "a path such as \"/\" or \"/api\""
-        let path = text(noun) { text throws(SchemaValueError) in
+        let expected = "a path such as \"/\" or \"/api\""
+        let path = text(expected) { text throws(SchemaValueError) in
             guard text.utf8.first == UInt8(ascii: "/"), text.utf8.count <= 1024 else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a path", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a path", hint: "use \(expected)")
             }
             if text == "/" { return text }
             let segments = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
             // A trailing slash is allowed, so the last segment may be empty.
             if segments.dropLast().contains("") || segments.contains(where: { $0 == "." || $0 == ".." }) {
                 throw SchemaValueError(
-                    wrong: "\(quoted(text)) has an empty segment, `.` or `..`",
-                    right: "write the path in its normalized form")
+                    message: "\(quoted(text)) has an empty segment, `.` or `..`",
+                    hint: "write the path in its normalized form")
             }
-            guard segments.allSatisfy(isNormalSegment) else {
+            guard segments.allSatisfy(isNormalizedSegment) else {
                 throw SchemaValueError(
-                    wrong: "\(quoted(text)) has a character that cannot occur in a normalized path",
-                    right: "encode anything but letters, digits and -._~!$&'()*+,;=:@ as %XX in uppercase")
+                    message: "\(quoted(text)) has a character that cannot occur in a normalized path",
+                    hint: "encode anything but letters, digits and -._~!$&'()*+,;=:@ as %XX in uppercase")
             }
             return text
         }
         return Schema(path.shape, write: path.write) { node, reader in
             let path = path.read(node, &reader)
             // Older versions reject a trailing slash. Only exact paths preserve it.
-            if let path, path != "/", path.hasSuffix("/") { reader.need(.second) }
+            if let path, path != "/", path.hasSuffix("/") { reader.requireLevel(.second) }
             return path
         }
     }
 
     /// The schema of the path and optional query of a request that gwnode itself sends.
     static var requestTarget: Schema {
-        let noun = "a path such as \"/health\" of at most 1024 visible ASCII characters"
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a path such as \"/health\" of at most 1024 visible ASCII characters"
+        return text(expected) { text throws(SchemaValueError) in
             let bytes = text.utf8
             guard bytes.first == UInt8(ascii: "/"), bytes.count <= 1024,
                 bytes.allSatisfy({ 0x21...0x7e ~= $0 && $0 != UInt8(ascii: "#") })
-            else { throw SchemaValueError(wrong: "\(quoted(text)) is not a path", right: "use \(noun)") }
+            else { throw SchemaValueError(message: "\(quoted(text)) is not a path", hint: "use \(expected)") }
             return text
         }
     }
 
     /// The schema of a server's host name without a port, which it converts to lowercase.
     static var serverName: Schema {
-        let noun = "a host name such as \"api.example.org\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a host name such as \"api.example.org\""
+        return text(expected) { text throws(SchemaValueError) in
             guard isHostName(text[...]) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a host name", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a host name", hint: "use \(expected)")
             }
             return text.lowercased()
         }
@@ -136,10 +136,10 @@ extension Schema where Value == String {
 
     /// The schema of a `Host` header value: a host with an optional port.
     static var hostField: Schema {
-        let noun = "a host such as \"example.org\" or \"example.org:8080\""
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a host such as \"example.org\" or \"example.org:8080\""
+        return text(expected) { text throws(SchemaValueError) in
             guard isHostAndPort(text) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a host", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a host", hint: "use \(expected)")
             }
             return text
         }
@@ -152,7 +152,7 @@ func isHostAndPort(_ text: String) -> Bool {
 }
 
 /// Returns true if a path segment consists of `pchar` (RFC 3986 section 3.3) and has no unnecessary percent-encoding.
-private func isNormalSegment(_ segment: Substring) -> Bool {
+private func isNormalizedSegment(_ segment: Substring) -> Bool {
     let bytes = Array(segment.utf8)
     var index = 0
     while index < bytes.count {
@@ -161,7 +161,7 @@ private func isNormalSegment(_ segment: Substring) -> Bool {
             index += 1
             continue
         }
-        guard index + 2 < bytes.count, bytes[(index + 1)...(index + 2)].allSatisfy(isCapitalHexDigit) else {
+        guard index + 2 < bytes.count, bytes[(index + 1)...(index + 2)].allSatisfy(isUppercaseHexDigit) else {
             return false
         }
         let value = UInt8(String(decoding: bytes[(index + 1)...(index + 2)], as: UTF8.self), radix: 16)!
@@ -175,17 +175,17 @@ private func isPathCharacter(_ byte: UInt8) -> Bool {
     byte.isASCIILetterOrDigit || "-._~!$&'()*+,;=:@".utf8.contains(byte)
 }
 
-private func isCapitalHexDigit(_ byte: UInt8) -> Bool {
+private func isUppercaseHexDigit(_ byte: UInt8) -> Bool {
     0x30...0x39 ~= byte || UInt8(ascii: "A")...UInt8(ascii: "F") ~= byte
 }
 
 extension Schema where Value == ClosedRange<Int> {
     /// The schema of one HTTP status code or a range of them.
     static var statuses: Schema {
-        let noun = "a status such as \"200\" or a range such as \"200-399\", within 100 to 599"
-        return text(noun, write: { "\"\($0.lowerBound)-\($0.upperBound)\"" }) { text throws(SchemaValueError) in
+        let expected = "a status such as \"200\" or a range such as \"200-399\", within 100 to 599"
+        return text(expected, write: { "\"\($0.lowerBound)-\($0.upperBound)\"" }) { text throws(SchemaValueError) in
             if let range = ClosedRange(statuses: text) { return range }
-            throw SchemaValueError(wrong: "\(quoted(text)) is not a status or range", right: "use \(noun)")
+            throw SchemaValueError(message: "\(quoted(text)) is not a status or range", hint: "use \(expected)")
         }
     }
 }

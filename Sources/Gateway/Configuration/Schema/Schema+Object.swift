@@ -77,8 +77,8 @@ extension SchemaReader {
             inside(key: member.key) { reader in
                 reader.report(
                     at: member.keyOffset, "unknown key",
-                    OtherGatewayKeyHints.advice(for: member.key, among: known)
-                        ?? SchemaReader.advice(for: member.key, among: known, else: "remove it"))
+                    OtherGatewayKeyHints.hint(for: member.key, among: known)
+                        ?? SchemaReader.suggestion(for: member.key, among: known, else: "remove it"))
             }
         }
         for field in required where byKey[field.key] == nil {
@@ -101,7 +101,9 @@ extension SchemaReader {
     }
 
     /// Returns one value for each field. If any field is invalid, reports the problems of all fields and returns nil.
-    fileprivate mutating func values(of fields: [AnySchemaField], among members: [String: JSON5Value]) -> [any Sendable]? {
+    fileprivate mutating func values(of fields: [AnySchemaField], among members: [String: JSON5Value])
+        -> [any Sendable]?
+    {
         var values: [any Sendable] = []
         values.reserveCapacity(fields.count)
         for field in fields {

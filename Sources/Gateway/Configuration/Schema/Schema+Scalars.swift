@@ -5,8 +5,8 @@ typealias KeywordEnum = CaseIterable & Hashable & RawRepresentable<String> & Sen
 
 /// The reason why a string in a configuration file is invalid, with a hint for fixing it.
 struct SchemaValueError: Error {
-    let wrong: String
-    let right: String
+    let message: String
+    let hint: String
 }
 
 extension Schema {
@@ -14,18 +14,18 @@ extension Schema {
     /// duration such as "500ms"`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func text(
-        _ noun: String, kind: ScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
+        _ expected: String, kind: ScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
         parse: @escaping @Sendable (String) throws(SchemaValueError) -> Value
     ) -> Schema {
-        Schema(.scalar(noun, kind), write: write) { node, reader in
+        Schema(.scalar(expected, kind), write: write) { node, reader in
             guard case .string(let text) = node.content else {
-                reader.report(at: node.offset, "found \(node.kind)", "use \(noun)")
+                reader.report(at: node.offset, "found \(node.kind)", "use \(expected)")
                 return nil
             }
             do throws(SchemaValueError) {
                 return try parse(text)
             } catch {
-                reader.report(at: node.offset, error.wrong, error.right)
+                reader.report(at: node.offset, error.message, error.hint)
                 return nil
             }
         }
@@ -44,15 +44,15 @@ extension Schema where Value == Bool {
 
 extension Schema where Value == Int {
     static func integer(_ range: ClosedRange<Int>) -> Schema {
-        let noun = "a whole number from \(range.lowerBound) to \(range.upperBound)"
-        return Schema(.scalar(noun, .integer(range))) { node, reader in
+        let expected = "a whole number from \(range.lowerBound) to \(range.upperBound)"
+        return Schema(.scalar(expected, .integer(range))) { node, reader in
             guard case .number(let number) = node.content else {
-                reader.report(at: node.offset, "found \(node.kind)", "use \(noun)")
+                reader.report(at: node.offset, "found \(node.kind)", "use \(expected)")
                 return nil
             }
             guard let value = number.integer, range.contains(value) else {
-                let wrong = number.value.rounded() == number.value ? "out of range" : "not a whole number"
-                reader.report(at: node.offset, "\(quoted(number.literal)) is \(wrong)", "use \(noun)")
+                let message = number.value.rounded() == number.value ? "out of range" : "not a whole number"
+                reader.report(at: node.offset, "\(quoted(number.literal)) is \(message)", "use \(expected)")
                 return nil
             }
             return value
@@ -64,12 +64,12 @@ extension Schema where Value == Int {
     /// Returns the schema of a size in bytes, written as a number or as a string with a unit.
     static func size(_ range: ClosedRange<Int>) -> Schema {
         let number = integer(range)
-        let noun = "\(number.shape.summary), or a size such as \"64MB\""
-        return Schema(.scalar(noun)) { node, reader in
+        let expected = "\(number.shape.summary), or a size such as \"64MB\""
+        return Schema(.scalar(expected)) { node, reader in
             guard case .string(let text) = node.content else { return number.read(node, &reader) }
-            reader.need(.second)
+            reader.requireLevel(.second)
             if let size = parseSize(text), range.contains(size) { return size }
-            reader.report(at: node.offset, "\(quoted(text)) is not a size, or out of range", "use \(noun)")
+            reader.report(at: node.offset, "\(quoted(text)) is not a size, or out of range", "use \(expected)")
             return nil
         }
     }
@@ -94,13 +94,14 @@ extension Schema where Value == UInt16 {
 extension Schema where Value: KeywordEnum {
     /// The schema that accepts one of the enum's keywords.
     static var choice: Schema {
-        let words = Value.allCases.map(\.rawValue)
-        let noun = "one of \(words.map(quoted).joined(separator: ", "))"
-        return text(noun, kind: .words(words), write: { quoted($0.rawValue) }) { text throws(SchemaValueError) in
+        let keywords = Value.allCases.map(\.rawValue)
+        let expected = "one of \(keywords.map(quoted).joined(separator: ", "))"
+        return text(expected, kind: .keywords(keywords), write: { quoted($0.rawValue) }) {
+            text throws(SchemaValueError) in
             if let value = Value(rawValue: text) { return value }
             throw SchemaValueError(
-                wrong: "\(quoted(text)) is unknown",
-                right: SchemaReader.advice(for: text, among: words, else: "use \(noun)"))
+                message: "\(quoted(text)) is unknown",
+                hint: SchemaReader.suggestion(for: text, among: keywords, else: "use \(expected)"))
         }
     }
 }
@@ -108,9 +109,11 @@ extension Schema where Value: KeywordEnum {
 extension Schema where Value == String {
     /// The schema of a name that needs no quoting in a command line, URL or metric.
     static var name: Schema {
-        let noun = "a name of 1 to 64 letters, digits, `-`, `_` or `.` that begins with a letter or digit"
-        return text(noun) { text throws(SchemaValueError) in
-            guard isName(text) else { throw SchemaValueError(wrong: "\(quoted(text)) is not a name", right: "use \(noun)") }
+        let expected = "a name of 1 to 64 letters, digits, `-`, `_` or `.` that begins with a letter or digit"
+        return text(expected) { text throws(SchemaValueError) in
+            guard isName(text) else {
+                throw SchemaValueError(message: "\(quoted(text)) is not a name", hint: "use \(expected)")
+            }
             return text
         }
     }
@@ -122,10 +125,10 @@ extension Schema where Value == String {
     }
 
     static var filePath: Schema {
-        let noun = "a path of 1 to 1024 bytes"
-        return text(noun) { text throws(SchemaValueError) in
+        let expected = "a path of 1 to 1024 bytes"
+        return text(expected) { text throws(SchemaValueError) in
             guard 1...1024 ~= text.utf8.count, !text.utf8.contains(0) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a path", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a path", hint: "use \(expected)")
             }
             return text
         }
@@ -134,15 +137,15 @@ extension Schema where Value == String {
 
 extension Schema where Value == Nanoseconds {
     /// Returns the schema of a duration, written as an integer with a unit.
-    static func duration(from shortest: Nanoseconds, to longest: Nanoseconds) -> Schema {
-        let bounds = "from \(durationText(shortest)) to \(durationText(longest))"
-        let noun = "a duration \(bounds), such as \"500ms\", \"2s\" or \"1m\""
-        return text(noun, write: { quoted(durationText($0)) }) { text throws(SchemaValueError) in
+    static func duration(from minimum: Nanoseconds, to maximum: Nanoseconds) -> Schema {
+        let bounds = "from \(durationText(minimum)) to \(durationText(maximum))"
+        let expected = "a duration \(bounds), such as \"500ms\", \"2s\" or \"1m\""
+        return text(expected, write: { quoted(durationText($0)) }) { text throws(SchemaValueError) in
             guard let duration = parseDuration(text) else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is not a duration", right: "use \(noun)")
+                throw SchemaValueError(message: "\(quoted(text)) is not a duration", hint: "use \(expected)")
             }
-            guard shortest <= duration && duration <= longest else {
-                throw SchemaValueError(wrong: "\(quoted(text)) is out of range", right: "use a duration \(bounds)")
+            guard minimum <= duration && duration <= maximum else {
+                throw SchemaValueError(message: "\(quoted(text)) is out of range", hint: "use a duration \(bounds)")
             }
             return duration
         }

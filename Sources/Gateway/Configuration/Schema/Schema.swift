@@ -24,12 +24,12 @@ package struct Schema<Value: Sendable>: Sendable {
 
     /// Parses and validates a newly submitted file, throwing all of its problems at once.
     package func read(_ bytes: [UInt8], file: String) throws(ConfigurationProblems) -> Value {
-        try reading(bytes, file: file, of: .new).value
+        try load(bytes, file: file, as: .new).value
     }
 
     /// Parses and validates a file, and also returns its warnings and the feature level that it requires.
-    package func reading(
-        _ bytes: [UInt8], file: String, of age: LoadedConfiguration<Value>.Origin
+    package func load(
+        _ bytes: [UInt8], file: String, as origin: LoadedConfiguration<Value>.Origin
     ) throws(ConfigurationProblems) -> LoadedConfiguration<Value> {
         let source = SourceText(file: file, bytes: bytes)
         let root: JSON5Value
@@ -37,16 +37,17 @@ package struct Schema<Value: Sendable>: Sendable {
             root = try JSON5Parser.parse(bytes)
         } catch {
             throw ConfigurationProblems(problems: [
-                source.problem(at: error.offset, path: "syntax", wrong: error.wrong, right: error.right)
+                source.problem(at: error.offset, path: "syntax", message: error.message, hint: error.hint)
             ])
         }
         var reader = SchemaReader(source: source)
         let value = read(root, &reader)
-        let need = reader.need
-        let (refusals, laterRefusals) = reader.finish()
-        let problems = age == .new ? (refusals + laterRefusals).sorted(by: ConfigurationProblem.isBefore) : refusals
+        let levelRequirement = reader.levelRequirement
+        let (errors, newerRuleErrors) = reader.finish()
+        let problems = origin == .new ? (errors + newerRuleErrors).sorted(by: ConfigurationProblem.isBefore) : errors
         guard let value, problems.isEmpty else { throw ConfigurationProblems(problems: problems) }
-        return LoadedConfiguration(value: value, warnings: age == .new ? [] : laterRefusals, need: need)
+        return LoadedConfiguration(
+            value: value, warnings: origin == .new ? [] : newerRuleErrors, levelRequirement: levelRequirement)
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
@@ -58,8 +59,8 @@ package struct Schema<Value: Sendable>: Sendable {
 
     /// Returns a schema that applies `transform` to the JSON5 value before reading it.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func prepared(_ change: @escaping @Sendable (JSON5Value, inout SchemaReader) -> JSON5Value) -> Schema {
-        Schema(shape, write: write) { node, reader in read(change(node, &reader), &reader) }
+    func preprocessed(_ transform: @escaping @Sendable (JSON5Value, inout SchemaReader) -> JSON5Value) -> Schema {
+        Schema(shape, write: write) { node, reader in read(transform(node, &reader), &reader) }
     }
 
     /// Returns a schema that also checks a rule about the whole value. A violation is reported at the value of `key`,
@@ -69,14 +70,15 @@ package struct Schema<Value: Sendable>: Sendable {
     /// accepted and which must still be served.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func rule(
-        since level: FeatureLevel = .released, at key: String? = nil, _ holds: @escaping @Sendable (Value) -> Bool,
-        wrong: String, right: String
+        since level: FeatureLevel = .released, at key: String? = nil,
+        _ isSatisfied: @escaping @Sendable (Value) -> Bool,
+        message: String, hint: String
     ) -> Schema {
         Schema(shape, write: write) { node, reader in
             guard let value = self.read(node, &reader) else { return nil }
-            if holds(value) { return value }
+            if isSatisfied(value) { return value }
             let offset = key.flatMap { node.member($0)?.value.offset } ?? node.offset
-            func report(_ reader: inout SchemaReader) { reader.report(since: level, at: offset, wrong, right) }
+            func report(_ reader: inout SchemaReader) { reader.report(since: level, at: offset, message, hint) }
             if let key { reader.inside(key: key, report) } else { report(&reader) }
             return level == .released ? nil : value
         }
@@ -94,10 +96,10 @@ package struct Schema<Value: Sendable>: Sendable {
 
     /// Returns a schema whose value must match a `distinct` value at the key path `target`, such as `upstreams[].name`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func reference(to place: String, _ what: String) -> Schema {
+    func reference(to target: String, _ targetKind: String) -> Schema {
         Schema(shape, write: write) { node, reader in
             let value = self.read(node, &reader)
-            if let value { reader.refer(to: "\(value)", in: place, what, at: node.offset) }
+            if let value { reader.refer(to: "\(value)", in: target, targetKind, at: node.offset) }
             return value
         }
     }
@@ -105,10 +107,10 @@ package struct Schema<Value: Sendable>: Sendable {
 
 extension Schema where Value == Int {
     /// Returns a schema in which numbers above `limit` require the feature level.
-    func needing(_ level: FeatureLevel, above limit: Int) -> Schema {
+    func requiring(_ level: FeatureLevel, above limit: Int) -> Schema {
         Schema(shape, write: write) { node, reader in
             let number = self.read(node, &reader)
-            if let number, number > limit { reader.need(level) }
+            if let number, number > limit { reader.requireLevel(level) }
             return number
         }
     }
@@ -124,20 +126,20 @@ package indirect enum SchemaShape: Hashable, Sendable {
     /// A tagged union: an object in which the value of one key selects the other keys.
     case tagged(key: String, alternatives: [String: [SchemaFieldShape]])
     /// A value that can be written either as a shorthand or in its full form.
-    case short(SchemaShape, whole: SchemaShape)
+    case shorthand(SchemaShape, full: SchemaShape)
 
     /// A noun phrase with its article that describes the accepted values.
     var summary: String {
         switch self {
-        case .scalar(let noun, _): noun
+        case .scalar(let expected, _): expected
         case .array(_, let count): "an array of \(count.lowerBound) to \(count.upperBound) elements"
         case .dictionary, .object, .tagged: "an object"
-        case .short(let short, let whole): "\(short.summary), or \(whole.summary)"
+        case .shorthand(let shorthand, let full): "\(shorthand.summary), or \(full.summary)"
         }
     }
 
     /// Returns true if the JSON5 value is of the kind that this shape describes: scalar, array or object.
-    func takes(_ content: JSON5Value.Content) -> Bool {
+    func accepts(_ content: JSON5Value.Content) -> Bool {
         switch self {
         case .scalar:
             switch content {
@@ -146,7 +148,7 @@ package indirect enum SchemaShape: Hashable, Sendable {
             }
         case .array: if case .array = content { true } else { false }
         case .dictionary, .object, .tagged: if case .object = content { true } else { false }
-        case .short(let short, let whole): short.takes(content) || whole.takes(content)
+        case .shorthand(let shorthand, let full): shorthand.accepts(content) || full.accepts(content)
         }
     }
 }
@@ -157,7 +159,7 @@ package enum ScalarKind: Hashable, Sendable {
     case text
     case boolean
     case integer(ClosedRange<Int>)
-    case words([String])
+    case keywords([String])
 }
 
 /// A description of one key of a configuration object, for error messages and the configuration reference.
@@ -171,5 +173,5 @@ package struct SchemaFieldShape: Hashable, Sendable {
     /// An example value in JSON5 syntax.
     package var example: String?
     /// Whether the configuration reference has sections for the keys nested under this key.
-    package var hasSections = true
+    package var documentsNestedKeys = true
 }

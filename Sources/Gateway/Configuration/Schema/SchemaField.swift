@@ -33,24 +33,24 @@ struct SchemaField<Value: Sendable>: Sendable {
 
     /// Marks the key as introduced at a feature level. A configuration that uses the key can only be applied once all
     /// nodes support that level.
-    func since(_ level: FeatureLevel) -> SchemaField { changed { $0.knownSince = level } }
+    func since(_ level: FeatureLevel) -> SchemaField { modified { $0.supportedSince = level } }
 
     /// Marks the key as required below a feature level. A configuration that omits the key can only be applied once all
     /// nodes support that level.
-    func optional(since level: FeatureLevel) -> SchemaField { changed { $0.optionalSince = level } }
+    func optional(since level: FeatureLevel) -> SchemaField { modified { $0.optionalSince = level } }
 
     /// Marks an optional array whose elements define names that other keys refer to. If the array is omitted,
     /// references to it are still checked and fail.
-    var definingNames: SchemaField { changed { $0.definesNames = true } }
+    var definingNames: SchemaField { modified { $0.definesNames = true } }
 
     /// Omits the nested keys of this field from the configuration reference, which documents them elsewhere.
-    var explainedElsewhere: SchemaField { changed { $0.shape.hasSections = false } }
+    var documentedElsewhere: SchemaField { modified { $0.shape.documentsNestedKeys = false } }
 
     /// Attaches an example value, in JSON5 syntax, for the configuration reference.
-    func example(_ text: String) -> SchemaField { changed { $0.shape.example = text } }
+    func example(_ text: String) -> SchemaField { modified { $0.shape.example = text } }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    private func changed(_ change: (inout AnySchemaField) -> Void) -> SchemaField {
+    private func modified(_ change: (inout AnySchemaField) -> Void) -> SchemaField {
         var field = self
         change(&field.erased)
         return field
@@ -61,15 +61,15 @@ struct SchemaField<Value: Sendable>: Sendable {
 /// which would look up type metadata for each key.
 struct AnySchemaField: Sendable {
     fileprivate(set) var shape: SchemaFieldShape
-    fileprivate var knownSince: FeatureLevel?
+    fileprivate var supportedSince: FeatureLevel?
     fileprivate var optionalSince: FeatureLevel?
     fileprivate var definesNames = false
-    private let standard: (any Sendable)?
+    private let defaultValue: (any Sendable)?
     private let readValue: @Sendable (JSON5Value, inout SchemaReader) -> (any Sendable)?
 
-    fileprivate init<Value>(_ shape: SchemaFieldShape, _ schema: Schema<Value>, default standard: Value? = nil) {
+    fileprivate init<Value>(_ shape: SchemaFieldShape, _ schema: Schema<Value>, default defaultValue: Value? = nil) {
         self.shape = shape
-        self.standard = standard.map { $0 }
+        self.defaultValue = defaultValue.map { $0 }
         readValue = { node, reader in schema.read(node, &reader).map { $0 } }
     }
 
@@ -78,11 +78,11 @@ struct AnySchemaField: Sendable {
     func read(among members: [String: JSON5Value], _ reader: inout SchemaReader) -> (any Sendable)? {
         guard let node = members[shape.key] else {
             if definesNames { reader.inside(key: shape.key) { $0.enterArray() } }
-            if let optionalSince { reader.inside(key: shape.key) { $0.need(optionalSince) } }
-            return standard
+            if let optionalSince { reader.inside(key: shape.key) { $0.requireLevel(optionalSince) } }
+            return defaultValue
         }
         return reader.inside(key: shape.key) { reader in
-            if let knownSince { reader.need(knownSince) }
+            if let supportedSince { reader.requireLevel(supportedSince) }
             return readValue(node, &reader)
         }
     }

@@ -13,7 +13,7 @@ struct SchemaReader {
         let path: String
         let value: String
         let target: String
-        let what: String
+        let targetKind: String
     }
 
     private struct PendingProblem {
@@ -21,26 +21,26 @@ struct SchemaReader {
         var level = FeatureLevel.released
         let offset: Int
         let path: String
-        let wrong: String
+        let message: String
         /// Produces the hint lazily, because searching for similar names is too slow for problems that are never shown.
-        let right: () -> String
+        let hint: () -> String
     }
 
     /// The maximum number of problems to show. A longer list would not help the user.
     private static let maximumProblems = 100
     /// The maximum number of problems to store. Further problems are only counted.
-    private static let maximumFound = 10_000
+    private static let maximumCollected = 10_000
 
     private let source: SourceText
     private var path: [PathComponent] = []
-    private var found: [PendingProblem] = []
-    private var uncollected = 0
+    private var pendingProblems: [PendingProblem] = []
+    private var uncollectedCount = 0
     private var references: [Reference] = []
     /// The source offset of each `distinct` value, indexed by its uniqueness scope and then by its text.
     private var definitions: [String: [String: Int]] = [:]
     private var arrays: Set<String> = []
     /// The highest feature level that the file requires so far, and the key that requires it.
-    private(set) var need: FeatureLevelRequirement?
+    private(set) var levelRequirement: FeatureLevelRequirement?
 
     init(source: SourceText) { self.source = source }
 
@@ -63,23 +63,23 @@ struct SchemaReader {
 
     /// The current key path without its innermost array index, such as `upstreams[].name`. Values that must differ from
     /// each other have the same scope.
-    private var place: String {
-        let last = path.lastIndex { step in
-            switch step {
+    private var uniquenessScope: String {
+        let last = path.lastIndex { component in
+            switch component {
             case .index: true
             case .key: false
             }
         }
         guard let last else { return text(of: path) }
-        return "\(text(of: path[..<last]))[]\(text(of: path[(last + 1)...], isBeginning: false))"
+        return "\(text(of: path[..<last]))[]\(text(of: path[(last + 1)...], isAtRoot: false))"
     }
 
-    private func text(of steps: some Sequence<PathComponent>, isBeginning: Bool = true) -> String {
+    private func text(of components: some Sequence<PathComponent>, isAtRoot: Bool = true) -> String {
         var text = ""
-        for step in steps {
-            switch step {
+        for component in components {
+            switch component {
             case .index(let index): text += "[\(index)]"
-            case .key(let key): text += (isBeginning && text.isEmpty ? "" : ".") + (isPlain(key) ? key : quoted(key))
+            case .key(let key): text += (isAtRoot && text.isEmpty ? "" : ".") + (isPlain(key) ? key : quoted(key))
             }
         }
         return text
@@ -91,21 +91,27 @@ struct SchemaReader {
     }
 
     mutating func report(
-        since level: FeatureLevel = .released, at offset: Int, _ wrong: String,
-        _ right: @escaping @autoclosure () -> String
+        since level: FeatureLevel = .released, at offset: Int, _ message: String,
+        _ hint: @escaping @autoclosure () -> String
     ) {
-        collect(PendingProblem(level: level, offset: offset, path: place(of: path), wrong: wrong, right: right))
+        collect(PendingProblem(level: level, offset: offset, path: displayPath(of: path), message: message, hint: hint))
     }
 
     /// Records that the value at the current key path requires the feature level.
-    mutating func need(_ level: FeatureLevel) {
-        if need.map({ $0.level < level }) ?? true { need = FeatureLevelRequirement(level: level, what: place(of: path)) }
+    mutating func requireLevel(_ level: FeatureLevel) {
+        if levelRequirement.map({ $0.level < level }) ?? true {
+            levelRequirement = FeatureLevelRequirement(level: level, feature: displayPath(of: path))
+        }
     }
 
-    private func place(of path: [PathComponent]) -> String { path.isEmpty ? "file" : text(of: path) }
+    private func displayPath(of path: [PathComponent]) -> String { path.isEmpty ? "file" : text(of: path) }
 
     private mutating func collect(_ problem: PendingProblem) {
-        if found.count < SchemaReader.maximumFound { found.append(problem) } else { uncollected += 1 }
+        if pendingProblems.count < SchemaReader.maximumCollected {
+            pendingProblems.append(problem)
+        } else {
+            uncollectedCount += 1
+        }
     }
 
     func line(at offset: Int) -> Int { source.line(at: offset) }
@@ -115,18 +121,19 @@ struct SchemaReader {
 
     /// Records a value that must be unique among its siblings, and reports it if it is a duplicate.
     mutating func define(_ value: String, at offset: Int) {
-        let place = place
-        if let first = definitions[place]?[value] {
+        let uniquenessScope = uniquenessScope
+        if let first = definitions[uniquenessScope]?[value] {
             let line = line(at: first)
             report(at: offset, "\(quoted(value)) is listed twice", "the first is on line \(line)")
         } else {
-            definitions[place, default: [:]][value] = offset
+            definitions[uniquenessScope, default: [:]][value] = offset
         }
     }
 
     /// Records that `value` must be defined at `target`, a key path into a top-level array such as `upstreams[].name`.
-    mutating func refer(to value: String, in target: String, _ what: String, at offset: Int) {
-        references.append(Reference(offset: offset, path: text(of: path), value: value, target: target, what: what))
+    mutating func refer(to value: String, in target: String, _ targetKind: String, at offset: Int) {
+        references.append(
+            Reference(offset: offset, path: text(of: path), value: value, target: target, targetKind: targetKind))
     }
 
     private mutating func resolveReferences() {
@@ -136,18 +143,18 @@ struct SchemaReader {
             else { continue }
             let known = definitions[reference.target] ?? [:]
             if known[reference.value] != nil { continue }
-            let wrong = "there is no \(reference.what) \(quoted(reference.value))"
+            let message = "there is no \(reference.targetKind) \(quoted(reference.value))"
             collect(
-                PendingProblem(offset: reference.offset, path: reference.path, wrong: wrong) {
-                    SchemaReader.advice(for: reference.value, among: known.keys.sorted(), else: "define it")
+                PendingProblem(offset: reference.offset, path: reference.path, message: message) {
+                    SchemaReader.suggestion(for: reference.value, among: known.keys.sorted(), else: "define it")
                 })
         }
         references = []
     }
 
     /// Returns a hint for an unknown name: the closest known name, a list of the known names, or `fallback`.
-    static func advice(for word: String, among known: [String], else fallback: String) -> String {
-        if let closest = SpellingCorrector.closest(to: word, among: known) { return "did you mean \(quoted(closest))?" }
+    static func suggestion(for name: String, among known: [String], else fallback: String) -> String {
+        if let closest = SpellingCorrector.closest(to: name, among: known) { return "did you mean \(quoted(closest))?" }
         guard let last = known.last else { return fallback }
         if known.count == 1 { return "use \(quoted(last))" }
         if known.count > 20 { return fallback }
@@ -161,20 +168,21 @@ struct SchemaReader {
         return (problems { $0.level == .released }, problems { $0.level > .released })
     }
 
-    private func problems(where belongs: (PendingProblem) -> Bool) -> [ConfigurationProblem] {
-        let uncollected = belongs(PendingProblem(offset: 0, path: "", wrong: "", right: { "" })) ? uncollected : 0
-        let sorted = found.filter(belongs).enumerated().sorted {
+    private func problems(where isIncluded: (PendingProblem) -> Bool) -> [ConfigurationProblem] {
+        let uncollectedCount =
+            isIncluded(PendingProblem(offset: 0, path: "", message: "", hint: { "" })) ? uncollectedCount : 0
+        let sorted = pendingProblems.filter(isIncluded).enumerated().sorted {
             ($0.element.offset, $0.offset) < ($1.element.offset, $1.offset)
         }
-        var problems = sorted.prefix(SchemaReader.maximumProblems).map { _, one in
-            source.problem(at: one.offset, path: one.path, wrong: one.wrong, right: one.right())
+        var problems = sorted.prefix(SchemaReader.maximumProblems).map { _, pending in
+            source.problem(at: pending.offset, path: pending.path, message: pending.message, hint: pending.hint())
         }
         if let next = sorted.dropFirst(SchemaReader.maximumProblems).first?.element {
-            let rest = sorted.count - problems.count + uncollected
+            let rest = sorted.count - problems.count + uncollectedCount
             problems.append(
                 source.problem(
-                    at: next.offset, path: "file", wrong: "\(rest) more problems from here on",
-                    right: "fix the earlier ones first"))
+                    at: next.offset, path: "file", message: "\(rest) more problems from here on",
+                    hint: "fix the earlier ones first"))
         }
         return problems
     }

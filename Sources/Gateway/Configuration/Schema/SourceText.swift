@@ -26,7 +26,7 @@ struct SourceText {
         return low + 1
     }
 
-    func problem(at offset: Int, path: String, wrong: String, right: String) -> ConfigurationProblem {
+    func problem(at offset: Int, path: String, message: String, hint: String) -> ConfigurationProblem {
         let line = line(at: offset)
         let start = lineStarts[line - 1]
         var before = bytes[start..<min(max(start, offset), bytes.count)]
@@ -34,7 +34,7 @@ struct SourceText {
         let isASCII = before.allSatisfy { $0 < 0x80 }
         let characters = isASCII ? before.count : String(decoding: before, as: UTF8.self).count
         return ConfigurationProblem(
-            file: file, line: line, column: characters + 1, path: path, wrong: wrong, right: right)
+            file: file, line: line, column: characters + 1, path: path, message: message, hint: hint)
     }
 
     private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]

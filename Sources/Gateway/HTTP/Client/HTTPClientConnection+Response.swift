@@ -1,60 +1,60 @@
 extension HTTPClientConnection {
-    private static let interimResponses = 8
+    private static let maxInterimResponses = 8
 
     /// Blocks until the complete final response to one request has arrived. Interim responses are skipped.
-    package func receiveAnswer(
+    package func receiveResponse(
         to method: HTTPMethod, bodyLimit: Int
     ) throws(HTTPClientError) -> HTTPClientResponse {
         let fields = FieldTable()
         var progress = ParseProgress()
         var input: [UInt8] = []
-        var interim = 0
+        var interimCount = 0
         while true {
             let parsed = input.withUnsafeBytes {
                 ResponseParser.parse($0, to: method, fields: fields, progress: &progress)
             }
             switch parsed {
             case .incomplete: guard try receive(&input) else { throw .closedEarly }
-            case .invalid(let fault): throw .noHTTP(fault)
+            case .invalid(let httpError): throw .invalidResponse(httpError)
             case .complete(let head) where head.traits.isInterim:
-                interim += 1
-                guard head.traits.status != 101 else { throw .noHTTP(.unexpectedSwitch) }
-                guard interim <= Self.interimResponses else { throw .noHTTP(.tooManyInterimResponses) }
+                interimCount += 1
+                guard head.traits.status != 101 else { throw .invalidResponse(.unexpectedSwitch) }
+                guard interimCount <= Self.maxInterimResponses else { throw .invalidResponse(.tooManyInterimResponses) }
                 input.removeFirst(head.byteCount)
                 progress = ParseProgress()
             case .complete(let head):
                 func text(_ slice: ByteSlice) -> String { String(decoding: input[slice.range], as: UTF8.self) }
-                var answer = HTTPClientResponse(status: Int(head.traits.status))
+                var response = HTTPClientResponse(status: Int(head.traits.status))
                 for index in 0..<head.fieldCount {
-                    answer.fields.append((text(fields[index].name), text(fields[index].value)))
+                    response.fields.append((text(fields[index].name), text(fields[index].value)))
                 }
-                answer.body = try receiveBody(head.traits.framing, Array(input[head.byteCount...]), limit: bodyLimit)
-                return answer
+                response.body = try receiveBody(head.traits.framing, Array(input[head.byteCount...]), limit: bodyLimit)
+                return response
             }
         }
     }
 
     private func receiveBody(
-        _ framing: BodyFraming, _ early: [UInt8], limit: Int
+        _ framing: BodyFraming, _ buffered: [UInt8], limit: Int
     ) throws(HTTPClientError) -> [UInt8] {
-        if case .length(let length) = framing, length > UInt64(limit) { throw .tooLong(limit: limit) }
+        if case .length(let length) = framing, length > UInt64(limit) { throw .responseTooLarge(limit: limit) }
         var decoder = BodyDecoder(framing, from: .backend)
-        var (input, body): ([UInt8], [UInt8]) = (early, [])
+        var (input, body): ([UInt8], [UInt8]) = (buffered, [])
         while true {
             let decoded = input.withUnsafeMutableBytes { bytes in
                 Result { () throws(HTTPError) in try decoder.decode(bytes) }
             }
             let progress: BodyDecodeResult
             switch decoded {
-            case .success(let found): progress = found
-            case .failure(let fault): throw .noHTTP(fault)
+            case .success(let decodedProgress): progress = decodedProgress
+            case .failure(let httpError): throw .invalidResponse(httpError)
             }
             body += input[progress.data]
-            guard body.count <= limit else { throw .tooLong(limit: limit) }
+            guard body.count <= limit else { throw .responseTooLarge(limit: limit) }
             if progress.isComplete { return body }
             input.removeFirst(progress.consumed)
             if try receive(&input) { continue }
-            guard decoder.isUntilClose, socket.end == .orderly else { throw .closedEarly }
+            guard decoder.isUntilClose, socket.eof == .clean else { throw .closedEarly }
             return body
         }
     }

@@ -7,26 +7,26 @@ package struct HTTPClientConnection {
     let socket: HTTPClientSocket
     private let deadline: Instant
     /// The timeout from which the deadline was computed, for error messages.
-    private let limit: Nanoseconds
+    private let timeout: Nanoseconds
 
     /// Blocks until the socket has connected, or throws if `connectDeadline` passes first.
     package init(
-        _ socket: HTTPClientSocket, until moment: Instant, deadline: Instant, limit: Nanoseconds
+        _ socket: HTTPClientSocket, until connectDeadline: Instant, deadline: Instant, timeout: Nanoseconds
     ) throws(HTTPClientError) {
         self.socket = socket
         self.deadline = deadline
-        self.limit = limit
-        guard isReady(by: moment) else { throw .unreachable(socket.place, ETIMEDOUT) }
-        _ = try socket.open()
+        self.timeout = timeout
+        guard isReady(by: connectDeadline) else { throw .unreachable(socket.peerName, ETIMEDOUT) }
+        _ = try socket.continueConnecting()
     }
 
     /// True once any bytes of a response have arrived.
     package var hasReceived: Bool { socket.hasReceived }
 
     /// Performs the TLS handshake, which verifies the server's identity.
-    package func secure(_ session: BufferedTLSConnection) throws(HTTPClientError) {
-        try socket.secure(session)
-        while try !socket.open() { try wait() }
+    package func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+        try socket.startTLS(session)
+        while try !socket.continueConnecting() { try wait() }
     }
 
     package func send(_ bytes: [UInt8]) throws(HTTPClientError) { try socket.send(bytes) }
@@ -34,7 +34,7 @@ package struct HTTPClientConnection {
     /// Blocks until more data arrives and appends it to `input`. Returns false at EOF.
     func receive(_ input: inout [UInt8]) throws(HTTPClientError) -> Bool {
         while socket.input.isEmpty {
-            if socket.hasEnded { return false }
+            if socket.isAtEOF { return false }
             try wait()
             _ = try socket.receive()
         }
@@ -44,13 +44,13 @@ package struct HTTPClientConnection {
     }
 
     private func wait() throws(HTTPClientError) {
-        guard isReady(by: deadline) else { throw .timedOut(after: limit) }
+        guard isReady(by: deadline) else { throw .timedOut(after: timeout) }
     }
 
-    private func isReady(by moment: Instant) -> Bool {
-        var awaited = socket.awaited
+    private func isReady(by instant: Instant) -> Bool {
+        var pollEntry = socket.pollEntry
         return retryingOnInterrupt {
-            poll(&awaited, 1, Int32(clamping: ((moment - Instant.now()).count + 999_999) / 1_000_000))
+            poll(&pollEntry, 1, Int32(clamping: ((instant - Instant.now()).count + 999_999) / 1_000_000))
         } > 0
     }
 }

@@ -6,45 +6,45 @@ import TLS
 package enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum ErrorSource: Sendable {
         /// This machine or its configuration caused the error.
-        case here
+        case local
         /// The network failed, or the server is not reachable.
         case network
         case server
     }
 
     /// TLS could not be set up because of a local problem, such as an unusable certificate file or lack of memory.
-    case unusable(TLSError)
+    case tlsSetupFailed(TLSError)
     case system(SystemError)
     case unknownHost(String, reason: String)
     /// No address of the host accepted a connection. The payload is the last address tried and its errno.
     case unreachable(String, Int32)
-    case lost(Int32)
+    case connectionLost(Int32)
     case timedOut(after: Nanoseconds)
-    case notSecured(OutboundTLSFailure)
-    case noHTTP(HTTPError)
+    case tlsFailed(OutboundTLSFailure)
+    case invalidResponse(HTTPError)
     case closedEarly
-    case tooLong(limit: Int)
+    case responseTooLarge(limit: Int)
 
-    package var party: ErrorSource {
+    package var source: ErrorSource {
         switch self {
-        case .unusable, .system: .here
-        case .unknownHost, .unreachable, .lost, .timedOut: .network
-        case .notSecured, .noHTTP, .closedEarly, .tooLong: .server
+        case .tlsSetupFailed, .system: .local
+        case .unknownHost, .unreachable, .connectionLost, .timedOut: .network
+        case .tlsFailed, .invalidResponse, .closedEarly, .responseTooLarge: .server
         }
     }
 
     package var description: String {
         switch self {
-        case .unusable(let failure): "\(failure)"
+        case .tlsSetupFailed(let failure): "\(failure)"
         case .system(let error): "\(error)"
         case .unknownHost(let host, let reason): "cannot resolve \(host): \(reason)"
         case .unreachable(let address, let code): "cannot connect to \(address): \(SystemError.message(for: code))"
-        case .lost(let code): "the connection was lost: \(SystemError.message(for: code))"
-        case .timedOut(let time): "no complete response within \(time.count / 1_000_000_000) s"
-        case .notSecured(let fault): "\(fault)"
-        case .noHTTP(let fault): "the server's response is not valid HTTP: \(fault.reason)"
+        case .connectionLost(let code): "the connection was lost: \(SystemError.message(for: code))"
+        case .timedOut(let timeout): "no complete response within \(timeout.count / 1_000_000_000) s"
+        case .tlsFailed(let fault): "\(fault)"
+        case .invalidResponse(let fault): "the server's response is not valid HTTP: \(fault.reason)"
         case .closedEarly: "the server closed the connection before the response was complete"
-        case .tooLong(let limit): "the response is larger than \(limit) bytes"
+        case .responseTooLarge(let limit): "the response is larger than \(limit) bytes"
         }
     }
 }

@@ -8,15 +8,15 @@ package final class HTTPClientSocket {
     enum EOFKind {
         /// The server closed the connection cleanly. With TLS this requires a close_notify alert, because anyone on the
         /// path can close a TCP connection.
-        case orderly
-        case cutOff
+        case clean
+        case truncated
     }
 
-    private static let pieceBytes = 16 << 10
+    private static let readSize = 16 << 10
 
     private let socket: FileDescriptor
     /// The server's address or socket path, for error messages.
-    let place: String
+    let peerName: String
     private(set) var session: BufferedTLSConnection?
     private var isConnected = false
     /// Bytes that still have to be written to the socket, already encrypted if TLS is used.
@@ -24,21 +24,21 @@ package final class HTTPClientSocket {
     /// Received plaintext. The caller removes the bytes that it has consumed.
     package var input: [UInt8] = []
     private(set) var hasReceived = false
-    private(set) var end: EOFKind?
+    private(set) var eof: EOFKind?
 
     /// Starts a non-blocking connect.
     ///
     /// - Parameter proxyHeader: A PROXY protocol header to send first, before any TLS handshake.
-    package init(to address: SocketAddress, introduction: [UInt8] = []) throws(HTTPClientError) {
-        place = "\(address)"
-        unsent = introduction[...]
+    package init(to address: SocketAddress, proxyHeader: [UInt8] = []) throws(HTTPClientError) {
+        peerName = "\(address)"
+        unsent = proxyHeader[...]
         do throws(SystemError) { socket = try Socket.startConnecting(to: address) } catch {
             throw .unreachable("\(address)", error.code)
         }
     }
 
     package init(toUnix path: String) throws(HTTPClientError) {
-        place = path
+        peerName = path
         do throws(SystemError) { socket = try UnixSocket.startConnecting(to: path) } catch {
             throw .unreachable(path, error.code)
         }
@@ -46,33 +46,33 @@ package final class HTTPClientSocket {
 
     var descriptor: Int32 { socket.raw }
 
-    package var awaited: pollfd {
+    package var pollEntry: pollfd {
         let events = isConnected ? POLLIN | (unsent.isEmpty ? 0 : POLLOUT) : POLLOUT
         return pollfd(fd: socket.raw, events: Int16(events), revents: 0)
     }
 
-    package var hasEnded: Bool { end != nil }
+    package var isAtEOF: Bool { eof != nil }
 
     /// Starts the TLS handshake. Call this before sending anything.
-    func secure(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+    func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
         self.session = session
-        do throws(TLSError) { try session.begin() } catch { throw .unusable(error) }
+        do throws(TLSError) { try session.startHandshake() } catch { throw .tlsSetupFailed(error) }
         try flush()
     }
 
     /// Advances the TCP connect and the TLS handshake. Returns true once a request can be sent.
-    package func open() throws(HTTPClientError) -> Bool {
+    package func continueConnecting() throws(HTTPClientError) -> Bool {
         if !isConnected {
             let code = Socket.pendingError(socket.raw)
-            if code != 0 { throw .unreachable(place, code) }
+            if code != 0 { throw .unreachable(peerName, code) }
             isConnected = true
             try flush()
         }
         while session?.state == .handshake {
-            if hasEnded { throw .notSecured(.closed) }
+            if isAtEOF { throw .tlsFailed(.closed) }
             do throws(HTTPClientError) { guard try receive() else { return false } } catch {
                 // A server that closes its socket with unread data aborts the handshake with a TCP reset.
-                throw error == .lost(ECONNRESET) ? .notSecured(.closed) : error
+                throw error == .connectionLost(ECONNRESET) ? .tlsFailed(.closed) : error
             }
         }
         return true
@@ -82,7 +82,7 @@ package final class HTTPClientSocket {
     /// is being received.
     package func send(_ bytes: [UInt8]) throws(HTTPClientError) {
         if let session {
-            do throws(TLSError) { try session.send(bytes) } catch { throw .notSecured(.other("\(error)")) }
+            do throws(TLSError) { try session.send(bytes) } catch { throw .tlsFailed(.other("\(error)")) }
         } else {
             unsent += bytes
         }
@@ -93,32 +93,32 @@ package final class HTTPClientSocket {
     /// the data that arrived before the error.
     package func receive() throws(HTTPClientError) -> Bool {
         try flush()
-        var piece = [UInt8](repeating: 0, count: Self.pieceBytes)
-        let count = retryingOnInterrupt { recv(socket.raw, &piece, Self.pieceBytes, 0) }
+        var buffer = [UInt8](repeating: 0, count: Self.readSize)
+        let count = retryingOnInterrupt { recv(socket.raw, &buffer, Self.readSize, 0) }
         if count < 0 {
             if errno == EAGAIN { return false }
-            throw .lost(errno)
+            throw .connectionLost(errno)
         }
         defer { if !input.isEmpty { hasReceived = true } }
         if count == 0 {
-            end = end ?? (session == nil ? .orderly : .cutOff)
+            eof = eof ?? (session == nil ? .clean : .truncated)
         } else if let session {
-            try decrypt(piece[..<count], session)
+            try decrypt(buffer[..<count], session)
         } else {
-            input += piece[..<count]
+            input += buffer[..<count]
         }
         return true
     }
 
     private func decrypt(_ bytes: ArraySlice<UInt8>, _ session: BufferedTLSConnection) throws(HTTPClientError) {
-        let failure = bytes.withUnsafeBytes { bytes -> TLSError? in
+        let tlsError = bytes.withUnsafeBytes { bytes -> TLSError? in
             do throws(TLSError) { try session.receive(bytes) { input += $0 } } catch { return error }
             return nil
         }
-        if session.state == .closed { end = .orderly }
+        if session.state == .closed { eof = .clean }
         // Flush even after a TLS error, because an alert may be pending for the server.
-        do throws(HTTPClientError) { try flush() } catch { if failure == nil { throw error } }
-        if let failure { throw .notSecured(session.serverFault ?? .other("\(failure)")) }
+        do throws(HTTPClientError) { try flush() } catch { if tlsError == nil { throw error } }
+        if let tlsError { throw .tlsFailed(session.outboundFailure ?? .other("\(tlsError)")) }
     }
 
     private func flush() throws(HTTPClientError) {
@@ -133,7 +133,7 @@ package final class HTTPClientSocket {
             // A server that rejects a request early closes before it has read all of it. Its response explains why, so
             // keep reading.
             case EPIPE, ECONNRESET: unsent = []
-            case let code: throw .lost(code)
+            case let code: throw .connectionLost(code)
             }
         }
     }

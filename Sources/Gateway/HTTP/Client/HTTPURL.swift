@@ -2,8 +2,8 @@ import Posix
 
 /// An `http` or `https` URL (RFC 9110 section 4.2).
 package struct HTTPURL: Sendable, CustomStringConvertible {
-    package let isSecure: Bool
-    package let place: HostPort
+    package let isHTTPS: Bool
+    package let hostPort: HostPort
     /// The request target: the percent-encoded path and query.
     package let target: String
 
@@ -13,24 +13,24 @@ package struct HTTPURL: Sendable, CustomStringConvertible {
         guard text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }),
             let scheme = ["http://", "https://"].first(where: { text.lowercased().hasPrefix($0) })
         else { return nil }
-        isSecure = scheme == "https://"
+        isHTTPS = scheme == "https://"
         let rest = text.dropFirst(scheme.count).prefix { $0 != "#" }
         let authority = rest.prefix { $0 != "/" && $0 != "?" }
-        let standardPort: UInt16 = isSecure ? 443 : 80
-        guard let place = HostPort(parsing: String(authority)) ?? HostPort(parsing: "\(authority):\(standardPort)")
+        let defaultPort: UInt16 = isHTTPS ? 443 : 80
+        guard let hostPort = HostPort(parsing: String(authority)) ?? HostPort(parsing: "\(authority):\(defaultPort)")
         else {
             return nil
         }
-        self.place = place
+        self.hostPort = hostPort
         let target = rest.dropFirst(authority.count)
         self.target = target.hasPrefix("/") ? String(target) : "/\(target)"
     }
 
     /// The value for the Host field. The scheme's default port is omitted.
     package var authority: String {
-        let standardPort: UInt16 = isSecure ? 443 : 80
-        return place.port == standardPort ? String("\(place)".dropLast(":\(standardPort)".count)) : "\(place)"
+        let defaultPort: UInt16 = isHTTPS ? 443 : 80
+        return hostPort.port == defaultPort ? String("\(hostPort)".dropLast(":\(defaultPort)".count)) : "\(hostPort)"
     }
 
-    package var description: String { "\(isSecure ? "https" : "http")://\(authority)\(target)" }
+    package var description: String { "\(isHTTPS ? "https" : "http")://\(authority)\(target)" }
 }

@@ -5,24 +5,24 @@ extension Exchange {
     /// A request that no backend can have seen may always be retried. Any other request is retried only if its method
     /// is idempotent (RFC 9110 section 9.2.2). That the connection came from the pool proves nothing, because the
     /// backend may have read the request before it closed. Nothing is retried after the first byte of a response.
-    mutating func retryOrFail(_ failure: LocalResponse, wasSeen: Bool) -> ExchangeActions {
-        answer = failure
-        let mayRepeat = !wasSeen || request.method.isIdempotent
-        guard mayRepeat, !replied, requestKept, repetitions < Self.maximumRepetitions else { return fail(failure) }
+    mutating func retryOrFail(_ failure: LocalResponse, mayHaveBeenSeen: Bool) -> ExchangeActions {
+        localResponse = failure
+        let mayResend = !mayHaveBeenSeen || request.method.isIdempotent
+        guard mayResend, !hasResponseStarted, isReplayable, resends < Self.maxResends else { return fail(failure) }
         isRetried = true
-        if wasSeen { repetitions += 1 }
+        if mayHaveBeenSeen { resends += 1 }
         phase = .connecting
-        return [.discardUpstream, .retry]
+        return [.discardBackend, .retry]
     }
 
-    mutating func tryAgain(_ failure: LocalResponse) -> ExchangeActions {
-        precondition(canTryAgain, "the request must be replayable")
-        answer = failure
-        replied = false
+    mutating func retry(_ failure: LocalResponse) -> ExchangeActions {
+        precondition(canRetry, "the request must be replayable")
+        localResponse = failure
+        hasResponseStarted = false
         isRetried = true
-        repetitions += 1
+        resends += 1
         phase = .connecting
-        return [.discardUpstream, .retry]
+        return [.discardBackend, .retry]
     }
 
     /// Returns whether a backend whose connection died may have read part of the request.
@@ -30,79 +30,79 @@ extension Exchange {
     /// A FIN acknowledges everything received before it, so a FIN that acknowledges nothing was sent before the request
     /// arrived. This is the usual race with a pooled connection. A reset proves less, because the backend's kernel may
     /// still have been delaying the ACK for bytes that the backend had read.
-    func wasSeen(_ delivery: RequestDelivery, byReset: Bool) -> Bool {
+    func mayHaveBeenSeen(_ delivery: RequestDelivery, byReset: Bool) -> Bool {
         switch delivery {
         case .unsent: false
         case .unacknowledged: byReset
-        case .possible: true
+        case .possiblyReceived: true
         }
     }
 
     /// Ends the exchange with a local response. The client must not have been sent a final response head yet.
     mutating func fail(_ failure: LocalResponse) -> ExchangeActions {
-        answer = failure
+        localResponse = failure
         self.failure = failure
-        phase = .over
-        return [.discardUpstream, .respond, .end]
+        phase = .finished
+        return [.discardBackend, .respond, .end]
     }
 
     /// Replaces the failure that was just decided with a stale cached response. Nothing has been sent to the client
     /// yet.
-    mutating func standIn() {
+    mutating func serveCachedInstead() {
         failure = nil
-        replied = true
-        phase = .replying
+        hasResponseStarted = true
+        phase = .responding
     }
 
-    mutating func receive(_ response: ResponseTraits) -> ExchangeActions {
-        replied = true
+    mutating func handleResponseHead(_ response: ResponseTraits) -> ExchangeActions {
+        hasResponseStarted = true
         if response.status == 101 { return switchProtocols() }
         guard !response.isInterim else {
             interimResponses += 1
-            guard interimResponses <= Self.maximumInterimResponses else {
-                return fail(.backendFaulty(.tooManyInterimResponses))
+            guard interimResponses <= Self.maxInterimResponses else {
+                return fail(.malformedResponse(.tooManyInterimResponses))
             }
             return request.version == .http10 ? [] : .forwardInterim
         }
-        responsePersists = response.isPersistent
+        isBackendPersistent = response.isPersistent
         responseFraming = response.framing
-        phase = .replying
+        phase = .responding
         return .forwardResponse
     }
 
     /// Handles a 101 response. It is valid only if the request asked for an upgrade and has been sent completely (RFC
     /// 9110 section 7.8).
     private mutating func switchProtocols() -> ExchangeActions {
-        guard request.wantsUpgrade, requestEnded else { return fail(.backendFaulty(.unexpectedSwitch)) }
+        guard request.wantsUpgrade, requestEnded else { return fail(.malformedResponse(.unexpectedSwitch)) }
         phase = .tunnel
         return [.forwardResponse, .startTunnel]
     }
 
     /// Ends the exchange after a complete response, and decides whether the backend connection can be reused.
-    mutating func complete(upstreamIsClean: Bool) -> ExchangeActions {
-        let upstream: ExchangeActions =
-            upstreamIsClean && responsePersists && requestEnded && responseFraming != .untilClose
-            ? .keepUpstream : .discardUpstream
-        phase = .over
-        return [upstream, .endResponse, .end]
+    mutating func complete(backendIsClean: Bool) -> ExchangeActions {
+        let backendAction: ExchangeActions =
+            backendIsClean && isBackendPersistent && requestEnded && responseFraming != .untilClose
+            ? .poolBackend : .discardBackend
+        phase = .finished
+        return [backendAction, .endResponse, .end]
     }
 
     /// Ends the exchange when a response that has already started cannot be completed.
-    mutating func cutShort(_ failure: LocalResponse) -> ExchangeActions {
+    mutating func truncate(_ failure: LocalResponse) -> ExchangeActions {
         self.failure = failure
-        phase = .over
-        return [.discardUpstream, .cutShort]
+        phase = .finished
+        return [.discardBackend, .truncate]
     }
 
     /// Ends the exchange without sending anything more, because the client has disconnected or stopped reading.
     mutating func abandon(_ failure: LocalResponse) -> ExchangeActions {
         self.failure = failure
-        phase = .over
-        return [.discardUpstream, .abandon]
+        phase = .finished
+        return [.discardBackend, .abandon]
     }
 
     mutating func endTunnel() -> ExchangeActions {
-        phase = .over
-        return [.discardUpstream, .end]
+        phase = .finished
+        return [.discardBackend, .end]
     }
 }

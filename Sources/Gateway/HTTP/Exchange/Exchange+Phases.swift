@@ -5,36 +5,37 @@ extension Exchange {
     mutating func whenConnecting(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .connected:
-            phase = .awaiting
+            phase = .awaitingResponse
             return .forwardRequest
-        case .connectFailed, .upstreamEnd, .upstreamLost:
-            return retryOrFail(.backendUnreachable, wasSeen: false)
+        case .connectFailed, .backendEOF, .backendLost:
+            return retryOrFail(.backendUnreachable, mayHaveBeenSeen: false)
         case .timeout(.connect):
-            return retryOrFail(.connectTimeout, wasSeen: false)
+            return retryOrFail(.connectTimeout, mayHaveBeenSeen: false)
         case .unroutable:
             return fail(.noRoute)
-        case .answered(let answer):
-            return fail(answer)
-        case .stored:
-            replied = true
-            phase = .replying
+        case .respondedLocally(let response):
+            return fail(response)
+        case .servedFromCache:
+            hasResponseStarted = true
+            phase = .responding
             return []
         case .unavailable:
-            return fail(isRetried ? answer : .noBackend)
+            return fail(isRetried ? localResponse : .noBackend)
         case .requestBody:
             return []
         case .requestEnd:
             requestEnded = true
             return []
-        case .invalidRequest, .requestNotKept, .clientEnd, .clientLost, .timeout(.request), .timeout(.clientWrite),
+        case .invalidRequest, .replayBufferDropped, .clientEOF, .clientLost, .timeout(.request), .timeout(.clientWrite),
             .timeout(.total):
-            return beforeReply(event)
-        case .responseStarted, .response, .invalidResponse, .tryAgain, .declined, .responseBody, .responseEnd, .timeout:
+            return handleBeforeResponse(event)
+        case .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody, .responseEnd,
+            .timeout:
             preconditionFailure("\(event) while connecting")
         }
     }
 
-    mutating func whenAwaiting(_ event: ExchangeEvent) -> ExchangeActions {
+    mutating func whenAwaitingResponse(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .requestBody:
             return .forwardRequestBody
@@ -42,43 +43,44 @@ extension Exchange {
             requestEnded = true
             return .forwardRequestBody
         case .responseStarted:
-            replied = true
+            hasResponseStarted = true
             return []
         case .response(let traits):
-            return receive(traits)
-        case .invalidResponse(let fault):
-            return fail(.backendFaulty(fault))
-        case .upstreamEnd(let delivery):
-            return retryOrFail(.backendLost, wasSeen: wasSeen(delivery, byReset: false))
-        case .upstreamLost(let delivery):
-            return retryOrFail(.backendLost, wasSeen: wasSeen(delivery, byReset: true))
-        case .tryAgain(let failure):
-            precondition(mayTryAgain, "the request must be safe to retry")
-            return tryAgain(failure)
-        case .declined:
-            return tryAgain(.backendRefused(503))
-        case .answered(let answer):
-            return fail(answer)
+            return handleResponseHead(traits)
+        case .invalidResponse(let httpError):
+            return fail(.malformedResponse(httpError))
+        case .backendEOF(let delivery):
+            return retryOrFail(.backendLost, mayHaveBeenSeen: mayHaveBeenSeen(delivery, byReset: false))
+        case .backendLost(let delivery):
+            return retryOrFail(.backendLost, mayHaveBeenSeen: mayHaveBeenSeen(delivery, byReset: true))
+        case .retry(let failure):
+            precondition(canRetrySafely, "the request must be safe to retry")
+            return retry(failure)
+        case .declinedByBackend:
+            return retry(.backendRefused(503))
+        case .respondedLocally(let response):
+            return fail(response)
         case .timeout(.responseHead):
             return fail(.responseTimeout)
-        case .invalidRequest, .requestNotKept, .clientEnd, .clientLost, .timeout(.request), .timeout(.clientWrite),
+        case .invalidRequest, .replayBufferDropped, .clientEOF, .clientLost, .timeout(.request), .timeout(.clientWrite),
             .timeout(.total):
-            return beforeReply(event)
-        case .unroutable, .stored, .unavailable, .connected, .connectFailed, .responseBody, .responseEnd, .timeout:
+            return handleBeforeResponse(event)
+        case .unroutable, .servedFromCache, .unavailable, .connected, .connectFailed, .responseBody, .responseEnd,
+            .timeout:
             preconditionFailure("\(event) while awaiting a response")
         }
     }
 
     /// Handles the client-side events, and the events that concern neither side, that occur before the client gets a
     /// response head.
-    private mutating func beforeReply(_ event: ExchangeEvent) -> ExchangeActions {
+    private mutating func handleBeforeResponse(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
-        case .invalidRequest(let fault):
-            return fail(.faultyRequest(fault))
-        case .requestNotKept:
-            requestKept = false
+        case .invalidRequest(let httpError):
+            return fail(.malformedRequest(httpError))
+        case .replayBufferDropped:
+            isReplayable = false
             return []
-        case .clientEnd:
+        case .clientEOF:
             clientEnded = true
             return requestEnded ? [] : fail(.incompleteRequest)
         case .clientLost: return abandon(.clientGone)
@@ -87,60 +89,63 @@ extension Exchange {
             return fail(.requestTimeout)
         case .timeout(.total):
             return fail(.totalTimeout)
-        case .requestBody, .requestEnd, .unroutable, .answered, .stored, .unavailable, .connected, .connectFailed,
-            .responseStarted, .response, .invalidResponse, .tryAgain, .declined, .responseBody, .responseEnd,
-            .upstreamEnd,
-            .upstreamLost, .timeout:
+        case .requestBody, .requestEnd, .unroutable, .respondedLocally, .servedFromCache, .unavailable, .connected,
+            .connectFailed,
+            .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody, .responseEnd,
+            .backendEOF,
+            .backendLost, .timeout:
             preconditionFailure("\(event) is not a client-side event")
         }
     }
 
-    mutating func whenReplying(_ event: ExchangeEvent) -> ExchangeActions {
+    mutating func whenResponding(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .responseBody:
             return .forwardResponseBody
         case .responseEnd(let isClean):
-            return complete(upstreamIsClean: isClean)
-        case .upstreamEnd:
-            return responseFraming == .untilClose ? complete(upstreamIsClean: false) : cutShort(.responseCutShort)
-        case .upstreamLost, .timeout(.responseBody): return cutShort(.responseCutShort)
-        case .invalidResponse(let fault): return cutShort(.backendFaulty(fault))
-        case .invalidRequest(let fault): return cutShort(.faultyRequest(fault))
-        case .timeout(.request): return cutShort(.requestTimeout)
-        case .timeout(.total): return cutShort(.totalTimeout)
+            return complete(backendIsClean: isClean)
+        case .backendEOF:
+            return responseFraming == .untilClose ? complete(backendIsClean: false) : truncate(.responseCutShort)
+        case .backendLost, .timeout(.responseBody): return truncate(.responseCutShort)
+        case .invalidResponse(let httpError): return truncate(.malformedResponse(httpError))
+        case .invalidRequest(let httpError): return truncate(.malformedRequest(httpError))
+        case .timeout(.request): return truncate(.requestTimeout)
+        case .timeout(.total): return truncate(.totalTimeout)
         case .requestBody:
             return .forwardRequestBody
         case .requestEnd:
             requestEnded = true
             return .forwardRequestBody
-        case .clientEnd: return requestEnded ? [] : cutShort(.incompleteRequest)
+        case .clientEOF: return requestEnded ? [] : truncate(.incompleteRequest)
         case .clientLost: return abandon(.clientGone)
         case .timeout(.clientWrite): return abandon(.clientTooSlow)
-        case .requestNotKept:
+        case .replayBufferDropped:
             return []
-        case .unroutable, .answered, .stored, .unavailable, .connected, .connectFailed, .responseStarted, .response,
-            .tryAgain, .declined, .timeout:
+        case .unroutable, .respondedLocally, .servedFromCache, .unavailable, .connected, .connectFailed,
+            .responseStarted, .response,
+            .retry, .declinedByBackend, .timeout:
             preconditionFailure("\(event) while responding")
         }
     }
 
     mutating func whenTunnel(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
-        case .clientEnd:
+        case .clientEOF:
             clientEnded = true
-            return upstreamEnded ? endTunnel() : .halfCloseUpstream
-        case .upstreamEnd:
-            upstreamEnded = true
+            return backendEnded ? endTunnel() : .halfCloseBackend
+        case .backendEOF:
+            backendEnded = true
             return clientEnded ? endTunnel() : .halfCloseClient
         case .timeout(.tunnel):
             return endTunnel()
-        case .clientLost, .upstreamLost, .timeout(.clientWrite):
-            phase = .over
-            return [.discardUpstream, .abandon]
-        case .requestNotKept:
+        case .clientLost, .backendLost, .timeout(.clientWrite):
+            phase = .finished
+            return [.discardBackend, .abandon]
+        case .replayBufferDropped:
             return []
-        case .invalidRequest, .requestBody, .requestEnd, .unroutable, .answered, .stored, .unavailable, .connected,
-            .connectFailed, .responseStarted, .response, .invalidResponse, .tryAgain, .declined, .responseBody,
+        case .invalidRequest, .requestBody, .requestEnd, .unroutable, .respondedLocally, .servedFromCache, .unavailable,
+            .connected,
+            .connectFailed, .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody,
             .responseEnd,
             .timeout:
             preconditionFailure("\(event) in a tunnel")

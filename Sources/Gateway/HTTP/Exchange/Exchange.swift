@@ -9,21 +9,21 @@ package struct Exchange: Sendable {
     /// The hard limit on resending a request that a backend may have seen: the largest configurable retry count, plus
     /// one for a dead pooled connection. The worker enforces the upstream's own retry count, and the time limit for a
     /// request that no backend has seen, by reporting `unavailable`.
-    package static let maximumRepetitions: UInt8 = 11
+    package static let maxResends: UInt8 = 11
     /// The maximum number of interim responses that are forwarded for one request. It is high because some servers send
     /// one every few seconds while they work.
-    package static let maximumInterimResponses: UInt8 = 250
+    package static let maxInterimResponses: UInt8 = 250
 
     enum Phase: UInt8 {
         /// A backend is being selected or connected to.
         case connecting
         /// The request is being sent, and no final response head has arrived yet.
-        case awaiting
+        case awaitingResponse
         /// The response head has been sent to the client, and the body is being forwarded.
-        case replying
+        case responding
         /// The protocol was switched, and bytes are relayed in both directions.
         case tunnel
-        case over
+        case finished
     }
 
     var phase = Phase.connecting
@@ -32,23 +32,23 @@ package struct Exchange: Sendable {
     /// True once the whole request has been read from the client. This is always true in a tunnel.
     package internal(set) var requestEnded: Bool
     /// True while all request bytes sent so far are still buffered, so that the request can be sent again.
-    var requestKept = true
+    var isReplayable = true
     /// True once any byte of a response has arrived. It is never true while connecting, and always true once the client
     /// has a response head.
-    var replied = false
+    var hasResponseStarted = false
     package internal(set) var isRetried = false
     /// The number of retries after attempts that a backend may have seen, at most `maxResends`.
-    var repetitions: UInt8 = 0
+    var resends: UInt8 = 0
     package internal(set) var interimResponses: UInt8 = 0
-    var responsePersists = false
+    var isBackendPersistent = false
     var responseFraming = BodyFraming.none
     /// True once the client has half-closed its connection and will send nothing more.
     var clientEnded = false
     /// True once the backend has sent a FIN. It is tracked only for tunnels.
-    var upstreamEnded = false
+    var backendEnded = false
 
     /// The response to send on the `respond` action. Between attempts it holds the failure of the latest one.
-    package internal(set) var answer = LocalResponse.noBackend
+    package internal(set) var localResponse = LocalResponse.noBackend
 
     /// The reason why the client gets no complete response from a backend. It is nil until the exchange has finished.
     package internal(set) var failure: LocalResponse?
@@ -61,24 +61,24 @@ package struct Exchange: Sendable {
 
     /// An exchange for a request whose head is malformed or never arrived, and which therefore needs a local error
     /// response.
-    package static var ofUnreadHead: Exchange {
+    package static var forUnparsedHead: Exchange {
         var exchange = Exchange(RequestTraits())
         exchange.requestEnded = false
         return exchange
     }
 
     package var isTunnel: Bool { phase == .tunnel }
-    package var isOver: Bool { phase == .over }
+    package var isFinished: Bool { phase == .finished }
 
     /// True if a retry is still possible: the request is replayable, the resend limit is not reached, and the client
     /// has not been sent any response.
-    package var canTryAgain: Bool {
-        phase == .awaiting && interimResponses == 0 && requestKept && repetitions < Exchange.maximumRepetitions
+    package var canRetry: Bool {
+        phase == .awaitingResponse && interimResponses == 0 && isReplayable && resends < Exchange.maxResends
     }
 
     /// True if a retry is possible and also harmless should a backend have processed the request already, because the
     /// method is idempotent.
-    package var mayTryAgain: Bool { canTryAgain && request.method.isIdempotent }
+    package var canRetrySafely: Bool { canRetry && request.method.isIdempotent }
 
     /// Handles one event and returns the actions to carry out. Traps on an event that is impossible in the current
     /// phase, which is always a bug in the caller and cannot be provoked by a client or backend.
@@ -86,30 +86,31 @@ package struct Exchange: Sendable {
         defer { assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "") after \(event)") }
         return switch phase {
         case .connecting: whenConnecting(event)
-        case .awaiting: whenAwaiting(event)
-        case .replying: whenReplying(event)
+        case .awaitingResponse: whenAwaitingResponse(event)
+        case .responding: whenResponding(event)
         case .tunnel: whenTunnel(event)
-        case .over: tooLate(event)
+        case .finished: whenFinished(event)
         }
     }
 
     /// Describes the first violated invariant of the exchange's state, or is nil if all hold. Debug builds and tests
     /// check it after each event.
     package var brokenInvariant: StaticString? {
-        if repetitions > Self.maximumRepetitions { return "too many resends" }
-        if failure != nil, phase != .over { return "still running after a failure" }
+        if resends > Self.maxResends { return "too many resends" }
+        if failure != nil, phase != .finished { return "still running after a failure" }
         switch phase {
-        case .connecting where replied: return "connecting after a response has started"
-        case .replying where !replied, .tunnel where !replied: return "responding without a response"
+        case .connecting where hasResponseStarted: return "connecting after a response has started"
+        case .responding where !hasResponseStarted, .tunnel where !hasResponseStarted:
+            return "responding without a response"
         case .tunnel: return requestEnded ? nil : "tunnel before the end of the request"
-        case .connecting, .awaiting, .replying: return upstreamEnded ? "half-closed outside a tunnel" : nil
-        case .over: return nil
+        case .connecting, .awaitingResponse, .responding: return backendEnded ? "half-closed outside a tunnel" : nil
+        case .finished: return nil
         }
     }
 
     /// An event after the exchange has finished is a bug in the caller. Release builds ignore it, because no request
     /// depends on it any more.
-    private func tooLate(_ event: ExchangeEvent) -> ExchangeActions {
+    private func whenFinished(_ event: ExchangeEvent) -> ExchangeActions {
         assertInvariant(false, "\(event) after the exchange finished")
         return []
     }

@@ -3,9 +3,9 @@ package struct ExchangeActions: OptionSet, Sendable {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    package static let keepUpstream = ExchangeActions(rawValue: 1 << 0)
+    package static let poolBackend = ExchangeActions(rawValue: 1 << 0)
     /// Close the backend connection or cancel its connect, if there is one.
-    package static let discardUpstream = ExchangeActions(rawValue: 1 << 1)
+    package static let discardBackend = ExchangeActions(rawValue: 1 << 1)
     /// Select a backend and connect to it or reuse a pooled connection. Then report `connected`, `connectFailed`,
     /// `unroutable` or `unavailable`.
     package static let connect = ExchangeActions(rawValue: 1 << 2)
@@ -24,7 +24,7 @@ package struct ExchangeActions: OptionSet, Sendable {
     /// From now on, relay bytes unchanged between the client and the backend.
     package static let startTunnel = ExchangeActions(rawValue: 1 << 11)
     /// Send a FIN to the backend after all pending bytes.
-    package static let halfCloseUpstream = ExchangeActions(rawValue: 1 << 12)
+    package static let halfCloseBackend = ExchangeActions(rawValue: 1 << 12)
     /// Send a FIN to the client after all pending bytes.
     package static let halfCloseClient = ExchangeActions(rawValue: 1 << 13)
 
@@ -34,9 +34,9 @@ package struct ExchangeActions: OptionSet, Sendable {
     /// The exchange ended normally: the client has its response, or the tunnel has closed.
     package static let end = ExchangeActions(rawValue: 1 << 14)
     /// The exchange ended in the middle of the response, and the client will not get the rest.
-    package static let cutShort = ExchangeActions(rawValue: 1 << 15)
+    package static let truncate = ExchangeActions(rawValue: 1 << 15)
     /// The exchange ended because the client disconnected or stopped reading, or because a tunnel broke.
     package static let abandon = ExchangeActions(rawValue: 1 << 16)
 
-    package static let endings: ExchangeActions = [.end, .cutShort, .abandon]
+    package static let terminalActions: ExchangeActions = [.end, .truncate, .abandon]
 }

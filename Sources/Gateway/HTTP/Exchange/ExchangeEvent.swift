@@ -11,18 +11,18 @@ package enum ExchangeEvent: Sendable {
     /// The request body is complete. This is not reported for requests without a body.
     case requestEnd
     /// Request bytes that were already sent are no longer buffered, so the request cannot be retried.
-    case requestNotKept
+    case replayBufferDropped
     /// The client has half-closed its connection. It will send nothing more, but may still read.
-    case clientEnd
+    case clientEOF
     /// The client reset the connection, or writing to it failed.
     case clientLost
 
     // MARK: Events from routing
 
     case unroutable
-    case answered(LocalResponse)
+    case respondedLocally(LocalResponse)
     /// The client is served a cached response. Report `responseEnd` once all of it has been sent.
-    case stored
+    case servedFromCache
     /// No backend can take the request, or the request has used up its attempts or its time.
     case unavailable
 
@@ -42,17 +42,16 @@ package enum ExchangeEvent: Sendable {
     /// no extra bytes followed the response.
     case responseEnd(isClean: Bool)
     /// The backend has closed its side of the connection. The payload says how much of the request may have reached it.
-    case upstreamEnd(RequestDelivery)
+    case backendEOF(RequestDelivery)
     /// The backend reset the connection, or writing to it failed.
-    case upstreamLost(RequestDelivery)
+    case backendLost(RequestDelivery)
 
     /// The worker treats this attempt's response, or the lack of one, as a failure and retries on another backend.
     /// Report it only if `canRetrySafely` is true and another backend is available.
-    case tryAgain(LocalResponse)
+    case retry(LocalResponse)
     /// The backend's response means that the request may be retried whatever its method, such as a retryable gRPC
     /// status. Report it only if `canRetry` is true.
-    case declined
-
+    case declinedByBackend
 
     case timeout(ExchangeTimeout)
 }
@@ -63,7 +62,7 @@ package enum RequestDelivery: Sendable, CaseIterable {
     case unsent
     /// The backend's kernel has acknowledged no byte of the request (`tcpi_bytes_acked` is unchanged).
     case unacknowledged
-    case possible
+    case possiblyReceived
 }
 
 package enum ExchangeTimeout: Sendable {

@@ -43,32 +43,32 @@ package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
 
     /// True if the failed request spent its time waiting for a backend, so that its duration belongs in the latency
     /// histogram.
-    var isBackendsTime: Bool { self == .responseTimeout || self == .totalTimeout || self == .refusedByBackends }
+    var reflectsBackendLatency: Bool { self == .responseTimeout || self == .totalTimeout || self == .refusedByBackends }
 }
 
 extension LocalResponse {
     /// The reason to log and count, or nil if this local response is intended, such as a redirect.
-    package var failure: FailureReason? {
+    package var failureReason: FailureReason? {
         switch self {
-        case .faultyRequest: .faultyRequest
+        case .malformedRequest: .faultyRequest
         case .incompleteRequest: .incompleteRequest
         case .requestTimeout: .requestTimeout
         case .noRoute: .noRoute
         case .tooManyConnections: .tooManyConnections
-        case .lastHop, .movedToHTTPS, .redirected, .given, .preflight, .replaced: nil
+        case .maxForwardsReached, .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage: nil
         case .addressRefused: .addressRefused
         case .originRefused: .originRefused
         case .rateLimited: .rateLimited
         case .unauthenticated: .unauthenticated
         case .consumerRefused: .consumerRefused
-        case .unverifiable: .unverifiable
+        case .authUnavailable: .unverifiable
         case .ambiguousRequest: .ambiguousRequest
         case .noBackend: .noBackend
-        case .overloaded: .tooManyWaiting
-        case .waitedTooLong: .waitedTooLong
+        case .queueFull: .tooManyWaiting
+        case .queueTimeout: .waitedTooLong
         case .backendUnreachable: .connectFailed
         case .backendLost: .closedWithoutResponse
-        case .backendFaulty: .invalidResponse
+        case .malformedResponse: .invalidResponse
         case .backendRefused: .refusedByBackends
         case .connectTimeout: .connectTimeout
         case .responseTimeout: .responseTimeout
@@ -79,13 +79,14 @@ extension LocalResponse {
         }
     }
 
-    var fault: HTTPError? {
+    var httpError: HTTPError? {
         switch self {
-        case .faultyRequest(let fault), .backendFaulty(let fault): fault
-        case .incompleteRequest, .requestTimeout, .noRoute, .tooManyConnections, .lastHop, .movedToHTTPS, .redirected,
-            .given, .preflight, .replaced, .addressRefused, .originRefused, .rateLimited, .unauthenticated,
-            .consumerRefused, .unverifiable, .ambiguousRequest, .noBackend, .overloaded,
-            .waitedTooLong,
+        case .malformedRequest(let httpError), .malformedResponse(let httpError): httpError
+        case .incompleteRequest, .requestTimeout, .noRoute, .tooManyConnections, .maxForwardsReached, .httpsRedirect,
+            .redirected,
+            .directResponse, .preflight, .errorPage, .addressRefused, .originRefused, .rateLimited, .unauthenticated,
+            .consumerRefused, .authUnavailable, .ambiguousRequest, .noBackend, .queueFull,
+            .queueTimeout,
             .backendUnreachable, .backendLost, .backendRefused, .connectTimeout, .responseTimeout, .totalTimeout,
             .responseCutShort, .clientGone, .clientTooSlow:
             nil

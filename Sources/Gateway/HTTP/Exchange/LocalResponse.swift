@@ -1,26 +1,26 @@
 /// A response that the gateway generates itself, or the reason why an exchange was aborted before its response was
 /// complete.
 package enum LocalResponse: Equatable, Sendable {
-    case faultyRequest(HTTPError)
+    case malformedRequest(HTTPError)
     case incompleteRequest
     case requestTimeout
     case noRoute
     /// Max-Forwards is 0, so the gateway must respond itself (RFC 9110 section 7.6.2).
-    case lastHop
+    case maxForwardsReached
     case tooManyConnections
-    case movedToHTTPS
+    case httpsRedirect
     case redirected(UInt16)
     /// The route is configured with a fixed response that has this status.
-    case given(UInt16)
+    case directResponse(UInt16)
     case preflight
     /// The route's error page replaces a backend response that had this status.
-    case replaced(UInt16)
+    case errorPage(UInt16)
     /// The route's access rules deny the client's IP address.
     case addressRefused
     /// The route requires authentication, and the client presented no valid credentials.
     case unauthenticated
     /// The client's credentials cannot be verified at the moment.
-    case unverifiable
+    case authUnavailable
     /// The consumer is authenticated but not allowed to use the route.
     case consumerRefused
     case rateLimited
@@ -29,12 +29,12 @@ package enum LocalResponse: Equatable, Sendable {
     /// A backend could interpret the request as belonging to a route with different access rules.
     case ambiguousRequest
     case noBackend
-    case overloaded
+    case queueFull
     /// The request timed out while it was queued for capacity at its upstream.
-    case waitedTooLong
+    case queueTimeout
     case backendUnreachable
     case backendLost
-    case backendFaulty(HTTPError)
+    case malformedResponse(HTTPError)
     /// A backend responded with this retryable status, and no other backend was available for the retry.
     case backendRefused(UInt16)
     case connectTimeout
@@ -50,19 +50,19 @@ package enum LocalResponse: Equatable, Sendable {
 
     package var status: UInt16 {
         switch self {
-        case .faultyRequest(let fault): fault.status
+        case .malformedRequest(let httpError): httpError.status
         case .incompleteRequest, .ambiguousRequest: 400
         case .requestTimeout: 408
         case .noRoute: 404
-        case .lastHop: 200
-        case .movedToHTTPS: 308
-        case .redirected(let status), .given(let status), .replaced(let status): status
+        case .maxForwardsReached: 200
+        case .httpsRedirect: 308
+        case .redirected(let status), .directResponse(let status), .errorPage(let status): status
         case .preflight: 204
         case .unauthenticated: 401
         case .addressRefused, .originRefused, .consumerRefused: 403
         case .tooManyConnections, .rateLimited: 429
-        case .noBackend, .overloaded, .waitedTooLong, .unverifiable: 503
-        case .backendUnreachable, .backendLost, .backendFaulty: 502
+        case .noBackend, .queueFull, .queueTimeout, .authUnavailable: 503
+        case .backendUnreachable, .backendLost, .malformedResponse: 502
         case .backendRefused(let status): status
         case .connectTimeout, .responseTimeout, .totalTimeout: 504
         case .responseCutShort: 502
@@ -72,10 +72,12 @@ package enum LocalResponse: Equatable, Sendable {
 
     package var retryAfterSeconds: Int? {
         switch self {
-        case .overloaded, .waitedTooLong, .unverifiable: 1
-        case .faultyRequest, .incompleteRequest, .requestTimeout, .noRoute, .lastHop, .tooManyConnections, .noBackend,
-            .backendUnreachable, .backendLost, .backendFaulty, .backendRefused, .connectTimeout, .responseTimeout,
-            .totalTimeout, .movedToHTTPS, .redirected, .given, .preflight, .replaced, .addressRefused, .originRefused,
+        case .queueFull, .queueTimeout, .authUnavailable: 1
+        case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
+            .noBackend,
+            .backendUnreachable, .backendLost, .malformedResponse, .backendRefused, .connectTimeout, .responseTimeout,
+            .totalTimeout, .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage, .addressRefused,
+            .originRefused,
             .rateLimited, .unauthenticated, .consumerRefused, .ambiguousRequest, .responseCutShort, .clientGone,
             .clientTooSlow:
             nil
@@ -85,29 +87,29 @@ package enum LocalResponse: Equatable, Sendable {
     /// A one-line explanation for the response body and the log.
     package var reason: StaticString {
         switch self {
-        case .faultyRequest(let fault), .backendFaulty(let fault): fault.reason
+        case .malformedRequest(let httpError), .malformedResponse(let httpError): httpError.reason
         case .incompleteRequest: "the request ended before its body was complete"
         case .requestTimeout: "the request did not arrive in time"
         case .noRoute: "no route for this host and path"
-        case .lastHop: "Max-Forwards lets the request go no further than this gateway"
+        case .maxForwardsReached: "Max-Forwards lets the request go no further than this gateway"
         case .tooManyConnections: "too many connections from this client address"
-        case .movedToHTTPS: "this is served by HTTPS alone"
+        case .httpsRedirect: "this is served by HTTPS alone"
         case .redirected: "this is at another address"
-        case .given: "the gateway answers this itself"
+        case .directResponse: "the gateway answers this itself"
         case .preflight: "pages of this origin may ask"
-        case .replaced: "the backend failed"
+        case .errorPage: "the backend failed"
         case .addressRefused: "this client address may not ask for this"
         case .rateLimited: "too many requests"
         case .unauthenticated: "this needs valid credentials"
-        case .unverifiable: "the credentials can not be checked at the moment"
+        case .authUnavailable: "the credentials cannot be checked at the moment"
         case .consumerRefused: "this consumer may not ask for this"
         case .originRefused: "pages of this origin may not ask for this"
         case .ambiguousRequest:
             "a backend could read this path or method as that of a route with other access rules (see pathReadings)"
         case .noBackend: "no backend is available"
-        case .overloaded: "too many requests wait already"
-        case .waitedTooLong: "too many requests are under way, and none ended in time"
-        case .backendUnreachable: "the backend can not be reached"
+        case .queueFull: "too many requests wait already"
+        case .queueTimeout: "too many requests are under way, and none ended in time"
+        case .backendUnreachable: "the backend cannot be reached"
         case .backendLost: "the backend closed the connection without a response"
         case .backendRefused: "the backend failed, and no other one took the request"
         case .connectTimeout: "the backend did not accept a connection in time"

@@ -2,7 +2,7 @@ import Posix
 
 /// The gRPC-specific information in a request head.
 package struct GRPCCall: Equatable, Sendable {
-    private static let longestTimeout = Nanoseconds.seconds(365 * 86_400)
+    private static let maxTimeout = Nanoseconds.seconds(365 * 86_400)
 
     /// The client's timeout from the `grpc-timeout` field, or nil if the call has no deadline.
     package private(set) var timeout: Nanoseconds?
@@ -11,29 +11,29 @@ package struct GRPCCall: Equatable, Sendable {
     /// out without scanning their fields.
     @inline(__always)
     package init?(_ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
-        guard head.takesTrailers else { return nil }
+        guard head.acceptsTrailers else { return nil }
         self.init(source, fields, count: head.fieldCount)
     }
 
     @inline(never)
     private init?(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int) {
-        var isCall = false
+        var isGRPC = false
         for index in 0..<count where fields[index].known == .unknown {
             let field = fields[index]
-            if source.equals(field.name, "content-type") {
-                isCall = Self.isType(field.value, of: source)
-            } else if source.equals(field.name, "grpc-timeout") {
-                timeout = Self.duration(source, field.value)
+            if source.equalsIgnoringCase(field.name, "content-type") {
+                isGRPC = Self.isGRPCContentType(field.value, of: source)
+            } else if source.equalsIgnoringCase(field.name, "grpc-timeout") {
+                timeout = Self.parseTimeout(source, field.value)
             }
         }
-        if !isCall { return nil }
+        if !isGRPC { return nil }
     }
 
     /// Returns whether a Content-Type value denotes gRPC. gRPC-Web is a different protocol and does not match.
-    static func isType(_ value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+    static func isGRPCContentType(_ value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let type: StaticString = "application/grpc"
         let count = type.utf8CodeUnitCount
-        guard value.count >= count, source.equals(ByteSlice(offset: value.start, count: count), type) else {
+        guard value.count >= count, source.equalsIgnoringCase(ByteSlice(offset: value.start, count: count), type) else {
             return false
         }
         if value.count == count { return true }
@@ -42,7 +42,7 @@ package struct GRPCCall: Equatable, Sendable {
     }
 
     /// Parses a `grpc-timeout` value, which is one to eight digits and a unit. Returns nil for an invalid value.
-    private static func duration(_ source: UnsafeRawBufferPointer, _ value: ByteSlice) -> Nanoseconds? {
+    private static func parseTimeout(_ source: UnsafeRawBufferPointer, _ value: ByteSlice) -> Nanoseconds? {
         guard 2...9 ~= value.count, let unit = unit(source[value.end - 1]) else { return nil }
         var number: UInt64 = 0
         for index in value.start..<value.end - 1 {
@@ -50,7 +50,7 @@ package struct GRPCCall: Equatable, Sendable {
             guard digit < 10 else { return nil }
             number = number * 10 + UInt64(digit)
         }
-        return Nanoseconds(min(number, longestTimeout.count / unit.count) * unit.count)
+        return Nanoseconds(min(number, maxTimeout.count / unit.count) * unit.count)
     }
 
     private static func unit(_ letter: UInt8) -> Nanoseconds? {

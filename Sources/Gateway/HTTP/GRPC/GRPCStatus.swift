@@ -14,7 +14,8 @@ enum GRPCStatus: UInt8 {
     /// Reads the status from a gRPC Trailers-Only response. Returns nil for any other response.
     init?(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
         guard head.traits.status == 200, head.traits.framing.isEmpty,
-            let index = (0..<head.fieldCount).first(where: { source.equals(fields[$0].name, "grpc-status") })
+            let index = (0..<head.fieldCount).first(where: { source.equalsIgnoringCase(fields[$0].name, "grpc-status") }
+            )
         else { return nil }
         let digits = source[fields[index].value.range]
         guard digits.count <= 2, digits.allSatisfy({ $0 &- 0x30 < 10 }) else { return nil }
@@ -23,12 +24,12 @@ enum GRPCStatus: UInt8 {
 
     /// Maps a local response to a gRPC status in the way that gRPC clients map HTTP status codes. The exceptions are
     /// 429 and the total timeout, which would map to UNAVAILABLE and make clients retry at once.
-    init(_ answer: LocalResponse) {
-        if answer == .totalTimeout {
+    init(_ response: LocalResponse) {
+        if response == .totalTimeout {
             self = .deadlineExceeded
             return
         }
-        switch answer.status {
+        switch response.status {
         case 400: self = .internalError
         case 401: self = .unauthenticated
         case 403: self = .permissionDenied

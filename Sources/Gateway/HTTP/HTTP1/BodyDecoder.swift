@@ -25,7 +25,7 @@ package enum BodySender: UInt8, Sendable {
 /// Finds the end of a message body and strips the framing from its data.
 package struct BodyDecoder: Sendable {
     private enum Mode {
-        case counted(remaining: UInt64)
+        case fixedLength(remaining: UInt64)
         case chunked(ChunkedDecoder)
         case untilClose
     }
@@ -35,8 +35,8 @@ package struct BodyDecoder: Sendable {
     package init(_ framing: BodyFraming, from sender: BodySender = .client) {
         mode =
             switch framing {
-            case .none: .counted(remaining: 0)
-            case .length(let count): .counted(remaining: count)
+            case .none: .fixedLength(remaining: 0)
+            case .length(let count): .fixedLength(remaining: count)
             case .chunked: .chunked(ChunkedDecoder(from: sender))
             case .untilClose: .untilClose
             }
@@ -45,9 +45,9 @@ package struct BodyDecoder: Sendable {
     /// Decodes the next bytes of the body. A chunked body is compacted in place.
     package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
         switch mode {
-        case .counted(let remaining):
+        case .fixedLength(let remaining):
             let count = Int(min(remaining, UInt64(bytes.count)))
-            mode = .counted(remaining: remaining - UInt64(count))
+            mode = .fixedLength(remaining: remaining - UInt64(count))
             return BodyDecodeResult(consumed: count, data: 0..<count, isComplete: UInt64(count) == remaining)
         case .chunked(var decoder):
             let progress = try decoder.decode(bytes)
@@ -60,40 +60,40 @@ package struct BodyDecoder: Sendable {
 
     /// Accounts for body bytes that were spliced and so never decoded. This is valid only for a body of known length.
     package mutating func skip(_ count: UInt64) {
-        guard case .counted(let remaining) = mode, count <= remaining else {
+        guard case .fixedLength(let remaining) = mode, count <= remaining else {
             preconditionFailure("skipped \(count) bytes that the body does not have")
         }
-        mode = .counted(remaining: remaining - count)
+        mode = .fixedLength(remaining: remaining - count)
     }
 
     package var isUntilClose: Bool {
         switch mode {
         case .untilClose: true
-        case .counted, .chunked: false
+        case .fixedLength, .chunked: false
         }
     }
 
     /// True if invalid chunked framing was tolerated. The sender's connection must then not be reused.
-    package var isMended: Bool {
+    package var isRepaired: Bool {
         switch mode {
-        case .chunked(let decoder): decoder.isMended
-        case .counted, .untilClose: false
+        case .chunked(let decoder): decoder.isRepaired
+        case .fixedLength, .untilClose: false
         }
     }
 
     /// True if the last chunk has arrived but the trailer section or the final CRLF has not. The body already counts as
     /// complete (RFC 9112 section 8).
-    package var lacksOnlyTrailer: Bool {
+    package var awaitsOnlyTrailer: Bool {
         switch mode {
-        case .chunked(let decoder): decoder.lacksOnlyTrailer
-        case .counted, .untilClose: false
+        case .chunked(let decoder): decoder.awaitsOnlyTrailer
+        case .fixedLength, .untilClose: false
         }
     }
 
     /// The number of body bytes still expected, or nil if the length is not known.
     package var remaining: UInt64? {
         switch mode {
-        case .counted(let remaining): remaining
+        case .fixedLength(let remaining): remaining
         case .chunked, .untilClose: nil
         }
     }

@@ -1,7 +1,7 @@
 /// The framing for chunked bodies that the gateway writes (RFC 9112 section 7.1).
 package enum ChunkFraming {
     /// The space to reserve before a chunk's data for `writeSizeLine`.
-    package static let maximumSizeBytes = 18
+    package static let maxSizeLineBytes = 18
     package static let dataEnd: StaticString = "\r\n"
     /// The zero-size chunk that ends the data. The trailer section and an empty line must follow it.
     package static let lastChunk: StaticString = "0\r\n"
@@ -10,7 +10,9 @@ package enum ChunkFraming {
 
     /// Writes the size line for a non-empty chunk of `count` bytes so that it ends at `index`, and returns where the
     /// line starts. `buffer` must have `maxSizeLineBytes` free before `index`.
-    package static func writeSize(_ count: Int, endingAt index: Int, of buffer: UnsafeMutableRawBufferPointer) -> Int {
+    package static func writeSizeLine(_ count: Int, endingAt index: Int, of buffer: UnsafeMutableRawBufferPointer)
+        -> Int
+    {
         precondition(count > 0, "an empty chunk would end the body")
         var start = index - 2
         buffer[start] = .carriageReturn

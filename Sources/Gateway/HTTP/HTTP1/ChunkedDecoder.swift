@@ -5,10 +5,10 @@
 package struct ChunkedDecoder: Sendable {
     private static let sizeLimit: UInt64 = 1 << 60
     /// The number of digits in a chunk size, including leading zeros, that do not count as overhead.
-    private static let ordinaryDigits: UInt8 = 15
+    private static let freeSizeDigits: UInt8 = 15
     /// The number of bytes by which chunk extensions, whitespace and extra leading zeros may exceed the body data. The
     /// limit exists because parsing them costs CPU time.
-    private static let maximumSurplus: UInt64 = 4 * 1024
+    private static let maxOverhead: UInt64 = 4 * 1024
 
     private enum State: UInt8 {
         case size, sizeSpace, sizeLineFeed, data, dataCarriageReturn, dataLineFeed, trailer, done
@@ -19,14 +19,14 @@ package struct ChunkedDecoder: Sendable {
     private var state = State.size
     private var sizeDigits: UInt8 = 0
     /// True if invalid but unambiguous framing was tolerated.
-    private(set) var isMended = false
+    private(set) var isRepaired = false
     /// The number of data bytes left in the current chunk.
     private var remaining: UInt64 = 0
-    private var surplus: UInt64 = 0
+    private var overhead: UInt64 = 0
 
     package init(from sender: BodySender = .client) { self.sender = sender }
 
-    var lacksOnlyTrailer: Bool { state == .trailer }
+    var awaitsOnlyTrailer: Bool { state == .trailer }
 
     /// Decodes `bytes` and moves the chunk data to the front of the buffer.
     package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
@@ -41,13 +41,13 @@ package struct ChunkedDecoder: Sendable {
                 remaining -= UInt64(count)
                 if remaining == 0 { state = .dataCarriageReturn }
             } else if state == .trailer {
-                guard let section = try TrailerSection.take(bytes, from: progress.consumed, of: sender) else { break }
+                guard let section = try TrailerSection.parse(bytes, from: progress.consumed, of: sender) else { break }
                 progress.consumed = section.end
-                progress.trailer = section.kept
-                isMended = isMended || section.isMended
+                progress.trailer = section.forwardedLines
+                isRepaired = isRepaired || section.isRepaired
                 state = .done
             } else {
-                try step(bytes[progress.consumed])
+                try handleFramingByte(bytes[progress.consumed])
                 progress.consumed += 1
             }
         }
@@ -62,19 +62,19 @@ package struct ChunkedDecoder: Sendable {
     }
 
     /// Advances the state machine by one byte that is neither chunk data nor part of the trailer section.
-    private mutating func step(_ byte: UInt8) throws(HTTPError) {
+    private mutating func handleFramingByte(_ byte: UInt8) throws(HTTPError) {
         switch state {
         case .size, .sizeSpace:
-            try size(byte)
+            try handleSizeByte(byte)
         case .extensionStart, .extensionName, .extensionSpace, .extensionValue, .quoted, .quotedPair:
-            try chunkExtension(byte)
+            try handleExtensionByte(byte)
         case .sizeLineFeed:
             guard byte == .lineFeed else { throw .bareCarriageReturn }
-            endSize()
+            endSizeLine()
         case .dataCarriageReturn where byte == .carriageReturn:
             state = .dataLineFeed
         case .dataCarriageReturn, .dataLineFeed:
-            guard byte == .lineFeed, state == .dataLineFeed || mends() else { throw .invalidChunkEnd }
+            guard byte == .lineFeed, state == .dataLineFeed || tolerateError() else { throw .invalidChunkEnd }
             state = .size
         case .data, .trailer, .done:
             preconditionFailure("no framing byte is expected in this state")
@@ -83,21 +83,21 @@ package struct ChunkedDecoder: Sendable {
 
     /// Returns whether an unambiguous framing error may be tolerated, which is true only for backends, and records the
     /// repair.
-    private mutating func mends() -> Bool {
-        isMended = isMended || sender == .backend
+    private mutating func tolerateError() -> Bool {
+        isRepaired = isRepaired || sender == .backend
         return sender == .backend
     }
 
-    private mutating func endSize() {
+    private mutating func endSizeLine() {
         sizeDigits = 0
-        surplus -= min(surplus, remaining)
+        overhead -= min(overhead, remaining)
         state = remaining == 0 ? .trailer : .data
     }
 
-    private mutating func size(_ byte: UInt8) throws(HTTPError) {
+    private mutating func handleSizeByte(_ byte: UInt8) throws(HTTPError) {
         if state == .size, let digit = byte.hexadecimalValue {
             guard remaining < Self.sizeLimit >> 4 else { throw .chunkSizeOverflow }
-            if sizeDigits < Self.ordinaryDigits { sizeDigits += 1 } else { try countSurplus() }
+            if sizeDigits < Self.freeSizeDigits { sizeDigits += 1 } else { try countOverhead() }
             remaining = remaining << 4 | UInt64(digit)
             return
         }
@@ -106,27 +106,27 @@ package struct ChunkedDecoder: Sendable {
         case .semicolon: state = .extensionStart
         // Whitespace may precede a chunk extension, and some servers pad the size line with it.
         case .space, .horizontalTab:
-            try countSurplus()
+            try countOverhead()
             state = .sizeSpace
         case .carriageReturn:
-            guard state == .size || mends() else { throw .invalidChunkSize }
+            guard state == .size || tolerateError() else { throw .invalidChunkSize }
             state = .sizeLineFeed
         case .lineFeed:
-            guard mends() else { throw .bareLineFeed }
-            endSize()
+            guard tolerateError() else { throw .bareLineFeed }
+            endSizeLine()
         default: throw .invalidChunkSize
         }
     }
 
-    private mutating func countSurplus() throws(HTTPError) {
-        surplus += 1
-        guard surplus <= Self.maximumSurplus else { throw .chunkExtensionTooLong }
+    private mutating func countOverhead() throws(HTTPError) {
+        overhead += 1
+        guard overhead <= Self.maxOverhead else { throw .chunkExtensionTooLong }
     }
 
     /// Parses one byte of a chunk extension: a name, and a value that is a token or a quoted string (RFC 9112 section
     /// 7.1.1). Characters that another recipient could mistake for the end of the line are rejected.
-    private mutating func chunkExtension(_ byte: UInt8) throws(HTTPError) {
-        try countSurplus()
+    private mutating func handleExtensionByte(_ byte: UInt8) throws(HTTPError) {
+        try countOverhead()
         if byte == .lineFeed { throw .bareLineFeed }
         guard byte >= 0x20 && byte != 0x7f || byte == .horizontalTab || byte == .carriageReturn else {
             throw .invalidChunkExtension
@@ -149,7 +149,7 @@ package struct ChunkedDecoder: Sendable {
         case (.extensionStart, _) where ByteSet.token.contains(byte): state = .extensionName
         case (.extensionName, _) where ByteSet.token.contains(byte): break
         default:
-            guard mends() else { throw .invalidChunkExtension }
+            guard tolerateError() else { throw .invalidChunkExtension }
             state = byte == .carriageReturn ? .sizeLineFeed : .extensionValue
         }
     }

@@ -12,27 +12,27 @@ struct ConnectionOptions {
 
     mutating func add(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
         byteCount += Int(value.count)
-        guard byteCount <= Self.maximumBytes else { throw .fault(.invalidConnection) }
+        guard byteCount <= Self.maximumBytes else { throw .invalid(.invalidConnection) }
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             guard !element.isEmpty else { continue }
-            guard CommaSeparatedList.isToken(bytes, element) else { throw .fault(.invalidConnection) }
+            guard CommaSeparatedList.isToken(bytes, element) else { throw .invalid(.invalidConnection) }
             if ByteScanner.matches(bytes, element, "close") {
                 close = true
             } else {
-                add(.ofName(bytes, element))
+                add(.classifyToken(bytes, element))
             }
         }
     }
 
-    private mutating func add(_ named: KnownField) {
-        switch named {
+    private mutating func add(_ field: KnownField) {
+        switch field {
         case .keepAlive: keepAlive = true
         case .upgrade: upgrade = true
         case .host, .connection, .contentLength, .transferEncoding, .te, .trailer, .http2Settings, .proxyConnection:
             break
         case .unknown, .expect, .date, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded, .maxForwards,
-            .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyStatement, .imitation, .dropped:
+            .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyAsserted, .lookalike, .dropped:
             namesFields = true
         }
     }

@@ -7,11 +7,11 @@ enum FieldLineParser {
         _ bytes: RawSpan, at position: inout Int, into field: inout HeaderField
     ) throws(HeadParseError) -> Bool {
         let start = position
-        let wordEnd = ByteScanner.wordEnd(bytes, from: start)
-        let nameEnd = ByteScanner.tokenEnd(bytes, behindWord: wordEnd)
+        let plainEnd = ByteScanner.plainTokenEnd(bytes, from: start)
+        let nameEnd = ByteScanner.tokenEnd(bytes, after: plainEnd)
         guard nameEnd < bytes.byteCount else { throw .incomplete }
         guard ByteScanner.byte(bytes, nameEnd) == .colon, nameEnd > start else {
-            return try endOrFault(bytes, at: &position, nameEnd: nameEnd)
+            return try endSectionOrThrow(bytes, at: &position, nameEnd: nameEnd)
         }
         let valueStart = ByteScanner.skipWhitespace(bytes, from: nameEnd &+ 1, to: bytes.byteCount)
         let lineEnd = ByteScanner.valueEnd(bytes, from: valueStart)
@@ -20,7 +20,7 @@ enum FieldLineParser {
         let name = ByteSlice(from: start, to: nameEnd)
         field = HeaderField(
             name: name, value: ByteSlice(from: valueStart, to: valueEnd),
-            known: wordEnd == nameEnd ? .classify(bytes, name) : .imitated(bytes, name))
+            known: plainEnd == nameEnd ? .classifyPlain(bytes, name) : .classifyLookalike(bytes, name))
         position = next
         return true
     }
@@ -28,16 +28,16 @@ enum FieldLineParser {
     /// Requires a CRLF at `index` and returns the index after it.
     @inline(__always)
     static func endOfLine(_ bytes: RawSpan, at index: Int) throws(HeadParseError) -> Int {
-        guard try ByteScanner.required(bytes, index) == .carriageReturn else {
-            throw .fault(controlFault(ByteScanner.byte(bytes, index)))
+        guard try ByteScanner.requireByte(bytes, index) == .carriageReturn else {
+            throw .invalid(controlCharacterError(ByteScanner.byte(bytes, index)))
         }
-        guard try ByteScanner.required(bytes, index &+ 1) == .lineFeed else { throw .fault(.bareCarriageReturn) }
+        guard try ByteScanner.requireByte(bytes, index &+ 1) == .lineFeed else { throw .invalid(.bareCarriageReturn) }
         return index &+ 2
     }
 
     /// Handles a line that does not start with a name and a colon. Returns false if it is the empty line that ends the
     /// section, and throws otherwise.
-    private static func endOrFault(
+    private static func endSectionOrThrow(
         _ bytes: RawSpan, at position: inout Int, nameEnd: Int
     ) throws(HeadParseError) -> Bool {
         let byte = ByteScanner.byte(bytes, nameEnd)
@@ -46,22 +46,22 @@ enum FieldLineParser {
             case .carriageReturn:
                 position = try endOfLine(bytes, at: position)
                 return false
-            case .lineFeed: throw .fault(.bareLineFeed)
-            case .colon: throw .fault(.emptyFieldName)
-            case .space, .horizontalTab: throw .fault(.foldedField)
-            case 0: throw .fault(.nulByte)
-            default: throw .fault(.invalidFieldName)
+            case .lineFeed: throw .invalid(.bareLineFeed)
+            case .colon: throw .invalid(.emptyFieldName)
+            case .space, .horizontalTab: throw .invalid(.foldedField)
+            case 0: throw .invalid(.nulByte)
+            default: throw .invalid(.invalidFieldName)
             }
         }
         switch byte {
-        case .carriageReturn, .lineFeed: throw .fault(.missingColon)
-        case .space, .horizontalTab: throw .fault(.whitespaceBeforeColon)
-        case 0: throw .fault(.nulByte)
-        default: throw .fault(.invalidFieldName)
+        case .carriageReturn, .lineFeed: throw .invalid(.missingColon)
+        case .space, .horizontalTab: throw .invalid(.whitespaceBeforeColon)
+        case 0: throw .invalid(.nulByte)
+        default: throw .invalid(.invalidFieldName)
         }
     }
 
-    private static func controlFault(_ byte: UInt8) -> HTTPError {
+    private static func controlCharacterError(_ byte: UInt8) -> HTTPError {
         switch byte {
         case .lineFeed: .bareLineFeed
         case 0: .nulByte

@@ -8,15 +8,15 @@ struct FramingFields {
 
     /// Parses one Content-Length line. A list is rejected even if all its values are equal.
     mutating func addContentLength(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
-        guard contentLength == nil else { throw .fault(.repeatedContentLength) }
-        guard !value.isEmpty else { throw .fault(.invalidContentLength) }
+        guard contentLength == nil else { throw .invalid(.repeatedContentLength) }
+        guard !value.isEmpty else { throw .invalid(.invalidContentLength) }
         var length: UInt64 = 0
         for index in value.range {
             let digit = ByteScanner.byte(bytes, index) &- 0x30
-            guard digit < 10 else { throw .fault(.invalidContentLength) }
+            guard digit < 10 else { throw .invalid(.invalidContentLength) }
             let (tenfold, overflow) = length.multipliedReportingOverflow(by: 10)
             let sum = tenfold &+ UInt64(digit)
-            guard !overflow, sum <= UInt64(Int64.max) else { throw .fault(.contentLengthOverflow) }
+            guard !overflow, sum <= UInt64(Int64.max) else { throw .invalid(.contentLengthOverflow) }
             length = sum
         }
         contentLength = length
@@ -26,25 +26,26 @@ struct FramingFields {
     mutating func addTransferEncoding(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
         hasTransferEncoding = true
         guard !value.isEmpty, ByteScanner.byte(bytes, value.end &- 1) != .comma else {
-            throw .fault(.invalidTransferEncoding)
+            throw .invalid(.invalidTransferEncoding)
         }
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
-            guard !endsInChunked else { throw .fault(.chunkedNotLast) }
-            let name = ByteSlice(from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
-            guard !name.isEmpty else { throw .fault(.invalidTransferEncoding) }
+            guard !endsInChunked else { throw .invalid(.chunkedNotLast) }
+            let name = ByteSlice(
+                from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
+            guard !name.isEmpty else { throw .invalid(.invalidTransferEncoding) }
             if name == element, ByteScanner.matches(bytes, name, "chunked") {
                 endsInChunked = true
             } else {
-                guard name == element || hasParameters(bytes, element, behind: name) else {
-                    throw .fault(.invalidTransferEncoding)
+                guard name == element || hasParameters(bytes, element, after: name) else {
+                    throw .invalid(.invalidTransferEncoding)
                 }
                 hasOtherCoding = true
             }
         }
     }
 
-    private func hasParameters(_ bytes: RawSpan, _ element: ByteSlice, behind name: ByteSlice) -> Bool {
+    private func hasParameters(_ bytes: RawSpan, _ element: ByteSlice, after name: ByteSlice) -> Bool {
         let next = ByteScanner.skipWhitespace(bytes, from: name.end, to: element.end)
         return next < element.end && ByteScanner.byte(bytes, next) == .semicolon
     }
@@ -53,10 +54,10 @@ struct FramingFields {
     /// been added.
     func isChunked(version: HTTPVersion) throws(HeadParseError) -> Bool {
         guard hasTransferEncoding else { return false }
-        guard version == .http11 else { throw .fault(.transferEncodingInHTTP10) }
-        guard contentLength == nil else { throw .fault(.contentLengthWithTransferEncoding) }
-        guard endsInChunked else { throw .fault(.chunkedNotLast) }
-        guard !hasOtherCoding else { throw .fault(.unsupportedTransferCoding) }
+        guard version == .http11 else { throw .invalid(.transferEncodingInHTTP10) }
+        guard contentLength == nil else { throw .invalid(.contentLengthWithTransferEncoding) }
+        guard endsInChunked else { throw .invalid(.chunkedNotLast) }
+        guard !hasOtherCoding else { throw .invalid(.unsupportedTransferCoding) }
         return true
     }
 }

@@ -3,7 +3,7 @@
 /// requests.
 package struct HTTP1Session: Sendable {
     package enum ConnectionDisposition: Sendable {
-        case request
+        case keepAlive
         /// Send all pending bytes, half-close, drain the input for a while and then close. Closing with unread input
         /// would reset the connection and could lose the response in transit.
         case close
@@ -19,49 +19,51 @@ package struct HTTP1Session: Sendable {
     }
 
     /// True if neither the request nor the response rules out another request on this connection.
-    private var persists = true
+    private var isPersistent = true
     /// True once the client has sent a FIN.
     package var clientEnded = false
     /// True if the next response announces `Connection: close` and ends the connection. An idle connection stays open
     /// until then.
-    package var endsAfterResponse = false
+    package var closesAfterResponse = false
     /// True if the latest request has been read completely, so that none of its bytes can still be in flight.
     package var isRequestRead = false
 
     package init() {}
 
-    private var staysOpen: Bool { persists && !clientEnded && !endsAfterResponse }
+    private var staysOpen: Bool { isPersistent && !clientEnded && !closesAfterResponse }
 
-    package mutating func begin(_ request: RequestTraits) { persists = request.isPersistent }
+    package mutating func startRequest(_ request: RequestTraits) { isPersistent = request.isPersistent }
 
     /// Chooses the framing for forwarding a backend's response. A body of unknown length is chunked for HTTP/1.1
     /// clients, and delimited by closing the connection for HTTP/1.0 clients.
-    package mutating func forward(_ response: BodyFraming, to request: RequestTraits, isRequestRead: Bool) -> ResponseFraming {
-        var reply = ResponseFraming()
+    package mutating func forward(_ response: BodyFraming, to request: RequestTraits, isRequestRead: Bool)
+        -> ResponseFraming
+    {
+        var result = ResponseFraming()
         switch response {
-        case .none, .length: reply.framing = response
-        case .chunked, .untilClose: reply.framing = request.version == .http10 ? .untilClose : .chunked
+        case .none, .length: result.framing = response
+        case .chunked, .untilClose: result.framing = request.version == .http10 ? .untilClose : .chunked
         }
         // After an early response the rest of the request may never arrive, so the start of the next request could not
         // be found.
-        persists = persists && isRequestRead && reply.framing != .untilClose
-        reply.announcesClose = !staysOpen
-        return reply
+        isPersistent = isPersistent && isRequestRead && result.framing != .untilClose
+        result.announcesClose = !staysOpen
+        return result
     }
 
     /// Chooses the framing for a local response.
     ///
     /// Interim responses may still be queued for a slow client, and the worker may then omit the final response.
     /// Nothing may follow a missing response, so the connection always closes if there were interim responses.
-    package mutating func answer(isRequestRead: Bool, hasInterim: Bool) -> ResponseFraming {
-        persists = persists && isRequestRead && !hasInterim
-        var reply = ResponseFraming()
-        reply.announcesClose = !staysOpen
-        return reply
+    package mutating func respondLocally(isRequestRead: Bool, hasInterim: Bool) -> ResponseFraming {
+        isPersistent = isPersistent && isRequestRead && !hasInterim
+        var result = ResponseFraming()
+        result.announcesClose = !staysOpen
+        return result
     }
 
-    package mutating func beginTunnel() -> ResponseFraming {
-        persists = false
+    package mutating func startTunnel() -> ResponseFraming {
+        isPersistent = false
         return ResponseFraming()
     }
 
@@ -70,9 +72,9 @@ package struct HTTP1Session: Sendable {
     /// - Parameters:
     ///   - actions: The actions with which the exchange ended.
     ///   - framing: The framing of the response.
-    package func next(after actions: ExchangeActions, _ framing: BodyFraming) -> ConnectionDisposition {
-        if actions.contains(.end) { return staysOpen ? .request : .close }
+    package func disposition(after actions: ExchangeActions, _ framing: BodyFraming) -> ConnectionDisposition {
+        if actions.contains(.end) { return staysOpen ? .keepAlive : .close }
         // If the body has a length or is chunked, the client can detect truncation even after an orderly close.
-        return actions.contains(.cutShort) && framing != .untilClose ? .close : .reset
+        return actions.contains(.truncate) && framing != .untilClose ? .close : .reset
     }
 }

@@ -22,15 +22,15 @@ struct LenientResponseParser {
         _ bytes: RawSpan, to method: HTTPMethod, fields: borrowing FieldTable, _ limits: HeadLimits,
         _ progress: inout ParseProgress
     ) -> HeadParseResult<ResponseHead> {
-        var mender = LenientResponseParser()
+        var parser = LenientResponseParser()
         do throws(HeadParseError) {
-            try mender.parseStatusLine(bytes)
-            try mender.parseFields(bytes, into: fields, limits)
-            return .complete(try mender.finish(method))
+            try parser.parseStatusLine(bytes)
+            try parser.parseFields(bytes, into: fields, limits)
+            return .complete(try parser.finish(method))
         } catch {
-            if case .fault(let fault) = error { return .invalid(fault) }
+            if case .invalid(let httpError) = error { return .invalid(httpError) }
             guard bytes.byteCount < limits.bytes else { return .invalid(.headTooLarge) }
-            progress.stopped(atLine: mender.position, of: bytes.byteCount, hasStartLine: true)
+            progress.recordStop(atLine: parser.position, of: bytes.byteCount, hasStartLine: true)
             return .incomplete
         }
     }
@@ -38,13 +38,15 @@ struct LenientResponseParser {
     /// Returns the next line without its terminator, which may be a bare LF (RFC 9112 section 2.2). A bare CR or a NUL
     /// is rejected, because some recipients treat these as the end of a line or a string.
     private mutating func nextLine(_ bytes: RawSpan) throws(HeadParseError) -> ByteSlice {
-        guard let lineFeed = ByteScanner.lineFeed(bytes, from: position, to: bytes.byteCount) else { throw .incomplete }
-        let hasReturn = lineFeed > position && ByteScanner.byte(bytes, lineFeed &- 1) == .carriageReturn
-        let line = ByteSlice(from: position, to: hasReturn ? lineFeed &- 1 : lineFeed)
+        guard let lineFeed = ByteScanner.firstLineFeed(bytes, from: position, to: bytes.byteCount) else {
+            throw .incomplete
+        }
+        let hasCarriageReturn = lineFeed > position && ByteScanner.byte(bytes, lineFeed &- 1) == .carriageReturn
+        let line = ByteSlice(from: position, to: hasCarriageReturn ? lineFeed &- 1 : lineFeed)
         for index in line.range {
             let byte = ByteScanner.byte(bytes, index)
-            if byte == .carriageReturn { throw .fault(.bareCarriageReturn) }
-            if byte == 0 { throw .fault(.nulByte) }
+            if byte == .carriageReturn { throw .invalid(.bareCarriageReturn) }
+            if byte == 0 { throw .invalid(.nulByte) }
         }
         position = lineFeed &+ 1
         return line
@@ -55,17 +57,17 @@ struct LenientResponseParser {
         let line = try nextLine(bytes)
         head.traits.version = try HTTPVersionParser.parse(bytes, at: 0)
         let start = ByteScanner.skipWhitespace(bytes, from: HTTPVersionParser.byteCount, to: line.end)
-        guard start > HTTPVersionParser.byteCount else { throw .fault(.invalidStatusLine) }
+        guard start > HTTPVersionParser.byteCount else { throw .invalid(.invalidStatusLine) }
         let end = start &+ 3
-        guard end <= line.end else { throw .fault(.invalidStatusCode) }
+        guard end <= line.end else { throw .invalid(.invalidStatusCode) }
         var status: UInt16 = 0
         for index in start..<end {
             let digit = ByteScanner.byte(bytes, index) &- 0x30
-            guard digit < 10 else { throw .fault(.invalidStatusCode) }
+            guard digit < 10 else { throw .invalid(.invalidStatusCode) }
             status = status * 10 + UInt16(digit)
         }
-        guard status >= 100 else { throw .fault(.invalidStatusCode) }
-        guard end == line.end || ByteScanner.byte(bytes, end).isWhitespace else { throw .fault(.invalidStatusLine) }
+        guard status >= 100 else { throw .invalid(.invalidStatusCode) }
+        guard end == line.end || ByteScanner.byte(bytes, end).isWhitespace else { throw .invalid(.invalidStatusLine) }
         head.traits.status = status
         let reason = ByteScanner.skipWhitespace(bytes, from: end, to: line.end)
         // Recipients ignore the reason phrase, so an invalid one is simply dropped.
@@ -80,12 +82,12 @@ struct LenientResponseParser {
             if line.isEmpty { break }
             if ByteScanner.byte(bytes, line.start).isWhitespace {
                 try unfold(line, bytes, fields)
-            } else if let field = try field(bytes, line) {
-                guard head.fieldCount < limits.fields else { throw .fault(.tooManyFields) }
+            } else if let field = try parseField(bytes, line) {
+                guard head.fieldCount < limits.fields else { throw .invalid(.tooManyFields) }
                 fields[head.fieldCount] = field
                 head.fieldCount += 1
                 previous = .kept
-                take(field, bytes)
+                handle(field, bytes)
             } else {
                 previous = .dropped
             }
@@ -95,20 +97,20 @@ struct LenientResponseParser {
 
     /// Parses one field line. Returns nil to drop a field whose name is not a token, since no recipient could look it
     /// up.
-    private func field(_ bytes: RawSpan, _ line: ByteSlice) throws(HeadParseError) -> HeaderField? {
+    private func parseField(_ bytes: RawSpan, _ line: ByteSlice) throws(HeadParseError) -> HeaderField? {
         guard let colon = line.range.first(where: { ByteScanner.byte(bytes, $0) == .colon }) else {
-            throw .fault(.missingColon)
+            throw .invalid(.missingColon)
         }
         let name = ByteSlice(from: line.start, to: ByteScanner.trimWhitespace(bytes, from: line.start, to: colon))
         guard CommaSeparatedList.isToken(bytes, name) else {
-            if LenientFramingFields.resembles(bytes, name) { throw .fault(.invalidFieldName) }
+            if LenientFramingFields.resemblesFramingField(bytes, name) { throw .invalid(.invalidFieldName) }
             return nil
         }
         let start = ByteScanner.skipWhitespace(bytes, from: colon &+ 1, to: line.end)
         let value = ByteSlice(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
-        let known = KnownField.classify(bytes, name)
+        let known = KnownField.classifyPlain(bytes, name)
         guard known == .unknown || ByteScanner.valueEnd(bytes, from: start) >= value.end else {
-            throw .fault(.invalidFieldValue)
+            throw .invalid(.invalidFieldValue)
         }
         return HeaderField(name: name, value: value, known: known)
     }
@@ -118,17 +120,17 @@ struct LenientResponseParser {
     private func unfold(_ line: ByteSlice, _ bytes: RawSpan, _ fields: borrowing FieldTable) throws(HeadParseError) {
         let start = ByteScanner.skipWhitespace(bytes, from: line.start, to: line.end)
         let text = ByteSlice(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
-        guard previous != .none, !text.isEmpty, !LenientFramingFields.resembles(bytes, text) else {
-            throw .fault(.foldedField)
+        guard previous != .none, !text.isEmpty, !LenientFramingFields.resemblesFramingField(bytes, text) else {
+            throw .invalid(.foldedField)
         }
         guard previous == .kept else { return }
         let last = head.fieldCount - 1
-        guard fields[last].known == .unknown else { throw .fault(.foldedField) }
+        guard fields[last].known == .unknown else { throw .invalid(.foldedField) }
         let value = fields[last].value
         fields[last].value = ByteSlice(from: value.isEmpty ? text.start : value.start, to: text.end)
     }
 
-    private mutating func take(_ field: HeaderField, _ bytes: RawSpan) {
+    private mutating func handle(_ field: HeaderField, _ bytes: RawSpan) {
         switch field.known {
         case .connection:
             var position = field.value.start
@@ -141,22 +143,22 @@ struct LenientResponseParser {
         case .date: head.hasDate = true
         case .unknown, .host, .te, .trailer, .upgrade, .http2Settings, .expect, .keepAlive, .proxyConnection,
             .forwardedFor, .forwardedProto, .forwardedHost, .forwarded, .maxForwards, .traceparent, .tracestate,
-            .clientCertificateSubject, .realIP, .proxyStatement, .imitation, .dropped:
+            .clientCertificateSubject, .realIP, .proxyAsserted, .lookalike, .dropped:
             break
         }
     }
 
     private mutating func finish(_ method: HTTPMethod) throws(HeadParseError) -> ResponseHead {
-        if head.traits.mayHaveBody(answering: method) {
+        if head.traits.mayHaveBody(requestMethod: method) {
             let isChunked = try framing.isChunked(version: head.traits.version)
-            head.setFraming(answering: method, isChunked: isChunked, length: isChunked ? nil : framing.length)
+            head.setFraming(requestMethod: method, isChunked: isChunked, length: isChunked ? nil : framing.length)
         } else {
             // The response has no body, so errors in its framing fields do not matter.
-            head.setFraming(answering: method, isChunked: false, length: framing.lengthOfOtherAnswers)
+            head.setFraming(requestMethod: method, isChunked: false, length: framing.bodilessLength)
         }
         head.connectionNamesFields = connection.namesFields
         head.traits.isPersistent = false
-        head.isMended = true
+        head.isRepaired = true
         return head
     }
 }
@@ -165,21 +167,21 @@ private struct LenientFramingFields {
     private(set) var length: UInt64?
     private var endsInChunked = false
     private var hasOtherCoding = false
-    private var fault: HTTPError?
+    private var httpError: HTTPError?
 
     /// Parses a Content-Length value, which some servers send as a list that repeats the same length (RFC 9110 section
     /// 8.6).
     mutating func addLengths(_ bytes: RawSpan, _ value: ByteSlice) {
         var position = value.start
-        if value.isEmpty { fault = fault ?? .invalidContentLength }
+        if value.isEmpty { httpError = httpError ?? .invalidContentLength }
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             var single = FramingFields()
             do throws(HeadParseError) {
                 try single.addContentLength(bytes, element)
             } catch {
-                if case .fault(let found) = error { fault = fault ?? found }
+                if case .invalid(let lengthError) = error { httpError = httpError ?? lengthError }
             }
-            if let length, length != single.contentLength { fault = fault ?? .repeatedContentLength }
+            if let length, length != single.contentLength { httpError = httpError ?? .repeatedContentLength }
             length = single.contentLength
         }
     }
@@ -188,14 +190,14 @@ private struct LenientFramingFields {
     /// listed.
     mutating func addCodings(_ bytes: RawSpan, _ value: ByteSlice) {
         var position = value.start
-        if value.isEmpty { fault = fault ?? .invalidTransferEncoding }
+        if value.isEmpty { httpError = httpError ?? .invalidTransferEncoding }
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             if element.isEmpty { continue }
             let isToken = CommaSeparatedList.isToken(bytes, element)
             if isToken, ByteScanner.matches(bytes, element, "chunked") {
                 endsInChunked = true
             } else if endsInChunked {
-                fault = fault ?? .chunkedNotLast
+                httpError = httpError ?? .chunkedNotLast
             } else if !isToken || !ByteScanner.matches(bytes, element, "identity") {
                 hasOtherCoding = true
             }
@@ -205,25 +207,25 @@ private struct LenientFramingFields {
     /// Returns whether the body is chunked, which overrides any Content-Length (RFC 9112 section 6.3). Chunked HTTP/1.0
     /// is rejected, because only some recipients decode it.
     func isChunked(version: HTTPVersion) throws(HeadParseError) -> Bool {
-        if let fault { throw .fault(fault) }
+        if let httpError { throw .invalid(httpError) }
         guard endsInChunked || hasOtherCoding else { return false }
-        guard version == .http11 else { throw .fault(.transferEncodingInHTTP10) }
-        guard !hasOtherCoding else { throw .fault(endsInChunked ? .unsupportedTransferCoding : .chunkedNotLast) }
+        guard version == .http11 else { throw .invalid(.transferEncodingInHTTP10) }
+        guard !hasOtherCoding else { throw .invalid(endsInChunked ? .unsupportedTransferCoding : .chunkedNotLast) }
         return true
     }
 
     /// The Content-Length to forward on a response without a body, such as one to HEAD, or nil if the length is missing
     /// or ambiguous.
-    var lengthOfOtherAnswers: UInt64? { fault == nil && !endsInChunked && !hasOtherCoding ? length : nil }
+    var bodilessLength: UInt64? { httpError == nil && !endsInChunked && !hasOtherCoding ? length : nil }
 
     /// Returns whether a recipient that ignores stray characters could read `text` as Content-Length or
     /// Transfer-Encoding.
-    static func resembles(_ bytes: RawSpan, _ text: ByteSlice) -> Bool {
-        begins(bytes, text, with: "contentlength") || begins(bytes, text, with: "transferencoding")
+    static func resemblesFramingField(_ bytes: RawSpan, _ text: ByteSlice) -> Bool {
+        hasPrefix(bytes, text, with: "contentlength") || hasPrefix(bytes, text, with: "transferencoding")
     }
 
     /// Returns whether `text` starts with `name`, ignoring case and all characters other than letters and digits.
-    private static func begins(_ bytes: RawSpan, _ text: ByteSlice, with name: StaticString) -> Bool {
+    private static func hasPrefix(_ bytes: RawSpan, _ text: ByteSlice, with name: StaticString) -> Bool {
         var matched = 0
         for index in text.range where matched < name.utf8CodeUnitCount {
             let byte = ByteScanner.byte(bytes, index)

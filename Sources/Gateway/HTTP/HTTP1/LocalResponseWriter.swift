@@ -2,9 +2,9 @@
 package enum LocalResponseWriter {
     /// Large enough for any local response head: a Location value can be as long as a request head, and a route may add
     /// field lines.
-    static let headRoom = HeadLimits.standardBytes + HeadEdits.maximumBytes + (8 << 10)
+    static let headCapacity = HeadLimits.standardBytes + HeadEdits.maximumBytes + (8 << 10)
     /// Large enough for any configured response body, with its variables expanded for an ordinary request.
-    static let bodyRoom = 128 << 10
+    static let bodyCapacity = 128 << 10
 
     /// Writes the response head directly before `body` and returns the bytes to send. `body` must start at offset
     /// `headCapacity` of `buffer`.
@@ -13,19 +13,19 @@ package enum LocalResponseWriter {
     ///   - contentType: The media type of the body, or empty if there is no body.
     ///   - isHead: True for a HEAD request, whose response omits the body.
     static func write(
-        status: UInt16, type: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, isHead: Bool,
+        status: UInt16, contentType: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, isHead: Bool,
         settings: ResponseWriteSettings,
         retryAfterSeconds: Int? = nil, into buffer: UnsafeMutableRawBufferPointer
     ) -> UnsafeRawBufferPointer {
-        var output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: buffer[..<headRoom]))
+        var output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: buffer[..<headCapacity]))
         output.write("HTTP/1.1 ")
         output.write(decimal: UInt64(status))
         output.write(.space)
         output.write(ReasonPhrase.of(status))
         output.write("\r\n")
-        if !type.isEmpty {
+        if !contentType.isEmpty {
             output.write("Content-Type: ")
-            output.write(type)
+            output.write(contentType)
             output.write("\r\n")
         }
         output.write("Date: ")
@@ -45,7 +45,7 @@ package enum LocalResponseWriter {
         if status != 204, status != 304 { HopFieldWriter.writeContentLength(UInt64(body.count), to: &output) }
         output.write("\r\n")
         guard let count = output.count else { preconditionFailure("the buffer is too small") }
-        let start = buffer.baseAddress! + headRoom - count
+        let start = buffer.baseAddress! + headCapacity - count
         start.copyMemory(from: buffer.baseAddress!, byteCount: count)
         return UnsafeRawBufferPointer(start: start, count: isHead ? count : count + body.count)
     }

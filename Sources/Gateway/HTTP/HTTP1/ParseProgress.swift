@@ -4,24 +4,26 @@
 /// A line is validated only once its LF has arrived. So a head is parsed at most once per line, and the result does not
 /// depend on how the bytes were split across reads.
 package struct ParseProgress: Sendable {
-    private var seen = 0
+    private var scannedBytes = 0
     private var hasStartLine = false
 
     package init() {}
 
     /// Returns whether parsing again could give a different result, because a new line is complete or a limit is
     /// reached.
-    mutating func isWorthwhile(_ bytes: RawSpan, _ limits: HeadLimits) -> Bool {
-        guard seen > 0, bytes.byteCount < limits.bytes else { return true }
+    mutating func shouldReparse(_ bytes: RawSpan, _ limits: HeadLimits) -> Bool {
+        guard scannedBytes > 0, bytes.byteCount < limits.bytes else { return true }
         guard hasStartLine || bytes.byteCount < limits.requestLineBytes else { return true }
-        if ByteScanner.lineFeed(bytes, from: min(seen, bytes.byteCount), to: bytes.byteCount) != nil { return true }
-        seen = bytes.byteCount
+        if ByteScanner.firstLineFeed(bytes, from: min(scannedBytes, bytes.byteCount), to: bytes.byteCount) != nil {
+            return true
+        }
+        scannedBytes = bytes.byteCount
         return false
     }
 
     /// Records that the lines before `lineStart` are valid and that the line starting there is incomplete.
-    mutating func stopped(atLine lineStart: Int, of byteCount: Int, hasStartLine: Bool) {
-        seen = byteCount
+    mutating func recordStop(atLine lineStart: Int, of byteCount: Int, hasStartLine: Bool) {
+        scannedBytes = byteCount
         self.hasStartLine = hasStartLine
     }
 }

@@ -20,7 +20,7 @@ package struct ForwardingContext: @unchecked Sendable {
     /// context is in use.
     package var certificateSubject: UnsafeRawBufferPointer
     /// True if the request is a cache fetch from another node, which has already written the forwarding fields.
-    var isFromNode = false
+    var isFromCachePeer = false
     /// The trusted proxy networks, if they use the Forwarded field. They determine which element of that field holds
     /// the client's scheme.
     var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
@@ -66,7 +66,7 @@ package enum RequestHeadWriter {
         }
         edits.lines.write(to: &output)
         if trace.addsVia { output.write(HopFieldWriter.via(head.traits.version)) }
-        writeHop(head, source, fields, &output)
+        writeHopFields(head, source, fields, &output)
         return output.count
     }
 
@@ -83,18 +83,18 @@ package enum RequestHeadWriter {
             return head.traits.framing == .chunked && TrailerSection.mayAnnounce(field.value, of: source)
         case .connection, .contentLength, .transferEncoding, .te, .upgrade, .http2Settings,
             .keepAlive, .proxyConnection, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded,
-            .clientCertificateSubject, .realIP, .imitation, .dropped:
+            .clientCertificateSubject, .realIP, .lookalike, .dropped:
             return false
         case .unknown: if trace.replaces(field, of: source) { return false }
         case .date: break
-        case .traceparent, .tracestate: if !trace.passesContext { return false }
+        case .traceparent, .tracestate: if !trace.propagatesContext { return false }
         case .maxForwards: if head.maxForwards != nil { return false }
-        case .proxyStatement:
-            let isBelieved = context.trustedField == .xForwardedFor || trace.keeps(field)
-            if !isBelieved || trace.replaces(field, of: source) { return false }
+        case .proxyAsserted:
+            let isTrusted = context.trustedField == .xForwardedFor || trace.preserves(field)
+            if !isTrusted || trace.replaces(field, of: source) { return false }
         }
         return !head.connectionNamesFields
-            || !FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
+            || !FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
     }
 
     @inline(__always)
@@ -105,9 +105,9 @@ package enum RequestHeadWriter {
         output.write(.space)
         if head.isAsterisk {
             output.write(UInt8(ascii: "*"))
-        } else if let rest = edits.rest {
-            output.write(edits.prefix)
-            output.write(rest, of: source)
+        } else if let suffix = edits.pathSuffix {
+            output.write(edits.pathPrefix)
+            output.write(suffix, of: source)
         } else {
             output.write(head.path, of: source)
         }
@@ -138,7 +138,7 @@ package enum RequestHeadWriter {
 
     /// Writes Max-Forwards, the hop-by-hop and framing fields, and the empty line that ends the head. The backend
     /// connection is persistent by default.
-    private static func writeHop(
+    private static func writeHopFields(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ output: inout HeadWriter
     ) {
@@ -147,7 +147,7 @@ package enum RequestHeadWriter {
             output.write(decimal: UInt64(max(hops, 1) - 1))
             output.write("\r\n")
         }
-        switch (head.traits.wantsUpgrade, head.takesTrailers) {
+        switch (head.traits.wantsUpgrade, head.acceptsTrailers) {
         case (true, true): output.write("Connection: upgrade, TE\r\n")
         case (true, false): output.write("Connection: upgrade\r\n")
         case (false, true): output.write("Connection: TE\r\n")
@@ -155,7 +155,7 @@ package enum RequestHeadWriter {
         }
         if head.traits.wantsUpgrade { HopFieldWriter.writeUpgrade(source, fields, count: head.fieldCount, to: &output) }
         // Some backends send trailers only if the request has `TE: trailers`.
-        if head.takesTrailers { output.write("TE: trailers\r\n") }
+        if head.acceptsTrailers { output.write("TE: trailers\r\n") }
         HopFieldWriter.writeFraming(head.traits.framing, to: &output)
         output.write("\r\n")
     }

@@ -9,25 +9,25 @@ struct RequestLine {
     @inline(__always)
     static func parse(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) -> RequestLine {
         let methodEnd = ByteScanner.tokenEnd(bytes, from: position)
-        guard try ByteScanner.required(bytes, methodEnd) == .space, methodEnd > position else {
-            throw .fault(methodFault(bytes, from: position, to: methodEnd))
+        guard try ByteScanner.requireByte(bytes, methodEnd) == .space, methodEnd > position else {
+            throw .invalid(methodError(bytes, from: position, to: methodEnd))
         }
         let methodName = ByteSlice(from: position, to: methodEnd)
         let method = classify(bytes, methodName)
-        guard method == .other || isUppercase(bytes, methodName) else { throw .fault(.methodCase) }
-        guard method != .connect, method != .trace else { throw .fault(.unsupportedMethod) }
+        guard method == .other || isUppercase(bytes, methodName) else { throw .invalid(.methodCase) }
+        guard method != .connect, method != .trace else { throw .invalid(.unsupportedMethod) }
         var index = methodEnd &+ 1
         let target = try RequestTarget.parse(bytes, at: &index)
-        guard !target.isAsterisk || method == .options else { throw .fault(.asteriskNotOptions) }
+        guard !target.isAsterisk || method == .options else { throw .invalid(.asteriskNotOptions) }
         let version = try HTTPVersionParser.parse(bytes, at: index &+ 1)
         index &+= 1 &+ HTTPVersionParser.byteCount
-        let end = try ByteScanner.required(bytes, index)
-        guard end == .carriageReturn || end == .lineFeed else { throw .fault(.invalidRequestLine) }
+        let end = try ByteScanner.requireByte(bytes, index)
+        guard end == .carriageReturn || end == .lineFeed else { throw .invalid(.invalidRequestLine) }
         position = try FieldLineParser.endOfLine(bytes, at: index)
         return RequestLine(method: method, methodName: methodName, target: target, version: version)
     }
 
-    private static func methodFault(_ bytes: RawSpan, from start: Int, to end: Int) -> HTTPError {
+    private static func methodError(_ bytes: RawSpan, from start: Int, to end: Int) -> HTTPError {
         switch ByteScanner.byte(bytes, end) {
         case 0: .nulByte
         case .carriageReturn, .lineFeed: .invalidRequestLine
@@ -75,22 +75,22 @@ enum HTTPVersionParser {
     @inline(__always)
     static func parse(_ bytes: RawSpan, at index: Int) throws(HeadParseError) -> HTTPVersion {
         guard index &+ byteCount <= bytes.byteCount else {
-            let hasEnd = ByteScanner.lineFeed(bytes, from: index, to: bytes.byteCount) != nil
-            throw hasEnd ? .fault(.invalidVersion) : .incomplete
+            let hasEnd = ByteScanner.firstLineFeed(bytes, from: index, to: bytes.byteCount) != nil
+            throw hasEnd ? .invalid(.invalidVersion) : .incomplete
         }
         let word = ByteScanner.word(bytes, index)
         if word == 0x312e_312f_5054_5448 { return .http11 }
         if word == 0x302e_312f_5054_5448 { return .http10 }
-        return try rare(word)
+        return try parseUncommon(word)
     }
 
-    private static func rare(_ word: UInt64) throws(HeadParseError) -> HTTPVersion {
+    private static func parseUncommon(_ word: UInt64) throws(HeadParseError) -> HTTPVersion {
         let major = UInt8(truncatingIfNeeded: word >> 40)
         let minor = UInt8(truncatingIfNeeded: word >> 56)
         guard word & 0x00ff_00ff_ffff_ffff == 0x002e_002f_5054_5448, major &- 0x30 < 10, minor &- 0x30 < 10 else {
-            throw .fault(.invalidVersion)
+            throw .invalid(.invalidVersion)
         }
-        guard major == 0x31 else { throw .fault(.unsupportedVersion) }
+        guard major == 0x31 else { throw .invalid(.unsupportedVersion) }
         return .http11
     }
 }

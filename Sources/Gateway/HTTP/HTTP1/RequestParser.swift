@@ -11,7 +11,7 @@ package enum RequestParser {
     ) -> HeadParseResult<RequestHead> {
         let window = UnsafeMutableRawBufferPointer(rebasing: message.prefix(limits.bytes))
         let bytes = UnsafeRawBufferPointer(window).bytes
-        guard bytes.byteCount > 0, progress.isWorthwhile(bytes, limits) else { return .incomplete }
+        guard bytes.byteCount > 0, progress.shouldReparse(bytes, limits) else { return .incomplete }
         let first = ByteScanner.byte(bytes, 0)
         guard ByteSet.token.contains(first) || first == .carriageReturn else {
             return .invalid(first == .lineFeed ? .bareLineFeed : .invalidMethod)
@@ -22,7 +22,7 @@ package enum RequestParser {
             try state.parseFields(bytes, into: fields, limits)
             return .complete(try state.finish(window, fields))
         } catch {
-            return state.stopped(by: error, bytes, &progress, limits)
+            return state.handleStop(by: error, bytes, &progress, limits)
         }
     }
 }
@@ -36,18 +36,18 @@ private struct RequestParserState {
     private var connection = ConnectionOptions()
     private var host: URIAuthority?
     private var expectsContinue = false
-    private var upgrades = 0
+    private var upgradeFieldCount = 0
     private var upgradesToHTTP2 = false
 
     @inline(__always)
     mutating func parseStartLine(_ bytes: RawSpan, _ limits: HeadLimits) throws(HeadParseError) {
         // Skip empty lines, which some clients send after a request body (RFC 9112 section 2.2).
-        while try ByteScanner.required(bytes, lineStart) == .carriageReturn {
+        while try ByteScanner.requireByte(bytes, lineStart) == .carriageReturn {
             lineStart = try FieldLineParser.endOfLine(bytes, at: lineStart)
         }
         var position = lineStart
         let line = try RequestLine.parse(bytes, at: &position)
-        guard position &- lineStart <= limits.requestLineBytes else { throw .fault(.targetTooLong) }
+        guard position &- lineStart <= limits.requestLineBytes else { throw .invalid(.targetTooLong) }
         lineStart = position
         hasStartLine = true
         target = line.target
@@ -63,19 +63,19 @@ private struct RequestParserState {
         var count = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
         while try FieldLineParser.next(bytes, at: &lineStart, into: &field) {
-            guard count < limits.fields else { throw .fault(.tooManyFields) }
+            guard count < limits.fields else { throw .invalid(.tooManyFields) }
             fields[count] = field
             count &+= 1
-            if field.known != .unknown { try take(bytes, field) }
+            if field.known != .unknown { try handle(bytes, field) }
         }
         head.fieldCount = count
         head.byteCount = lineStart
     }
 
-    private mutating func take(_ bytes: RawSpan, _ field: HeaderField) throws(HeadParseError) {
+    private mutating func handle(_ bytes: RawSpan, _ field: HeaderField) throws(HeadParseError) {
         switch field.known {
         case .host:
-            guard host == nil else { throw .fault(.repeatedHost) }
+            guard host == nil else { throw .invalid(.repeatedHost) }
             host = try URIAuthority.parse(bytes, field.value)
         case .connection:
             try connection.add(bytes, field.value)
@@ -84,41 +84,43 @@ private struct RequestParserState {
         case .transferEncoding:
             try framing.addTransferEncoding(bytes, field.value)
         case .upgrade:
-            upgrades += 1
-            upgradesToHTTP2 = upgradesToHTTP2 || namesHTTP2(bytes, field.value)
+            upgradeFieldCount += 1
+            upgradesToHTTP2 = upgradesToHTTP2 || listsHTTP2(bytes, field.value)
         case .expect:
             guard head.traits.version == .http11 else { break }
-            guard CommaSeparatedList.isToken(bytes, field.value), ByteScanner.matches(bytes, field.value, "100-continue") else {
-                throw .fault(.unsupportedExpectation)
+            guard CommaSeparatedList.isToken(bytes, field.value),
+                ByteScanner.matches(bytes, field.value, "100-continue")
+            else {
+                throw .invalid(.unsupportedExpectation)
             }
             expectsContinue = true
         case .te:
-            head.takesTrailers = head.takesTrailers || namesTrailers(bytes, field.value)
+            head.acceptsTrailers = head.acceptsTrailers || listsTrailers(bytes, field.value)
         case .forwarded:
-            head.hasForwarded = true
+            head.hasForwardedField = true
         case .traceparent, .tracestate:
             head.hasTraceFields = true
         case .maxForwards:
-            if head.traits.method == .options { try takeMaxForwards(bytes, field.value) }
+            if head.traits.method == .options { try parseMaxForwards(bytes, field.value) }
         case .unknown, .trailer, .http2Settings, .keepAlive, .proxyConnection, .date, .forwardedFor,
-            .forwardedProto, .forwardedHost, .clientCertificateSubject, .realIP, .proxyStatement, .imitation, .dropped:
+            .forwardedProto, .forwardedHost, .clientCertificateSubject, .realIP, .proxyAsserted, .lookalike, .dropped:
             break
         }
     }
 
     /// Parses the Max-Forwards value. A number that is too large saturates at the maximum.
-    private mutating func takeMaxForwards(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
-        guard head.maxForwards == nil, !value.isEmpty else { throw .fault(.invalidMaxForwards) }
+    private mutating func parseMaxForwards(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
+        guard head.maxForwards == nil, !value.isEmpty else { throw .invalid(.invalidMaxForwards) }
         var number: UInt32 = 0
         for index in value.range {
             let digit = ByteScanner.byte(bytes, index) &- 0x30
-            guard digit < 10 else { throw .fault(.invalidMaxForwards) }
+            guard digit < 10 else { throw .invalid(.invalidMaxForwards) }
             number = number > (UInt32.max - 9) / 10 ? .max : number * 10 + UInt32(digit)
         }
         head.maxForwards = number
     }
 
-    private func namesTrailers(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
+    private func listsTrailers(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             if CommaSeparatedList.isToken(bytes, element), ByteScanner.matches(bytes, element, "trailers") {
@@ -130,10 +132,11 @@ private struct RequestParserState {
 
     /// Returns whether an Upgrade value asks for HTTP/2. Such upgrades are not forwarded, because an h2c tunnel would
     /// carry requests past all rules of the gateway.
-    private func namesHTTP2(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
+    private func listsHTTP2(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
-            let name = ByteSlice(from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
+            let name = ByteSlice(
+                from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
             if ByteScanner.matches(bytes, name, "h2c") || ByteScanner.matches(bytes, name, "h2") { return true }
         }
         return false
@@ -144,12 +147,12 @@ private struct RequestParserState {
     mutating func finish(
         _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
     ) throws(HeadParseError) -> RequestHead {
-        guard host != nil || head.traits.version == .http10 else { throw .fault(.missingHost) }
+        guard host != nil || head.traits.version == .http10 else { throw .invalid(.missingHost) }
         if target.isAbsolute {
             host = try URIAuthority.parse(UnsafeRawBufferPointer(window).bytes, target.authority)
             head.replacesHost = true
         }
-        if let host { try take(host, window) }
+        if let host { try handle(host, window) }
         if try framing.isChunked(version: head.traits.version) {
             head.traits.framing = .chunked
         } else if let length = framing.contentLength {
@@ -158,11 +161,11 @@ private struct RequestParserState {
         head.traits.isPersistent = connection.isPersistent(version: head.traits.version)
         head.traits.expectsContinue = expectsContinue && !head.traits.framing.isEmpty
         head.traits.wantsUpgrade =
-            upgrades == 1 && connection.upgrade && !upgradesToHTTP2 && head.traits.version == .http11
+            upgradeFieldCount == 1 && connection.upgrade && !upgradesToHTTP2 && head.traits.version == .http11
         head.connectionNamesFields = connection.namesFields
         head.query = target.query
         head.hasQuery = target.hasQuery
-        try takePath(window, fields)
+        try resolvePath(window, fields)
         head.isAsterisk = target.isAsterisk || isAbsoluteAsterisk
         return head
     }
@@ -172,25 +175,27 @@ private struct RequestParserState {
             && target.path.end == target.authority.start
     }
 
-    private mutating func take(_ host: URIAuthority, _ window: UnsafeMutableRawBufferPointer) throws(HeadParseError) {
-        let normal = host.isNormal ? host : try host.normalized(in: window)
-        head.replacesHost = head.replacesHost || !host.isNormal
-        head.authority = normal.text
-        head.host = normal.host
+    private mutating func handle(_ host: URIAuthority, _ window: UnsafeMutableRawBufferPointer) throws(HeadParseError) {
+        let normalized = host.isNormalized ? host : try host.normalized(in: window)
+        head.replacesHost = head.replacesHost || !host.isNormalized
+        head.authority = normalized.text
+        head.host = normalized.host
     }
 
     /// Sets the head's path and normalizes it if necessary. For the asterisk-form, the path `/` borrows the slash of
     /// the `HTTP/1.1` that follows.
-    private mutating func takePath(
+    private mutating func resolvePath(
         _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
     ) throws(HeadParseError) {
         if target.isAsterisk {
             head.path = ByteSlice(offset: head.methodName.end + "* HTTP/".utf8.count, count: 1)
         } else if target.needsNormalizing {
             // Invalid UTF-8, such as an overlong encoding, could hide a slash or a dot that only lenient decoders see.
-            guard !target.hasHighBytes || ByteScanner.isUTF8(window, target.path) else { throw .fault(.invalidTarget) }
-            (head.path, head.normalPathBytes) = try PathNormalizer.normalize(
-                window, target.path, into: fields.normalPath)
+            guard !target.hasNonASCIIBytes || ByteScanner.isUTF8(window, target.path) else {
+                throw .invalid(.invalidTarget)
+            }
+            (head.path, head.normalizedPathLength) = try PathNormalizer.normalize(
+                window, target.path, into: fields.normalizedPath)
         } else {
             head.path = target.path
         }
@@ -198,17 +203,17 @@ private struct RequestParserState {
 
     /// Turns a parser error into a result. An error counts only once its line is complete or a size limit is exceeded;
     /// until then the head is incomplete.
-    mutating func stopped(
+    mutating func handleStop(
         by stop: HeadParseError, _ bytes: RawSpan, _ progress: inout ParseProgress, _ limits: HeadLimits
     ) -> HeadParseResult<RequestHead> {
-        let lineFeed = ByteScanner.lineFeed(bytes, from: lineStart, to: bytes.byteCount)
+        let lineFeed = ByteScanner.firstLineFeed(bytes, from: lineStart, to: bytes.byteCount)
         if !hasStartLine, (lineFeed ?? bytes.byteCount) - lineStart >= limits.requestLineBytes {
             return .invalid(.targetTooLong)
         }
-        let hasWholeHead = hasStartLine && lineStart == head.byteCount
-        if case .fault(let fault) = stop, hasWholeHead || lineFeed != nil { return .invalid(fault) }
+        let hasCompleteHead = hasStartLine && lineStart == head.byteCount
+        if case .invalid(let httpError) = stop, hasCompleteHead || lineFeed != nil { return .invalid(httpError) }
         guard bytes.byteCount < limits.bytes else { return .invalid(.headTooLarge) }
-        progress.stopped(atLine: lineStart, of: bytes.byteCount, hasStartLine: hasStartLine)
+        progress.recordStop(atLine: lineStart, of: bytes.byteCount, hasStartLine: hasStartLine)
         return .incomplete
     }
 }

@@ -26,18 +26,19 @@ package enum ResponseHeadWriter {
     /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
     /// parsed into `head` and `fields`, and must not overlap `buffer`.
     package static func write(
-        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable, settings: ResponseWriteSettings,
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable,
+        settings: ResponseWriteSettings,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
         var output = HeadWriter(buffer)
         writeStatusLine(head, source, &output)
-        if head.isMended {
-            for index in 0..<head.fieldCount where goesOn(fields[index], head, source, fields, settings) {
-                writeAnew(fields[index], source, &output)
+        if head.isRepaired {
+            for index in 0..<head.fieldCount where forwards(fields[index], head, source, fields, settings) {
+                writeSanitized(fields[index], source, &output)
             }
         } else {
             FieldForwarder.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) {
-                goesOn($0, head, source, fields, settings)
+                forwards($0, head, source, fields, settings)
             }
         }
         if !head.hasDate, !head.traits.isInterim {
@@ -54,16 +55,16 @@ package enum ResponseHeadWriter {
     }
 
     @inline(__always)
-    private static func goesOn(
+    private static func forwards(
         _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ settings: ResponseWriteSettings
     ) -> Bool {
         switch field.known {
         case .unknown, .date, .host, .expect, .http2Settings, .forwardedFor, .forwardedProto, .forwardedHost,
-            .forwarded, .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyStatement,
-            .imitation:
+            .forwarded, .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyAsserted,
+            .lookalike:
             !head.connectionNamesFields
-                || !FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
+                || !FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
         case .trailer: settings.framing == .chunked && TrailerSection.mayAnnounce(field.value, of: source)
         case .connection, .contentLength, .transferEncoding, .te, .upgrade, .keepAlive, .proxyConnection, .dropped:
             false
@@ -72,7 +73,7 @@ package enum ResponseHeadWriter {
 
     /// Writes a field of a repaired response, replacing line folding and control characters in its value with spaces
     /// (RFC 9112 section 5.2, RFC 9110 section 5.5).
-    private static func writeAnew(
+    private static func writeSanitized(
         _ field: HeaderField, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
     ) {
         output.write(field.name, of: source)
@@ -117,7 +118,9 @@ package enum ResponseHeadWriter {
     /// Writes the framing field. A response without a body (HEAD, 304) may still carry Content-Length, but a 1xx or 204
     /// response must not (RFC 9110 section 8.6).
     @inline(__always)
-    private static func writeFraming(_ head: ResponseHead, _ settings: ResponseWriteSettings, _ output: inout HeadWriter) {
+    private static func writeFraming(
+        _ head: ResponseHead, _ settings: ResponseWriteSettings, _ output: inout HeadWriter
+    ) {
         guard settings.framing == .none else { return HopFieldWriter.writeFraming(settings.framing, to: &output) }
         guard let length = head.contentLength, !head.traits.isInterim, head.traits.status != 204 else { return }
         HopFieldWriter.writeContentLength(length, to: &output)

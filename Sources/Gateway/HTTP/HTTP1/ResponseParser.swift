@@ -10,7 +10,7 @@ package enum ResponseParser {
         progress: inout ParseProgress, limits: HeadLimits = .standard
     ) -> HeadParseResult<ResponseHead> {
         let bytes = UnsafeRawBufferPointer(rebasing: message.prefix(limits.bytes)).bytes
-        guard bytes.byteCount > 0, progress.isWorthwhile(bytes, limits) else { return .incomplete }
+        guard bytes.byteCount > 0, progress.shouldReparse(bytes, limits) else { return .incomplete }
         guard ByteScanner.byte(bytes, 0) == UInt8(ascii: "H") else { return .invalid(.invalidStatusLine) }
         var state = ResponseParserState()
         do throws(HeadParseError) {
@@ -18,7 +18,7 @@ package enum ResponseParser {
             try state.parseFields(bytes, into: fields, limits)
             return .complete(try state.finish(method))
         } catch {
-            let outcome = state.stopped(by: error, bytes, limits, &progress)
+            let outcome = state.handleStop(by: error, bytes, limits, &progress)
             guard case .invalid = outcome else { return outcome }
             return LenientResponseParser.parse(bytes, to: method, fields: fields, limits, &progress)
         }
@@ -28,9 +28,9 @@ package enum ResponseParser {
 extension ResponseHead {
     /// Determines the body framing (RFC 9112 section 6.3). The declared length is recorded even if the response has no
     /// body.
-    mutating func setFraming(answering method: HTTPMethod, isChunked: Bool, length: UInt64?) {
+    mutating func setFraming(requestMethod method: HTTPMethod, isChunked: Bool, length: UInt64?) {
         contentLength = length
-        if !traits.mayHaveBody(answering: method) {
+        if !traits.mayHaveBody(requestMethod: method) {
             traits.framing = .none
         } else if isChunked {
             traits.framing = .chunked
@@ -44,7 +44,7 @@ extension ResponseHead {
 
 extension ResponseTraits {
     @inline(__always)
-    func mayHaveBody(answering method: HTTPMethod) -> Bool {
+    func mayHaveBody(requestMethod method: HTTPMethod) -> Bool {
         method != .head && status >= 200 && status != 204 && status != 304
     }
 }
@@ -61,21 +61,21 @@ private struct ResponseParserState {
     mutating func parseStatusLine(_ bytes: RawSpan) throws(HeadParseError) {
         head.traits.version = try HTTPVersionParser.parse(bytes, at: 0)
         var index = HTTPVersionParser.byteCount
-        guard try ByteScanner.required(bytes, index) == .space else { throw .fault(.invalidStatusLine) }
+        guard try ByteScanner.requireByte(bytes, index) == .space else { throw .invalid(.invalidStatusLine) }
         var status: UInt16 = 0
         for _ in 0..<3 {
             index &+= 1
-            let digit = try ByteScanner.required(bytes, index) &- 0x30
-            guard digit < 10 else { throw .fault(.invalidStatusCode) }
+            let digit = try ByteScanner.requireByte(bytes, index) &- 0x30
+            guard digit < 10 else { throw .invalid(.invalidStatusCode) }
             status = status &* 10 &+ UInt16(digit)
         }
-        guard status >= 100 else { throw .fault(.invalidStatusCode) }
+        guard status >= 100 else { throw .invalid(.invalidStatusCode) }
         head.traits.status = status
         index &+= 1
-        let separator = try ByteScanner.required(bytes, index)
+        let separator = try ByteScanner.requireByte(bytes, index)
         if separator == .space { index &+= 1 }
         let reasonEnd = ByteScanner.valueEnd(bytes, from: index)
-        guard separator == .space || reasonEnd == index else { throw .fault(.invalidStatusLine) }
+        guard separator == .space || reasonEnd == index else { throw .invalid(.invalidStatusLine) }
         head.reason = ByteSlice(from: index, to: reasonEnd)
         lineStart = try FieldLineParser.endOfLine(bytes, at: reasonEnd)
     }
@@ -87,7 +87,7 @@ private struct ResponseParserState {
         var count = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
         while try FieldLineParser.next(bytes, at: &lineStart, into: &field) {
-            guard count < limits.fields else { throw .fault(.tooManyFields) }
+            guard count < limits.fields else { throw .invalid(.tooManyFields) }
             fields[count] = field
             count &+= 1
             switch field.known {
@@ -97,7 +97,7 @@ private struct ResponseParserState {
             case .date: head.hasDate = true
             case .unknown, .host, .te, .trailer, .upgrade, .http2Settings, .expect, .keepAlive, .proxyConnection,
                 .forwardedFor, .forwardedProto, .forwardedHost, .forwarded, .maxForwards, .traceparent, .tracestate,
-                .clientCertificateSubject, .realIP, .proxyStatement, .imitation, .dropped:
+                .clientCertificateSubject, .realIP, .proxyAsserted, .lookalike, .dropped:
                 break
             }
         }
@@ -107,7 +107,7 @@ private struct ResponseParserState {
 
     mutating func finish(_ method: HTTPMethod) throws(HeadParseError) -> ResponseHead {
         let isChunked = try framing.isChunked(version: head.traits.version)
-        head.setFraming(answering: method, isChunked: isChunked, length: framing.contentLength)
+        head.setFraming(requestMethod: method, isChunked: isChunked, length: framing.contentLength)
         head.traits.isPersistent = connection.isPersistent(version: head.traits.version)
         head.connectionNamesFields = connection.namesFields
         return head
@@ -115,14 +115,14 @@ private struct ResponseParserState {
 
     /// Turns a parser error into a result. An error counts only once its line is complete or the size limit is
     /// exceeded; until then the head is incomplete.
-    func stopped(
+    func handleStop(
         by stop: HeadParseError, _ bytes: RawSpan, _ limits: HeadLimits, _ progress: inout ParseProgress
     ) -> HeadParseResult<ResponseHead> {
-        let hasWholeHead = lineStart > 0 && lineStart == head.byteCount
-        let hasLine = ByteScanner.lineFeed(bytes, from: lineStart, to: bytes.byteCount) != nil
-        if case .fault(let fault) = stop, hasWholeHead || hasLine { return .invalid(fault) }
+        let hasCompleteHead = lineStart > 0 && lineStart == head.byteCount
+        let hasLine = ByteScanner.firstLineFeed(bytes, from: lineStart, to: bytes.byteCount) != nil
+        if case .invalid(let httpError) = stop, hasCompleteHead || hasLine { return .invalid(httpError) }
         guard bytes.byteCount < limits.bytes else { return .invalid(.headTooLarge) }
-        progress.stopped(atLine: lineStart, of: bytes.byteCount, hasStartLine: true)
+        progress.recordStop(atLine: lineStart, of: bytes.byteCount, hasStartLine: true)
         return .incomplete
     }
 }

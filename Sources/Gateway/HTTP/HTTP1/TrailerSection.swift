@@ -8,26 +8,26 @@ struct TrailerSection {
     /// The offset just after the empty line that ends the trailer section.
     private(set) var end: Int
     /// The location of the complete trailer lines that are forwarded.
-    private(set) var kept: Range<Int>
+    private(set) var forwardedLines: Range<Int>
     /// True if a malformed part of the trailer section was dropped.
-    private(set) var isMended = false
+    private(set) var isRepaired = false
 
     /// Parses the trailer section at `start` and moves the lines to forward to its front. Returns nil while the section
     /// is incomplete.
-    static func take(
+    static func parse(
         _ bytes: UnsafeMutableRawBufferPointer, from start: Int, of sender: BodySender
     ) throws(HTTPError) -> TrailerSection? {
         let part = UnsafeMutableRawBufferPointer(rebasing: bytes[start...].prefix(maximumBytes))
-        var section = TrailerSection(end: 0, kept: 0..<0)
+        var section = TrailerSection(end: 0, forwardedLines: 0..<0)
         var line = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
         do throws(HeadParseError) {
             while try FieldLineParser.next(UnsafeRawBufferPointer(part).bytes, at: &line, into: &field) {}
             section.end = line
         } catch {
-            if case .fault(let fault) = error {
-                guard sender == .backend else { throw Self.fault(fault) }
-                section.isMended = true
+            if case .invalid(let httpError) = error {
+                guard sender == .backend else { throw Self.trailerError(httpError) }
+                section.isRepaired = true
                 section.end = emptyLineEnd(UnsafeRawBufferPointer(part).bytes, from: line) ?? 0
             }
             if section.end == 0 {
@@ -35,36 +35,36 @@ struct TrailerSection {
                 return nil
             }
         }
-        section.keepLines(before: line, in: part)
+        section.compactLines(before: line, in: part)
         section.end += start
-        section.kept = section.kept.lowerBound + start..<section.kept.upperBound + start
+        section.forwardedLines = section.forwardedLines.lowerBound + start..<section.forwardedLines.upperBound + start
         return section
     }
 
     /// Moves the trailer lines to forward to the front of `bytes`. The section must be complete, because the bytes of
     /// an incomplete one are parsed again and must stay unchanged.
-    private mutating func keepLines(before end: Int, in bytes: UnsafeMutableRawBufferPointer) {
+    private mutating func compactLines(before end: Int, in bytes: UnsafeMutableRawBufferPointer) {
         var line = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
         let source = UnsafeRawBufferPointer(bytes)
         while line < end, (try? FieldLineParser.next(source.bytes, at: &line, into: &field)) == true {
-            if Self.mayFollowBody(field.name, of: source) { keep(field.name.start..<line, in: bytes) }
+            if Self.isAllowedInTrailer(field.name, of: source) { appendLine(field.name.start..<line, in: bytes) }
         }
     }
 
-    private mutating func keep(_ line: Range<Int>, in bytes: UnsafeMutableRawBufferPointer) {
-        let target = UnsafeMutableRawBufferPointer(rebasing: bytes[kept.upperBound...])
+    private mutating func appendLine(_ line: Range<Int>, in bytes: UnsafeMutableRawBufferPointer) {
+        let target = UnsafeMutableRawBufferPointer(rebasing: bytes[forwardedLines.upperBound...])
         target.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[line]))
-        kept = kept.lowerBound..<kept.upperBound + line.count
+        forwardedLines = forwardedLines.lowerBound..<forwardedLines.upperBound + line.count
     }
 
-    private static func fault(_ fault: HTTPError) -> HTTPError {
-        fault == .bareLineFeed || fault == .bareCarriageReturn ? fault : .invalidTrailer
+    private static func trailerError(_ httpError: HTTPError) -> HTTPError {
+        httpError == .bareLineFeed || httpError == .bareCarriageReturn ? httpError : .invalidTrailer
     }
 
     private static func emptyLineEnd(_ bytes: RawSpan, from start: Int) -> Int? {
         var line = start
-        while let lineFeed = ByteScanner.lineFeed(bytes, from: line, to: bytes.byteCount) {
+        while let lineFeed = ByteScanner.firstLineFeed(bytes, from: line, to: bytes.byteCount) {
             let isEmpty = lineFeed == line || lineFeed == line + 1 && ByteScanner.byte(bytes, line) == .carriageReturn
             if isEmpty { return lineFeed + 1 }
             line = lineFeed + 1
@@ -76,38 +76,41 @@ struct TrailerSection {
     static func mayAnnounce(_ list: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         var position = list.start
         while let name = CommaSeparatedList.next(source.bytes, at: &position, to: list.end) {
-            if !mayFollowBody(name, of: source) { return false }
+            if !isAllowedInTrailer(name, of: source) { return false }
         }
         return true
     }
 
     /// Returns whether a field may be forwarded in a trailer section. All punctuation in the name counts as a hyphen,
     /// because some recipients treat `_` and other characters that way.
-    private static func mayFollowBody(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
-        let known = KnownField.ofName(source.bytes, name)
+    private static func isAllowedInTrailer(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+        let known = KnownField.classifyToken(source.bytes, name)
         guard known == .unknown || known == .date else { return false }
-        return !wholeNames.contains { begins(name, with: $0, of: source) && $0.utf8CodeUnitCount == Int(name.count) }
-            && !beginnings.contains { begins(name, with: $0, of: source) }
+        return !forbiddenNames.contains {
+            hasPrefix(name, with: $0, of: source) && $0.utf8CodeUnitCount == Int(name.count)
+        }
+            && !forbiddenPrefixes.contains { hasPrefix(name, with: $0, of: source) }
     }
 
-    private static func begins(_ name: ByteSlice, with text: StaticString, of source: UnsafeRawBufferPointer) -> Bool {
+    private static func hasPrefix(_ name: ByteSlice, with text: StaticString, of source: UnsafeRawBufferPointer) -> Bool
+    {
         guard Int(name.count) >= text.utf8CodeUnitCount else { return false }
         for index in 0..<text.utf8CodeUnitCount {
             let byte = source[name.start + index]
             let isLetter = (byte | 0x20) &- 0x61 < 26
-            let plain = isLetter ? byte | 0x20 : byte &- 0x30 < 10 ? byte : UInt8(ascii: "-")
-            if plain != text.utf8Start[index] { return false }
+            let normalized = isLetter ? byte | 0x20 : byte &- 0x30 < 10 ? byte : UInt8(ascii: "-")
+            if normalized != text.utf8Start[index] { return false }
         }
         return true
     }
 
     /// Names that are dropped from trailer sections, in addition to the fields that `KnownField` covers.
-    private static let wholeNames: [StaticString] = [
+    private static let forbiddenNames: [StaticString] = [
         "via", "location", "range", "cache-control", "vary", "authorization", "cookie", "set-cookie", "x-request-id",
         "www-authenticate",
     ]
 
-    private static let beginnings: [StaticString] = [
+    private static let forbiddenPrefixes: [StaticString] = [
         "content-encoding", "content-type", "content-range", "if-", "proxy-", "x-client-certificate-",
     ]
 }

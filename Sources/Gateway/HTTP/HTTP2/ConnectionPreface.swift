@@ -2,9 +2,9 @@
 /// request.
 package enum ConnectionPreface {
     package enum PrefaceMatch: Sendable {
-        case whole
+        case complete
         /// The bytes so far are a prefix of the preface, and more are needed to decide.
-        case beginning
+        case partial
         case none
     }
 
@@ -15,6 +15,6 @@ package enum ConnectionPreface {
         guard UnsafeRawBufferPointer(start: text.utf8Start, count: count).elementsEqual(bytes[..<count]) else {
             return .none
         }
-        return count == text.utf8CodeUnitCount ? .whole : .beginning
+        return count == text.utf8CodeUnitCount ? .complete : .partial
     }
 }

@@ -44,7 +44,7 @@ package enum FloodKind: Int, CaseIterable, Sendable {
 
     /// The allowed burst and the sustained rate per second. Legitimate clients that cancel unneeded requests, or that
     /// ping to measure the path while they receive, stay far below these limits.
-    fileprivate var allowance: (burst: Int32, perSecond: Int32) {
+    fileprivate var limit: (burst: Int32, perSecond: Int32) {
         switch self {
         case .resets: (2000, 500)
         case .continuations: (1, 1)
@@ -60,27 +60,27 @@ package enum FloodKind: Int, CaseIterable, Sendable {
 /// Detects HTTP/2 floods on one client connection, with one leaky bucket for each `FloodKind`.
 package struct FloodGuard {
     private var levels = InlineArray<7, Int32>(repeating: 0)
-    private var emptiedAt = Instant.zero
+    private var drainedAt = Instant.zero
 
     package init() {}
 
     /// Counts one event of the given kind. Returns false if the client has exceeded the limit.
-    package mutating func note(_ kind: FloodKind, at now: Instant) -> Bool {
-        let passed = (now - emptiedAt).count / 1_000_000_000
-        if passed > 0 { empty(by: Int32(min(passed, 10_000)), at: now) }
+    package mutating func record(_ kind: FloodKind, at now: Instant) -> Bool {
+        let elapsedSeconds = (now - drainedAt).count / 1_000_000_000
+        if elapsedSeconds > 0 { drain(by: Int32(min(elapsedSeconds, 10_000)), at: now) }
         levels[kind.rawValue] += 1
-        return levels[kind.rawValue] <= kind.allowance.burst
+        return levels[kind.rawValue] <= kind.limit.burst
     }
 
     /// The more frequent of the two frame types that require an ACK, SETTINGS and PING.
-    package var mostAsked: FloodKind {
+    package var dominantAckedKind: FloodKind {
         levels[FloodKind.settings.rawValue] > levels[FloodKind.pings.rawValue] ? .settings : .pings
     }
 
-    private mutating func empty(by seconds: Int32, at now: Instant) {
-        emptiedAt = now
+    private mutating func drain(by seconds: Int32, at now: Instant) {
+        drainedAt = now
         for kind in FloodKind.allCases {
-            levels[kind.rawValue] = max(0, levels[kind.rawValue] - seconds * kind.allowance.perSecond)
+            levels[kind.rawValue] = max(0, levels[kind.rawValue] - seconds * kind.limit.perSecond)
         }
     }
 }

@@ -16,7 +16,7 @@ package struct HTTP2FieldList {
     @inline(__always)
     subscript(index: Int) -> Field { storage[index] }
 
-    package var roomForHead: Int { textBytes + (count + 1) * HPACKEncoder.overhead }
+    package var maxEncodedSize: Int { textBytes + (count + 1) * HPACKEncoder.maxOverhead }
 
     @inline(__always)
     package mutating func clear() { (count, textBytes) = (0, 0) }

@@ -2,15 +2,15 @@
 package enum ContentCoding: String, Hashable, Sendable, CaseIterable {
     case zstd, br, gzip
 
-    func isNamed(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
+    func matches(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
         switch self {
-        case .zstd: source.equals(name, "zstd")
-        case .br: source.equals(name, "br")
-        case .gzip: source.equals(name, "gzip") || source.equals(name, "x-gzip")
+        case .zstd: source.equalsIgnoringCase(name, "zstd")
+        case .br: source.equalsIgnoringCase(name, "br")
+        case .gzip: source.equalsIgnoringCase(name, "gzip") || source.equalsIgnoringCase(name, "x-gzip")
         }
     }
 
-    var line: StaticString {
+    var fieldLine: StaticString {
         switch self {
         case .zstd: "Content-Encoding: zstd\r\n"
         case .br: "Content-Encoding: br\r\n"

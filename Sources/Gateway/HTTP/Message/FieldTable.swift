@@ -11,20 +11,20 @@ package struct FieldTable: ~Copyable {
     private let base: UnsafeMutablePointer<HeaderField>
     /// The buffer for the normalized path. It fits any path, even if every byte needs percent-encoding. Pages that no
     /// path reaches are never touched.
-    let normalPath: UnsafeMutableRawBufferPointer
+    let normalizedPath: UnsafeMutableRawBufferPointer
     /// Scratch space for the path as a backend might interpret it. It has the same size as `normalizedPath`.
-    let readPath: UnsafeMutableRawBufferPointer
+    let interpretedPath: UnsafeMutableRawBufferPointer
 
     package init() {
         base = .allocate(capacity: HeadLimits.maximumFields)
-        normalPath = .allocate(byteCount: PathNormalizer.growth * HeadLimits.maximumBytes, alignment: 1)
-        readPath = .allocate(byteCount: normalPath.count, alignment: 1)
+        normalizedPath = .allocate(byteCount: PathNormalizer.maxExpansion * HeadLimits.maximumBytes, alignment: 1)
+        interpretedPath = .allocate(byteCount: normalizedPath.count, alignment: 1)
     }
 
     deinit {
         base.deallocate()
-        normalPath.deallocate()
-        readPath.deallocate()
+        normalizedPath.deallocate()
+        interpretedPath.deallocate()
     }
 
     package subscript(index: Int) -> HeaderField {

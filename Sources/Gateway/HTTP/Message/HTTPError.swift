@@ -133,7 +133,7 @@ package enum HTTPError: UInt8, Error, CaseIterable, Sendable {
         }
     }
 
-    package var section: StaticString {
+    package var rfcSection: StaticString {
         switch self {
         case .invalidMethod, .methodCase: "RFC 9110 9.1"
         case .invalidRequestLine: "RFC 9112 3"

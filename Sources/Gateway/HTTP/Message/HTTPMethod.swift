@@ -3,7 +3,7 @@ package enum HTTPMethod: UInt8, Sendable, CaseIterable {
     case get, head, post, put, delete, options, patch, connect, trace, other
 
     /// The method as it appears in a request line, such as `GET`.
-    package var word: String { "\(self)".uppercased() }
+    package var token: String { "\(self)".uppercased() }
 
     /// True if the request may be repeated safely after a failed attempt (RFC 9110 section 9.2.2).
     package var isIdempotent: Bool {

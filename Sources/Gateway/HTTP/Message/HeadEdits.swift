@@ -32,8 +32,8 @@ package struct HeadEdits: @unchecked Sendable {
 package struct RequestEdits: @unchecked Sendable {
     package var lines = HeadEdits()
     /// The part of the client's path that is forwarded after `pathPrefix`, or nil to forward the path unchanged.
-    var rest: ByteSlice?
-    var prefix = UnsafeRawBufferPointer.empty
+    var pathSuffix: ByteSlice?
+    var pathPrefix = UnsafeRawBufferPointer.empty
     /// The Host value to send to the backend, or empty to keep the host that the client requested.
     var host = UnsafeRawBufferPointer.empty
 

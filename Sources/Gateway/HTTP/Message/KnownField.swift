@@ -9,9 +9,9 @@ package enum KnownField: UInt8, Sendable {
     case clientCertificateSubject, realIP
     /// A field that backends trust although only a proxy can know its value, such as X-Forwarded-Port. See
     /// `ProxyAssertedField`.
-    case proxyStatement
+    case proxyAsserted
     /// A name such as X_Forwarded_For, which backends may treat as equal to one of the known fields.
-    case imitation
+    case lookalike
     /// A request step has removed or replaced the field, so it is not forwarded.
     case dropped
 }

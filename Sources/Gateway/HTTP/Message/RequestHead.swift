@@ -8,7 +8,7 @@ package struct RequestHead: Sendable {
     /// `normalizedPath` instead.
     package var path = ByteSlice.empty
     /// The length of the normalized path in the field table, or 0 if `path` is already normalized.
-    var normalPathBytes = 0
+    var normalizedPathLength = 0
     /// The query as the client sent it, without the question mark.
     package var query = ByteSlice.empty
     package var hasQuery = false
@@ -25,8 +25,8 @@ package struct RequestHead: Sendable {
     /// True if the Connection field names fields other than the hop-by-hop fields that are always removed.
     package var connectionNamesFields = false
     /// True if the TE field lists `trailers` (RFC 9110 section 10.1.4).
-    package var takesTrailers = false
-    package var hasForwarded = false
+    package var acceptsTrailers = false
+    package var hasForwardedField = false
     /// True if the request has a `traceparent` or `tracestate` field.
     package var hasTraceFields = false
     /// The Max-Forwards value of an OPTIONS request (RFC 9110 section 7.6.2). At 0 the gateway responds itself. It is
@@ -42,12 +42,12 @@ package struct RequestHead: Sendable {
     ///
     /// The result is valid until another head is parsed into `fields`. `source` is the message that was parsed.
     @inline(__always)
-    package func normalPath(
+    package func normalizedPath(
         of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> UnsafeRawBufferPointer {
-        normalPathBytes == 0
+        normalizedPathLength == 0
             ? UnsafeRawBufferPointer(rebasing: source[path.range])
-            : UnsafeRawBufferPointer(rebasing: fields.normalPath[..<normalPathBytes])
+            : UnsafeRawBufferPointer(rebasing: fields.normalizedPath[..<normalizedPathLength])
     }
 }
 
@@ -57,7 +57,7 @@ extension RequestHead {
         of name: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> UnsafeRawBufferPointer? {
         for index in 0..<fieldCount where fields[index].name.count == name.count {
-            guard source.equals(fields[index].name, name) else { continue }
+            guard source.equalsIgnoringCase(fields[index].name, name) else { continue }
             return UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
         }
         return nil

@@ -10,7 +10,7 @@ package struct ResponseHead: Sendable {
     package var hasDate = false
     /// True if the head was malformed and parsed leniently, so that its field lines must be rewritten instead of
     /// copied.
-    package var isMended = false
+    package var isRepaired = false
     /// The number of entries in the field table that belong to this head.
     package var fieldCount = 0
     /// The length of the head, including the final empty line.

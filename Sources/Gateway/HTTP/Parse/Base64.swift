@@ -28,13 +28,13 @@ package enum Base64: Sendable {
     /// Decodes `text`. Returns nil for any input that `encode` would not produce, except that padding may be missing.
     package func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
         let text = Array(text)
-        var bytes = [UInt8](repeating: 0, count: text.count + Self.slack)
+        var bytes = [UInt8](repeating: 0, count: text.count + Self.decodeSlack)
         let count = text.withUnsafeBytes { source in bytes.withUnsafeMutableBytes { decode(source, into: $0) } }
         return count.map { Array(bytes[..<$0]) }
     }
 
     /// The number of bytes by which the target buffer of `decode` must exceed the length of the text.
-    static let slack = 3
+    static let decodeSlack = 3
 
     /// Decodes `text` into `target` and returns the decoded length. Returns nil if the text is not valid Base64 or
     /// `target` is too small.
@@ -43,25 +43,25 @@ package enum Base64: Sendable {
         if self == .standard, count % 4 == 0 {
             for _ in 0..<2 where count > 0 && text[count - 1] == UInt8(ascii: "=") { count -= 1 }
         }
-        guard count % 4 != 1, target.count >= count + Self.slack, count <= 1 << 30 else { return nil }
+        guard count % 4 != 1, target.count >= count + Self.decodeSlack, count <= 1 << 30 else { return nil }
         if count == 0 { return 0 }
         for index in 0..<count {
-            guard let letter = standardLetter(text[index]) else { return nil }
-            target[index] = letter
+            guard let character = standardCharacter(text[index]) else { return nil }
+            target[index] = character
         }
         // Pad the last group with `A` (six zero bits), so that non-zero trailing bits show up as extra bytes and can be
         // rejected.
-        let filled = (count + 3) / 4 * 4
-        for index in count..<filled { target[index] = UInt8(ascii: "A") }
+        let paddedCount = (count + 3) / 4 * 4
+        for index in count..<paddedCount { target[index] = UInt8(ascii: "A") }
         let start = target.baseAddress!.assumingMemoryBound(to: UInt8.self)
-        guard EVP_DecodeBlock(start, start, Int32(filled)) >= 0 else { return nil }
+        guard EVP_DecodeBlock(start, start, Int32(paddedCount)) >= 0 else { return nil }
         let bytes = count * 3 / 4
-        for index in bytes..<filled * 3 / 4 where target[index] != 0 { return nil }
+        for index in bytes..<paddedCount * 3 / 4 where target[index] != 0 { return nil }
         return bytes
     }
 
     @inline(__always)
-    private func standardLetter(_ byte: UInt8) -> UInt8? {
+    private func standardCharacter(_ byte: UInt8) -> UInt8? {
         switch (byte, self) {
         case (0x30...0x39, _), (0x41...0x5a, _), (0x61...0x7a, _): byte
         case (UInt8(ascii: "+"), .standard), (UInt8(ascii: "/"), .standard): byte

@@ -1,33 +1,33 @@
 /// The part of a representation that a Range field requests (RFC 9110 section 14.1.2).
 enum ByteRange {
     /// The Range field is invalid or unsupported, so the full content is served.
-    case whole
-    case part(Range<Int>)
-    case none
+    case full
+    case partial(Range<Int>)
+    case unsatisfiable
 
     /// Parses a Range field value for content that is `count` bytes long.
     init(_ value: UnsafeRawBufferPointer, of count: Int) {
         let unit: StaticString = "bytes="
         let unitCount = unit.utf8CodeUnitCount
-        guard value.count > unitCount, value.equals(ByteSlice(offset: 0, count: unitCount), unit),
+        guard value.count > unitCount, value.equalsIgnoringCase(ByteSlice(offset: 0, count: unitCount), unit),
             let dash = value[unitCount...].firstIndex(of: UInt8(ascii: "-"))
         else {
-            self = .whole
+            self = .full
             return
         }
         let (first, last) = (value[unitCount..<dash], value[(dash + 1)...])
         guard Self.isNumber(first), Self.isNumber(last), !first.isEmpty || !last.isEmpty else {
-            self = .whole
+            self = .full
             return
         }
         if first.isEmpty {
             let suffix = Self.number(last)
-            self = suffix > 0 && count > 0 ? .part(max(count - suffix, 0)..<count) : .none
+            self = suffix > 0 && count > 0 ? .partial(max(count - suffix, 0)..<count) : .unsatisfiable
         } else {
             let (start, end) = (Self.number(first), last.isEmpty ? count - 1 : Self.number(last))
             self =
                 !last.isEmpty && end < start
-                ? .whole : start < count ? .part(start..<min(end, count - 1) + 1) : .none
+                ? .full : start < count ? .partial(start..<min(end, count - 1) + 1) : .unsatisfiable
         }
     }
 

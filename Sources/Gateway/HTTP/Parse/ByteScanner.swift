@@ -1,7 +1,7 @@
 /// The reason why parsing stopped before the end of a head.
 enum HeadParseError: Error {
     case incomplete
-    case fault(HTTPError)
+    case invalid(HTTPError)
 }
 
 /// Scans untrusted bytes, eight at a time where that is faster. `RawSpan` bounds-checks every load.
@@ -9,7 +9,7 @@ enum ByteScanner {
     private static let highBits: UInt64 = 0x8080_8080_8080_8080
 
     @inline(__always)
-    private static func everywhere(_ byte: UInt64) -> UInt64 { byte &* 0x0101_0101_0101_0101 }
+    private static func broadcast(_ byte: UInt64) -> UInt64 { byte &* 0x0101_0101_0101_0101 }
 
     @inline(__always)
     static func byte(_ bytes: RawSpan, _ index: Int) -> UInt8 {
@@ -23,7 +23,7 @@ enum ByteScanner {
 
     /// Returns the byte at `index`, or throws `incomplete` if it has not arrived yet.
     @inline(__always)
-    static func required(_ bytes: RawSpan, _ index: Int) throws(HeadParseError) -> UInt8 {
+    static func requireByte(_ bytes: RawSpan, _ index: Int) throws(HeadParseError) -> UInt8 {
         guard index < bytes.byteCount else { throw .incomplete }
         return byte(bytes, index)
     }
@@ -31,29 +31,29 @@ enum ByteScanner {
     /// Returns the index of the first byte from `start` that is not an ASCII letter, digit or hyphen, or `byteCount` if
     /// there is none.
     @inline(__always)
-    static func wordEnd(_ bytes: RawSpan, from start: Int) -> Int {
+    static func plainTokenEnd(_ bytes: RawSpan, from start: Int) -> Int {
         var index = start
         while index &+ 8 <= bytes.byteCount {
-            let others = highBits & ~wordCharacters(word(bytes, index))
+            let others = highBits & ~plainTokenMask(word(bytes, index))
             if others != 0 { return index &+ others.trailingZeroBitCount >> 3 }
             index &+= 8
         }
-        while index < bytes.byteCount, isWordCharacter(byte(bytes, index)) { index &+= 1 }
+        while index < bytes.byteCount, isPlainTokenCharacter(byte(bytes, index)) { index &+= 1 }
         return index
     }
 
     /// Returns the index of the first byte from `start` that is not a token character (RFC 9110 section 5.6.2).
     @inline(__always)
     static func tokenEnd(_ bytes: RawSpan, from start: Int) -> Int {
-        tokenEnd(bytes, behindWord: wordEnd(bytes, from: start))
+        tokenEnd(bytes, after: plainTokenEnd(bytes, from: start))
     }
 
     /// Returns the end of a token, continuing from an index at which `plainTokenEnd` stopped.
     @inline(__always)
-    static func tokenEnd(_ bytes: RawSpan, behindWord wordEnd: Int) -> Int {
-        var index = wordEnd
+    static func tokenEnd(_ bytes: RawSpan, after plainTokenEnd: Int) -> Int {
+        var index = plainTokenEnd
         while index < bytes.byteCount, ByteSet.token.contains(byte(bytes, index)) {
-            index = ByteScanner.wordEnd(bytes, from: index &+ 1)
+            index = ByteScanner.plainTokenEnd(bytes, from: index &+ 1)
         }
         return index
     }
@@ -63,7 +63,7 @@ enum ByteScanner {
     static func valueEnd(_ bytes: RawSpan, from start: Int) -> Int {
         var index = start
         while index < bytes.byteCount {
-            index = controlCharacter(bytes, from: index)
+            index = firstControlCharacter(bytes, from: index)
             guard index < bytes.byteCount, byte(bytes, index) == .horizontalTab else { return index }
             index &+= 1
         }
@@ -71,10 +71,10 @@ enum ByteScanner {
     }
 
     @inline(__always)
-    private static func controlCharacter(_ bytes: RawSpan, from start: Int) -> Int {
+    private static func firstControlCharacter(_ bytes: RawSpan, from start: Int) -> Int {
         var index = start
         while index &+ 8 <= bytes.byteCount {
-            let controls = controlCharacters(word(bytes, index))
+            let controls = controlMask(word(bytes, index))
             if controls != 0 { return index &+ controls.trailingZeroBitCount >> 3 }
             index &+= 8
         }
@@ -95,14 +95,14 @@ enum ByteScanner {
             let bytes = word(path, index)
             // The XOR turns a matching byte into zero, and subtracting one from zero borrows and sets the byte's high
             // bit.
-            let borrows = ((bytes ^ everywhere(0x25)) &- everywhere(1)) | ((bytes ^ everywhere(0x3b)) &- everywhere(1))
+            let borrows = ((bytes ^ broadcast(0x25)) &- broadcast(1)) | ((bytes ^ broadcast(0x3b)) &- broadcast(1))
             guard borrows & highBits == 0, bytes.lowercased == bytes else { break }
             index &+= 8
         }
         return index
     }
 
-    static func lineFeed(_ bytes: RawSpan, from start: Int, to end: Int) -> Int? {
+    static func firstLineFeed(_ bytes: RawSpan, from start: Int, to end: Int) -> Int? {
         var index = start
         while index < end {
             if byte(bytes, index) == .lineFeed { return index }
@@ -138,7 +138,7 @@ enum ByteScanner {
         var index = 0
         while index &+ 8 <= count {
             let wanted = UInt64(littleEndian: expected.loadUnaligned(fromByteOffset: index, as: UInt64.self))
-            guard word(bytes, slice.start &+ index) | everywhere(0x20) == wanted else { return false }
+            guard word(bytes, slice.start &+ index) | broadcast(0x20) == wanted else { return false }
             index &+= 8
         }
         while index < count {
@@ -156,27 +156,27 @@ enum ByteScanner {
 
     /// Returns a mask with the high bit set in each byte that is an ASCII letter, digit or hyphen.
     @inline(__always)
-    private static func wordCharacters(_ word: UInt64) -> UInt64 {
-        let seven = word & ~highBits
-        let folded = seven | everywhere(0x20)
-        let letters = (folded &+ everywhere(0x80 - 0x61)) & ~(folded &+ everywhere(0x7f - 0x7a))
-        let digits = (seven &+ everywhere(0x80 - 0x30)) & ~(seven &+ everywhere(0x7f - 0x39))
-        let hyphens = ~((seven ^ everywhere(0x2d)) &+ everywhere(0x7f))
+    private static func plainTokenMask(_ word: UInt64) -> UInt64 {
+        let lowBits = word & ~highBits
+        let folded = lowBits | broadcast(0x20)
+        let letters = (folded &+ broadcast(0x80 - 0x61)) & ~(folded &+ broadcast(0x7f - 0x7a))
+        let digits = (lowBits &+ broadcast(0x80 - 0x30)) & ~(lowBits &+ broadcast(0x7f - 0x39))
+        let hyphens = ~((lowBits ^ broadcast(0x2d)) &+ broadcast(0x7f))
         return (letters | digits | hyphens) & ~word & highBits
     }
 
     @inline(__always)
-    private static func isWordCharacter(_ byte: UInt8) -> Bool {
+    private static func isPlainTokenCharacter(_ byte: UInt8) -> Bool {
         let folded = byte | 0x20
         return folded &- 0x61 < 26 || byte &- 0x30 < 10 || byte == 0x2d
     }
 
     /// Returns a mask with the high bit set in each byte that is below 32 or equal to 127.
     @inline(__always)
-    private static func controlCharacters(_ word: UInt64) -> UInt64 {
-        let seven = word & ~highBits
-        let low = ~(seven &+ everywhere(0x80 - 0x20))
-        let delete = ~((seven ^ everywhere(0x7f)) &+ everywhere(0x7f))
+    private static func controlMask(_ word: UInt64) -> UInt64 {
+        let lowBits = word & ~highBits
+        let low = ~(lowBits &+ broadcast(0x80 - 0x20))
+        let delete = ~((lowBits ^ broadcast(0x7f)) &+ broadcast(0x7f))
         return (low | delete) & ~word & highBits
     }
 }
@@ -200,7 +200,7 @@ extension UInt8 {
     /// This field name character, folded in the way that CGI variable names are (RFC 3875 section 4.1.18): letters are
     /// lowercased, and anything but a letter or digit becomes a hyphen.
     @inline(__always)
-    var inVariableName: UInt8 {
+    var cgiNormalized: UInt8 {
         let letter = self | 0x20
         return letter &- 0x61 < 26 ? letter : self &- 0x30 < 10 ? self : 0x2d
     }

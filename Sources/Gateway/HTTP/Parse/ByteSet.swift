@@ -22,7 +22,7 @@ struct ByteSet {
 
     /// The characters that appear unencoded in a normalized path: those of RFC 3986 section 3.3, without the percent
     /// sign.
-    static var normalPath: ByteSet { ByteSet(0x2fff_7fd2_0000_0000, 0x47ff_fffe_87ff_ffff) }
+    static var normalizedPath: ByteSet { ByteSet(0x2fff_7fd2_0000_0000, 0x47ff_fffe_87ff_ffff) }
 
     /// The characters accepted in a request path, apart from the percent sign. These are all visible characters that
     /// are not delimiters, because browsers and command-line tools do not encode them all. The backslash is excluded,
@@ -34,13 +34,13 @@ struct ByteSet {
 
     /// The characters that need no escaping in a URL after its host. Quotes, angle brackets and anything else that
     /// could end the URL are excluded.
-    static var address: ByteSet { ByteSet(0xafff_fff2_0000_0000, 0x47ff_fffe_afff_ffff) }
+    static var urlSafe: ByteSet { ByteSet(0xafff_fff2_0000_0000, 0x47ff_fffe_afff_ffff) }
 
     /// The unreserved characters, which never need percent-encoding (RFC 3986 section 2.3).
     static var unreserved: ByteSet { ByteSet(0x03ff_6000_0000_0000, 0x47ff_fffe_87ff_fffe) }
 
     /// The visible characters and the space, except for those that are special in HTML or in a JSON string.
-    static var markup: ByteSet { ByteSet(0xafff_ff3b_0000_0000, 0x7fff_ffff_efff_ffff) }
+    static var markupSafe: ByteSet { ByteSet(0xafff_ff3b_0000_0000, 0x7fff_ffff_efff_ffff) }
 
     /// The characters of a registered name (RFC 3986 section 3.2.2), without percent-encoding. The comma is excluded,
     /// because backends read X-Forwarded-Host as a list.

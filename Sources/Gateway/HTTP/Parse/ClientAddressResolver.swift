@@ -12,7 +12,7 @@ package enum ClientAddressResolver {
         from peer: IPAddress, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int,
         in field: ClientAddressField, trusted: UnsafeBufferPointer<IPNetwork>
     ) -> IPAddress {
-        path(source, fields, count: count, in: field, trusted: trusted).client ?? peer
+        parseChain(source, fields, count: count, in: field, trusted: trusted).client ?? peer
     }
 
     /// Returns whether a trusted proxy reports that the client used HTTPS. In a Forwarded field, the element that
@@ -22,10 +22,10 @@ package enum ClientAddressResolver {
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> Bool {
         switch field {
-        case .forwarded: return path(source, fields, count: count, in: field, trusted: trusted).isHTTPS
+        case .forwarded: return parseChain(source, fields, count: count, in: field, trusted: trusted).isHTTPS
         case .xForwardedFor:
             for index in 0..<count where fields[index].known == .forwardedProto {
-                return source.equals(fields[index].value, "https")
+                return source.equalsIgnoringCase(fields[index].value, "https")
             }
             return false
         }
@@ -40,21 +40,21 @@ package enum ClientAddressResolver {
     }
 
     @inline(__always)
-    private static func path(
+    private static func parseChain(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ClientAddressField,
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> ForwardedHopChain {
         let bytes = source.bytes
-        var path = ForwardedHopChain(trusted: trusted)
+        var chain = ForwardedHopChain(trusted: trusted)
         for index in 0..<count {
             let value = fields[index].value
             switch (field, fields[index].known) {
-            case (.xForwardedFor, .forwardedFor): path.addList(bytes, value)
-            case (.forwarded, .forwarded): path.addElements(bytes, value)
+            case (.xForwardedFor, .forwardedFor): chain.addXForwardedFor(bytes, value)
+            case (.forwarded, .forwarded): chain.addForwarded(bytes, value)
             default: continue
             }
         }
-        return path
+        return chain
     }
 }
 
@@ -78,7 +78,7 @@ private struct ForwardedHopChain {
         isEmpty = false
     }
 
-    mutating func addList(_ bytes: RawSpan, _ value: ByteSlice) {
+    mutating func addXForwardedFor(_ bytes: RawSpan, _ value: ByteSlice) {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             if !element.isEmpty { add(HopAddressParser.parse(bytes, element)) }
@@ -90,12 +90,12 @@ private struct ForwardedHopChain {
     ///
     /// Quoting requires parsing from the left. A malformed element hides all hops up to the end of the value, because a
     /// client could have opened a quote that swallows what a proxy appended.
-    mutating func addElements(_ bytes: RawSpan, _ value: ByteSlice) {
-        var reader = ForwardedFieldParser(position: value.start, end: value.end)
-        while reader.position < reader.end {
-            switch reader.element(bytes) {
-            case .hop(let node): add(node.flatMap { HopAddressParser.parse(bytes, $0) }, isHTTPS: reader.isHTTPS)
-            case .escapedHop(let node): add(HopAddressParser.parse(escaped: bytes, node), isHTTPS: reader.isHTTPS)
+    mutating func addForwarded(_ bytes: RawSpan, _ value: ByteSlice) {
+        var parser = ForwardedFieldParser(position: value.start, end: value.end)
+        while parser.position < parser.end {
+            switch parser.nextElement(bytes) {
+            case .hop(let node): add(node.flatMap { HopAddressParser.parse(bytes, $0) }, isHTTPS: parser.isHTTPS)
+            case .escapedHop(let node): add(HopAddressParser.parse(escaped: bytes, node), isHTTPS: parser.isHTTPS)
             case .empty: break
             case .malformed: return add(nil)
             }
@@ -128,15 +128,15 @@ private enum HopAddressParser {
             guard let close = index(of: UInt8(ascii: "]"), bytes, slice.start + 1, slice.end),
                 close + 1 == slice.end || isPort(bytes, close + 1, slice.end)
             else { return nil }
-            return numeric(bytes, slice.start + 1, close, AF_INET6)
+            return parseIP(bytes, slice.start + 1, close, AF_INET6)
         }
         guard let colon = index(of: .colon, bytes, slice.start, slice.end) else {
-            return numeric(bytes, slice.start, slice.end, AF_INET)
+            return parseIP(bytes, slice.start, slice.end, AF_INET)
         }
-        if isPort(bytes, colon, slice.end), let address = numeric(bytes, slice.start, colon, AF_INET) {
+        if isPort(bytes, colon, slice.end), let address = parseIP(bytes, slice.start, colon, AF_INET) {
             return address
         }
-        return numeric(bytes, slice.start, slice.end, AF_INET6)
+        return parseIP(bytes, slice.start, slice.end, AF_INET6)
     }
 
     private static func index(of byte: UInt8, _ bytes: RawSpan, _ start: Int, _ end: Int) -> Int? {
@@ -160,7 +160,7 @@ private enum HopAddressParser {
         return true
     }
 
-    private static func numeric(_ bytes: RawSpan, _ start: Int, _ end: Int, _ family: Int32) -> IPAddress? {
+    private static func parseIP(_ bytes: RawSpan, _ start: Int, _ end: Int, _ family: Int32) -> IPAddress? {
         IPAddressParser.parse(bytes, ByteSlice(from: start, to: end), family)
     }
 }

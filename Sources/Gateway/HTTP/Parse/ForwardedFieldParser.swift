@@ -21,13 +21,13 @@ struct ForwardedFieldParser {
     }
 
     /// Parses one element and the comma after it. Empty parameters between semicolons are allowed.
-    mutating func element(_ bytes: RawSpan) -> Element {
+    mutating func nextElement(_ bytes: RawSpan) -> Element {
         var element = Element.empty
         isHTTPS = false
         while true {
             position = ByteScanner.skipWhitespace(bytes, from: position, to: end)
             if position < end, !isSeparator(ByteScanner.byte(bytes, position)) {
-                guard let parameter = parameter(bytes) else { return .malformed }
+                guard let parameter = parseParameter(bytes) else { return .malformed }
                 switch (parameter, element) {
                 case (.hop(nil), .empty): element = parameter
                 case (.hop(nil), _): break
@@ -48,20 +48,20 @@ struct ForwardedFieldParser {
 
     /// Parses one `name=value` parameter and returns the hop that it names, if any. Returns nil if the parameter is
     /// malformed.
-    private mutating func parameter(_ bytes: RawSpan) -> Element? {
+    private mutating func parseParameter(_ bytes: RawSpan) -> Element? {
         let nameEnd = min(ByteScanner.tokenEnd(bytes, from: position), end)
         let name = ByteSlice(from: position, to: nameEnd)
         guard !name.isEmpty, nameEnd < end, ByteScanner.byte(bytes, nameEnd) == UInt8(ascii: "=") else { return nil }
         position = nameEnd + 1
         var isEscaped = false
-        guard let value = value(bytes, &isEscaped) else { return nil }
+        guard let value = parseValue(bytes, &isEscaped) else { return nil }
         if ByteScanner.matches(bytes, name, "proto") { isHTTPS = ByteScanner.matches(bytes, value, "https") }
         guard ByteScanner.matches(bytes, name, "for") else { return .hop(nil) }
         return isEscaped ? .escapedHop(value) : .hop(value)
     }
 
     /// Parses a token or a quoted string (RFC 9110 section 5.6.4).
-    private mutating func value(_ bytes: RawSpan, _ isEscaped: inout Bool) -> ByteSlice? {
+    private mutating func parseValue(_ bytes: RawSpan, _ isEscaped: inout Bool) -> ByteSlice? {
         guard position < end, ByteScanner.byte(bytes, position) == .doubleQuote else {
             let start = position
             position = min(ByteScanner.tokenEnd(bytes, from: position), end)

@@ -1,29 +1,30 @@
 extension KnownField {
     /// Classifies a field by its name, which must consist of token characters.
-    static func ofName(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        ByteScanner.wordEnd(bytes, from: name.start) < name.end ? imitated(bytes, name) : classify(bytes, name)
+    static func classifyToken(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
+        ByteScanner.plainTokenEnd(bytes, from: name.start) < name.end
+            ? classifyLookalike(bytes, name) : classifyPlain(bytes, name)
     }
 
     /// Classifies a name that has characters other than letters, digits and hyphens. CGI, and with it WSGI, Rack and
     /// PHP, maps a field to a variable name in which all such characters are equal, so the name may impersonate a known
     /// field.
-    static func imitated(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
+    static func classifyLookalike(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         var text = InlineArray<32, UInt8>(repeating: 0)
         // Truncating is safe, because longer names can only match by prefix.
         let count = min(Int(name.count), text.count)
-        for index in 0..<count { text[index] = ByteScanner.byte(bytes, name.start + index).inVariableName }
-        return classify(text.span.bytes, ByteSlice(offset: 0, count: count)) == .unknown ? .unknown : .imitation
+        for index in 0..<count { text[index] = ByteScanner.byte(bytes, name.start + index).cgiNormalized }
+        return classifyPlain(text.span.bytes, ByteSlice(offset: 0, count: count)) == .unknown ? .unknown : .lookalike
     }
 
     /// Classifies a field name that consists only of letters, digits and hyphens.
     @inline(__always)
-    static func classify(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        let known = exact(bytes, name)
-        return known == .unknown && ProxyAssertedField.matches(bytes, name) ? .proxyStatement : known
+    static func classifyPlain(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
+        let known = exactMatch(bytes, name)
+        return known == .unknown && ProxyAssertedField.matches(bytes, name) ? .proxyAsserted : known
     }
 
     @inline(__always)
-    private static func exact(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
+    private static func exactMatch(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         switch name.count {
         case 2: ByteScanner.matches(bytes, name, "te") ? .te : .unknown
         case 4: fourLetters(bytes, name)

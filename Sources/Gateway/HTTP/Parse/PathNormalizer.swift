@@ -12,26 +12,26 @@
 /// parameters would escape from the path that was checked. An encoded NUL is rejected too.
 enum PathNormalizer {
     /// The factor by which percent-encoding can make the normalized path longer than the original.
-    static let growth = 3
+    static let maxExpansion = 3
 
     /// Removes the dot segments from `buffer[slice]`, which must start with a slash, and writes the normalized path to
     /// the start of `normalized`. Returns the shortened path and the length of the normalized path.
     static func normalize(
-        _ buffer: UnsafeMutableRawBufferPointer, _ slice: ByteSlice, into normal: UnsafeMutableRawBufferPointer
+        _ buffer: UnsafeMutableRawBufferPointer, _ slice: ByteSlice, into normalized: UnsafeMutableRawBufferPointer
     ) throws(HeadParseError) -> (path: ByteSlice, normalBytes: Int) {
-        var output = NormalizedPathWriter(path: buffer, start: slice.start, normal: normal)
+        var output = NormalizedPathWriter(path: buffer, start: slice.start, normalized: normalized)
         var read = slice.start + 1
         while read < slice.end {
             let byte = buffer[read]
             read += 1
             switch byte {
             case .slash:
-                try output.endPiece(encodedSeparator: false)
+                try output.endSubsegment(encodedSeparator: false)
                 output.endSegment(withSlash: true)
             case .percent:
                 guard read + 2 <= slice.end, let high = buffer[read].hexadecimalValue,
                     let low = buffer[read + 1].hexadecimalValue
-                else { throw .fault(.invalidPath) }
+                else { throw .invalid(.invalidPath) }
                 output.copy(byte)
                 output.copy(buffer[read])
                 output.copy(buffer[read + 1])
@@ -42,21 +42,21 @@ enum PathNormalizer {
                 try output.append(byte)
             }
         }
-        try output.endPiece(encodedSeparator: false)
+        try output.endSubsegment(encodedSeparator: false)
         output.endSegment(withSlash: false)
-        return (ByteSlice(from: slice.start, to: output.end), output.normalEnd)
+        return (ByteSlice(from: slice.start, to: output.end), output.normalizedEnd)
     }
 
     /// Normalizes a configured path, so that it can be compared with normalized request paths.
-    static func normalForm(of path: String) -> [UInt8] {
+    static func normalizedForm(of path: String) -> [UInt8] {
         var bytes = Array(path.utf8)
-        var normal = [UInt8](repeating: 0, count: growth * bytes.count)
+        var normalized = [UInt8](repeating: 0, count: maxExpansion * bytes.count)
         let count = bytes.withUnsafeMutableBytes { bytes in
-            normal.withUnsafeMutableBytes { normal in
-                try? normalize(bytes, ByteSlice(offset: 0, count: bytes.count), into: normal).normalBytes
+            normalized.withUnsafeMutableBytes { normalized in
+                try? normalize(bytes, ByteSlice(offset: 0, count: bytes.count), into: normalized).normalBytes
             }
         }
-        return count.map { Array(normal[..<$0]) } ?? bytes
+        return count.map { Array(normalized[..<$0]) } ?? bytes
     }
 
     /// Builds the forwarded path and the normalized path side by side, one segment at a time. Encoded slashes and
@@ -64,22 +64,22 @@ enum PathNormalizer {
     private struct NormalizedPathWriter {
         let path: UnsafeMutableRawBufferPointer
         let start: Int
-        let normal: UnsafeMutableRawBufferPointer
+        let normalized: UnsafeMutableRawBufferPointer
         /// The end of the forwarded path so far. The leading slash at `start` is already in place.
         private(set) var end: Int
-        private(set) var normalEnd = 1
+        private(set) var normalizedEnd = 1
         private var segmentStart: Int
-        private var normalSegmentStart = 1
-        private var pieceStart = 1
-        private var pieceFollowsEncoded = false
+        private var normalizedSegmentStart = 1
+        private var subsegmentStart = 1
+        private var followsEncodedSeparator = false
 
-        init(path: UnsafeMutableRawBufferPointer, start: Int, normal: UnsafeMutableRawBufferPointer) {
+        init(path: UnsafeMutableRawBufferPointer, start: Int, normalized: UnsafeMutableRawBufferPointer) {
             self.path = path
             self.start = start
-            self.normal = normal
+            self.normalized = normalized
             end = start + 1
             segmentStart = end
-            normal[0] = .slash
+            normalized[0] = .slash
         }
 
         /// Appends a byte to the path that backends receive.
@@ -90,73 +90,73 @@ enum PathNormalizer {
 
         /// Appends a byte to the normalized path, percent-encoding it if necessary.
         mutating func append(_ byte: UInt8) throws(HeadParseError) {
-            guard ByteSet.normalPath.contains(byte) else {
-                appendNormal(.percent)
-                appendNormal((byte >> 4).hexadecimalDigit)
-                return appendNormal((byte & 15).hexadecimalDigit)
+            guard ByteSet.normalizedPath.contains(byte) else {
+                appendNormalized(.percent)
+                appendNormalized((byte >> 4).hexadecimalDigit)
+                return appendNormalized((byte & 15).hexadecimalDigit)
             }
-            if byte == .semicolon, dots(from: pieceStart) != .none { throw .fault(.invalidPath) }
-            appendNormal(byte)
+            if byte == .semicolon, dotSegment(from: subsegmentStart) != .none { throw .invalid(.invalidPath) }
+            appendNormalized(byte)
         }
 
         mutating func append(encoded byte: UInt8) throws(HeadParseError) {
-            guard byte != 0 else { throw .fault(.invalidPath) }
+            guard byte != 0 else { throw .invalid(.invalidPath) }
             let isSeparator = byte == .slash || byte == .backslash
-            if isSeparator { try endPiece(encodedSeparator: true) }
+            if isSeparator { try endSubsegment(encodedSeparator: true) }
             try append(byte)
-            if isSeparator { pieceStart = normalEnd }
+            if isSeparator { subsegmentStart = normalizedEnd }
         }
 
-        private mutating func appendNormal(_ byte: UInt8) {
-            normal[normalEnd] = byte
-            normalEnd += 1
+        private mutating func appendNormalized(_ byte: UInt8) {
+            normalized[normalizedEnd] = byte
+            normalizedEnd += 1
         }
 
-        mutating func endPiece(encodedSeparator: Bool) throws(HeadParseError) {
-            if encodedSeparator || pieceFollowsEncoded, dots(from: pieceStart) != .none {
-                throw .fault(.invalidPath)
+        mutating func endSubsegment(encodedSeparator: Bool) throws(HeadParseError) {
+            if encodedSeparator || followsEncodedSeparator, dotSegment(from: subsegmentStart) != .none {
+                throw .invalid(.invalidPath)
             }
-            pieceFollowsEncoded = encodedSeparator
+            followsEncodedSeparator = encodedSeparator
         }
 
         mutating func endSegment(withSlash: Bool) {
-            switch dots(from: normalSegmentStart) {
+            switch dotSegment(from: normalizedSegmentStart) {
             case .one: dropSegment()
             case .two:
                 dropSegment()
-                if end > start + 1 { dropPrevious() }
+                if end > start + 1 { dropPreviousSegment() }
             case .none:
                 if withSlash {
                     copy(.slash)
-                    if normalEnd > normalSegmentStart { appendNormal(.slash) }
+                    if normalizedEnd > normalizedSegmentStart { appendNormalized(.slash) }
                 }
             }
             segmentStart = end
-            normalSegmentStart = normalEnd
-            pieceStart = normalEnd
+            normalizedSegmentStart = normalizedEnd
+            subsegmentStart = normalizedEnd
         }
 
         private mutating func dropSegment() {
             end = segmentStart
-            normalEnd = normalSegmentStart
+            normalizedEnd = normalizedSegmentStart
         }
 
         /// Removes the segment before a `..`. An empty segment exists only in the forwarded path, so the normalized
         /// path is then unchanged.
-        private mutating func dropPrevious() {
+        private mutating func dropPreviousSegment() {
             end -= 1
             guard path[end - 1] != .slash else { return }
             while path[end - 1] != .slash { end -= 1 }
-            normalEnd -= 1
-            while normal[normalEnd - 1] != .slash { normalEnd -= 1 }
+            normalizedEnd -= 1
+            while normalized[normalizedEnd - 1] != .slash { normalizedEnd -= 1 }
         }
 
         private enum DotSegmentKind { case none, one, two }
 
-        private func dots(from start: Int) -> DotSegmentKind {
-            switch normalEnd - start {
-            case 1: normal[start] == .period ? .one : .none
-            case 2: normal[start] == .period && normal[start + 1] == .period ? .two : .none
+        private func dotSegment(from start: Int) -> DotSegmentKind {
+            switch normalizedEnd - start {
+            case 1: normalized[start] == .period ? .one : .none
+            case 2: normalized[start] == .period && normalized[start + 1] == .period ? .two : .none
             default: .none
             }
         }

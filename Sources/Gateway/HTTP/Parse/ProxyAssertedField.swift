@@ -14,10 +14,10 @@ enum ProxyAssertedField {
 
     /// Categorizes a field for whose name `matches` returns true.
     init(_ name: ByteSlice, of source: UnsafeRawBufferPointer) {
-        if Self.urlNames.contains(where: { source.equals(name, $0) }) {
+        if Self.urlNames.contains(where: { source.equalsIgnoringCase(name, $0) }) {
             self = .url
         } else {
-            self = Self.hopNames.contains { source.equals(name, $0) } ? .hop : .identity
+            self = Self.hopNames.contains { source.equalsIgnoringCase(name, $0) } ? .hop : .identity
         }
     }
 
@@ -42,7 +42,7 @@ enum ProxyAssertedField {
         case 9: ByteScanner.matches(bytes, name, "client-ip") || ByteScanner.matches(bytes, name, "path-info")
         case 11: elevenLetters(bytes, name)
         case 12: ByteScanner.matches(bytes, name, "x-url-scheme")
-        default: name.count > 12 && longer(bytes, name)
+        default: name.count > 12 && matchesLongName(bytes, name)
         }
     }
 
@@ -53,13 +53,16 @@ enum ProxyAssertedField {
     }
 
     @inline(__always)
-    private static func longer(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
+    private static func matchesLongName(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
         if ByteScanner.matches(bytes, ByteSlice(offset: name.start, count: 12), "x-forwarded-") { return true }
         switch name.count {
         case 13: return ByteScanner.matches(bytes, name, "x-rewrite-url")
-        case 14: return ByteScanner.matches(bytes, name, "x-original-url") || ByteScanner.matches(bytes, name, "true-client-ip")
+        case 14:
+            return ByteScanner.matches(bytes, name, "x-original-url")
+                || ByteScanner.matches(bytes, name, "true-client-ip")
         case 15:
-            return ByteScanner.matches(bytes, name, "front-end-https") || ByteScanner.matches(bytes, name, "x-proxied-https")
+            return ByteScanner.matches(bytes, name, "front-end-https")
+                || ByteScanner.matches(bytes, name, "x-proxied-https")
                 || ByteScanner.matches(bytes, name, "x-consumer-name")
         case 17: return ByteScanner.matches(bytes, name, "x-consumer-groups")
         case 19: return ByteScanner.matches(bytes, name, "x-cluster-client-ip")

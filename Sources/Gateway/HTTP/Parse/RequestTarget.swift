@@ -9,25 +9,25 @@ struct RequestTarget {
     /// True if the path has an empty segment, a segment that starts with a dot, or a character that the normalized path
     /// may encode differently.
     var needsNormalizing = false
-    var hasHighBytes = false
+    var hasNonASCIIBytes = false
 
     /// Parses the request target at `position` and advances to the space after it.
     @inline(__always)
     static func parse(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) -> RequestTarget {
         var target = RequestTarget()
-        switch try ByteScanner.required(bytes, position) {
+        switch try ByteScanner.requireByte(bytes, position) {
         case .slash:
             try target.parsePath(bytes, at: &position)
         case 0x2a:
             target.isAsterisk = true
             position += 1
         case .space, .horizontalTab:
-            throw .fault(.invalidRequestLine)
+            throw .invalid(.invalidRequestLine)
         default:
             try target.parseAbsolute(bytes, at: &position)
         }
-        let end = try ByteScanner.required(bytes, position)
-        guard end == .space else { throw .fault(fault(of: end)) }
+        let end = try ByteScanner.requireByte(bytes, position)
+        guard end == .space else { throw .invalid(httpError(of: end)) }
         return target
     }
 
@@ -36,8 +36,8 @@ struct RequestTarget {
         let start = position
         var index = start
         while true {
-            index = ByteScanner.wordEnd(bytes, from: index)
-            let byte = try ByteScanner.required(bytes, index)
+            index = ByteScanner.plainTokenEnd(bytes, from: index)
+            let byte = try ByteScanner.requireByte(bytes, index)
             switch byte {
             case .slash, .period:
                 if index > start, ByteScanner.byte(bytes, index &- 1) == .slash { needsNormalizing = true }
@@ -48,27 +48,27 @@ struct RequestTarget {
                 position = index
                 return byte == .space ? () : try parseQuery(bytes, at: &position)
             default:
-                if !ByteSet.normalPath.contains(byte) { try takeUnusual(byte) }
+                if !ByteSet.normalizedPath.contains(byte) { try handleUnusualByte(byte) }
             }
             index &+= 1
         }
     }
 
-    private mutating func takeUnusual(_ byte: UInt8) throws(HeadParseError) {
-        guard ByteSet.path.contains(byte) || byte >= 0x80 else { throw .fault(Self.fault(of: byte)) }
+    private mutating func handleUnusualByte(_ byte: UInt8) throws(HeadParseError) {
+        guard ByteSet.path.contains(byte) || byte >= 0x80 else { throw .invalid(Self.httpError(of: byte)) }
         needsNormalizing = true
-        hasHighBytes = hasHighBytes || byte >= 0x80
+        hasNonASCIIBytes = hasNonASCIIBytes || byte >= 0x80
     }
 
     /// Parses the query. The parser does not interpret it, so non-ASCII bytes may be in any encoding.
     @inline(__always)
     private mutating func parseQuery(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) {
         let start = position &+ 1
-        var index = ByteScanner.wordEnd(bytes, from: start)
+        var index = ByteScanner.plainTokenEnd(bytes, from: start)
         while true {
-            let byte = try ByteScanner.required(bytes, index)
+            let byte = try ByteScanner.requireByte(bytes, index)
             guard ByteSet.query.contains(byte) || byte >= 0x80 else { break }
-            index = ByteScanner.wordEnd(bytes, from: index &+ 1)
+            index = ByteScanner.plainTokenEnd(bytes, from: index &+ 1)
         }
         hasQuery = true
         query = ByteSlice(from: start, to: index)
@@ -78,22 +78,22 @@ struct RequestTarget {
     /// Parses `http://authority[/path][?query]`. If the path is missing, the second slash before the authority serves
     /// as the path `/`.
     private mutating func parseAbsolute(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) {
-        let schemeEnd = ByteScanner.wordEnd(bytes, from: position)
-        let byte = try ByteScanner.required(bytes, schemeEnd)
+        let schemeEnd = ByteScanner.plainTokenEnd(bytes, from: position)
+        let byte = try ByteScanner.requireByte(bytes, schemeEnd)
         let scheme = ByteSlice(from: position, to: schemeEnd)
         guard ByteScanner.matches(bytes, scheme, "http") || ByteScanner.matches(bytes, scheme, "https") else {
-            throw .fault(Self.fault(of: byte))
+            throw .invalid(Self.httpError(of: byte))
         }
-        guard byte == .colon else { throw .fault(Self.fault(of: byte)) }
+        guard byte == .colon else { throw .invalid(Self.httpError(of: byte)) }
         try Self.expectSlash(bytes, at: schemeEnd + 1)
         try Self.expectSlash(bytes, at: schemeEnd + 2)
         let start = schemeEnd + 3
         var end = start
-        var next = try ByteScanner.required(bytes, end)
+        var next = try ByteScanner.requireByte(bytes, end)
         while next != .slash, next != .questionMark, next != .space {
-            guard next > 0x20, next < 0x7f else { throw .fault(Self.fault(of: next)) }
+            guard next > 0x20, next < 0x7f else { throw .invalid(Self.httpError(of: next)) }
             end += 1
-            next = try ByteScanner.required(bytes, end)
+            next = try ByteScanner.requireByte(bytes, end)
         }
         isAbsolute = true
         authority = ByteSlice(from: start, to: end)
@@ -110,11 +110,11 @@ struct RequestTarget {
     }
 
     private static func expectSlash(_ bytes: RawSpan, at index: Int) throws(HeadParseError) {
-        let byte = try ByteScanner.required(bytes, index)
-        guard byte == .slash else { throw .fault(fault(of: byte)) }
+        let byte = try ByteScanner.requireByte(bytes, index)
+        guard byte == .slash else { throw .invalid(httpError(of: byte)) }
     }
 
-    private static func fault(of byte: UInt8) -> HTTPError {
+    private static func httpError(of byte: UInt8) -> HTTPError {
         switch byte {
         case 0: .nulByte
         case .carriageReturn, .lineFeed, .space, .horizontalTab: .invalidRequestLine

@@ -1,14 +1,14 @@
 import Glibc
 
 extension UnsafeRawBufferPointer {
-    func equals(_ range: Range<Int>, _ text: UnsafeRawBufferPointer) -> Bool {
+    func equalsIgnoringCase(_ range: Range<Int>, _ text: UnsafeRawBufferPointer) -> Bool {
         guard range.count == text.count else { return false }
-        guard let own = baseAddress, let its = text.baseAddress else { return true }
+        guard let ownBase = baseAddress, let otherBase = text.baseAddress else { return true }
         var index = 0
         while index &+ 8 <= text.count {
-            let word = own.loadUnaligned(fromByteOffset: range.lowerBound &+ index, as: UInt64.self)
-            let wanted = its.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-            guard word == wanted || word.lowercased == wanted.lowercased else { return false }
+            let word = ownBase.loadUnaligned(fromByteOffset: range.lowerBound &+ index, as: UInt64.self)
+            let expected = otherBase.loadUnaligned(fromByteOffset: index, as: UInt64.self)
+            guard word == expected || word.lowercased == expected.lowercased else { return false }
             index &+= 8
         }
         while index < text.count {
@@ -18,29 +18,31 @@ extension UnsafeRawBufferPointer {
         return true
     }
 
-    func equals(_ slice: ByteSlice, _ text: UnsafeRawBufferPointer) -> Bool { equals(slice.range, text) }
+    func equalsIgnoringCase(_ slice: ByteSlice, _ text: UnsafeRawBufferPointer) -> Bool {
+        equalsIgnoringCase(slice.range, text)
+    }
 
-    func equals(_ slice: ByteSlice, _ text: StaticString) -> Bool {
+    func equalsIgnoringCase(_ slice: ByteSlice, _ text: StaticString) -> Bool {
         slice.count == text.utf8CodeUnitCount
-            && equals(slice, UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+            && equalsIgnoringCase(slice, UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     @inline(__always)
-    func isExactly(_ text: StaticString) -> Bool {
-        isExactly(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    func equalsExactly(_ text: StaticString) -> Bool {
+        equalsExactly(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     @inline(__always)
-    func isExactly(_ other: UnsafeRawBufferPointer) -> Bool {
+    func equalsExactly(_ other: UnsafeRawBufferPointer) -> Bool {
         count == other.count && (isEmpty || memcmp(baseAddress!, other.baseAddress!, count) == 0)
     }
 
     @inline(__always)
-    func isSame(as other: UnsafeRawBufferPointer) -> Bool {
+    func isEqualIgnoringCase(to other: UnsafeRawBufferPointer) -> Bool {
         guard count == other.count else { return false }
-        guard let own = baseAddress, let its = other.baseAddress else { return true }
+        guard let ownBase = baseAddress, let otherBase = other.baseAddress else { return true }
         return strncasecmp(
-            own.assumingMemoryBound(to: CChar.self), its.assumingMemoryBound(to: CChar.self), count) == 0
+            ownBase.assumingMemoryBound(to: CChar.self), otherBase.assumingMemoryBound(to: CChar.self), count) == 0
     }
 }
 
@@ -65,8 +67,8 @@ extension UInt64 {
     /// These eight bytes with every ASCII uppercase letter converted to lowercase.
     @inline(__always)
     var lowercased: UInt64 {
-        let seven = self & 0x7f7f_7f7f_7f7f_7f7f
-        let letters = (seven &+ 0x3f3f_3f3f_3f3f_3f3f) & ~(seven &+ 0x2525_2525_2525_2525)
+        let lowBits = self & 0x7f7f_7f7f_7f7f_7f7f
+        let letters = (lowBits &+ 0x3f3f_3f3f_3f3f_3f3f) & ~(lowBits &+ 0x2525_2525_2525_2525)
         return self | (letters & ~self & 0x8080_8080_8080_8080) &>> 2
     }
 }

@@ -10,22 +10,22 @@ struct URIAuthority {
     private(set) var text: ByteSlice
     /// The host without the port. An IPv6 address keeps its brackets.
     private(set) var host: ByteSlice
-    private(set) var isNormal: Bool
+    private(set) var isNormalized: Bool
 
     /// Parses an authority, which must span all of `slice`.
     static func parse(_ bytes: RawSpan, _ slice: ByteSlice) throws(HeadParseError) -> URIAuthority {
-        guard !slice.isEmpty else { throw .fault(.invalidHost) }
-        var isNormal = true
+        guard !slice.isEmpty else { throw .invalid(.invalidHost) }
+        var isNormalized = true
         let hostEnd =
             ByteScanner.byte(bytes, slice.start) == 0x5b
-            ? try addressEnd(bytes, slice) : nameEnd(bytes, slice, &isNormal)
-        guard hostEnd > slice.start, hostEnd &- slice.start <= maxHostBytes else { throw .fault(.invalidHost) }
+            ? try ipv6LiteralEnd(bytes, slice) : nameEnd(bytes, slice, &isNormalized)
+        guard hostEnd > slice.start, hostEnd &- slice.start <= maxHostBytes else { throw .invalid(.invalidHost) }
         if hostEnd < slice.end, !isPort(bytes, from: hostEnd, to: slice.end) {
             return try firstAddress(bytes, of: slice)
         }
         return URIAuthority(
             text: slice, host: ByteSlice(from: slice.start, to: hostEnd),
-            isNormal: isNormal && ByteScanner.byte(bytes, hostEnd &- 1) != .period)
+            isNormalized: isNormalized && ByteScanner.byte(bytes, hostEnd &- 1) != .period)
     }
 
     /// Returns the first address of a comma-separated list, so that no backend sees the list. A gRPC client with the
@@ -38,36 +38,36 @@ struct URIAuthority {
             if byte == .comma {
                 firstComma = firstComma ?? index
             } else if byte &- 0x30 >= 10, byte != .period, byte != .colon {
-                throw .fault(.invalidHost)
+                throw .invalid(.invalidHost)
             }
         }
-        guard let firstComma else { throw .fault(.invalidHost) }
+        guard let firstComma else { throw .invalid(.invalidHost) }
         var first = try parse(bytes, ByteSlice(from: list.start, to: firstComma))
-        first.isNormal = false
+        first.isNormalized = false
         return first
     }
 
-    private static func nameEnd(_ bytes: RawSpan, _ slice: ByteSlice, _ isNormal: inout Bool) -> Int {
-        var index = ByteScanner.wordEnd(bytes, from: slice.start)
+    private static func nameEnd(_ bytes: RawSpan, _ slice: ByteSlice, _ isNormalized: inout Bool) -> Int {
+        var index = ByteScanner.plainTokenEnd(bytes, from: slice.start)
         while index < slice.end {
             let byte = ByteScanner.byte(bytes, index)
             if byte == .percent {
-                isNormal = false
+                isNormalized = false
             } else if !ByteSet.registeredName.contains(byte) {
                 break
             }
-            index = ByteScanner.wordEnd(bytes, from: index + 1)
+            index = ByteScanner.plainTokenEnd(bytes, from: index + 1)
         }
         return min(index, slice.end)
     }
 
     /// Returns the index after the closing bracket of an IPv6 literal. The address is not validated fully, because it
     /// is only ever compared as text.
-    private static func addressEnd(_ bytes: RawSpan, _ slice: ByteSlice) throws(HeadParseError) -> Int {
+    private static func ipv6LiteralEnd(_ bytes: RawSpan, _ slice: ByteSlice) throws(HeadParseError) -> Int {
         var index = slice.start + 1
         while index < slice.end, ByteSet.ipv6.contains(ByteScanner.byte(bytes, index)) { index += 1 }
         guard index < slice.end, ByteScanner.byte(bytes, index) == 0x5d, index > slice.start + 2 else {
-            throw .fault(.invalidHost)
+            throw .invalid(.invalidHost)
         }
         return index + 1
     }
@@ -95,10 +95,10 @@ struct URIAuthority {
             if byte == .percent {
                 guard read + 2 <= host.end, let high = buffer[read].hexadecimalValue,
                     let low = buffer[read + 1].hexadecimalValue
-                else { throw .fault(.invalidHost) }
+                else { throw .invalid(.invalidHost) }
                 let value = high << 4 | low
                 if value < 0x80 {
-                    guard ByteSet.registeredName.contains(value) else { throw .fault(.invalidHost) }
+                    guard ByteSet.registeredName.contains(value) else { throw .invalid(.invalidHost) }
                     byte = value
                     read += 2
                 }
@@ -114,6 +114,6 @@ struct URIAuthority {
             buffer[end] = buffer[index]
             end += 1
         }
-        return URIAuthority(text: ByteSlice(from: text.start, to: end), host: name, isNormal: true)
+        return URIAuthority(text: ByteSlice(from: text.start, to: end), host: name, isNormalized: true)
     }
 }

@@ -13,13 +13,15 @@ struct WeightedListElement {
         return WeightedListElement(
             name: ByteSlice(
                 from: element.start, to: ByteScanner.trimWhitespace(bytes, from: element.start, to: nameEnd)),
-            quality: quality(bytes, from: nameEnd, to: element.end))
+            quality: parseQuality(bytes, from: nameEnd, to: element.end))
     }
 
-    private static func quality(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
+    private static func parseQuality(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
         var index = start
         while index + 2 < end {
-            if ByteScanner.byte(bytes, index) | 0x20 == UInt8(ascii: "q"), ByteScanner.byte(bytes, index + 1) == UInt8(ascii: "=") {
+            if ByteScanner.byte(bytes, index) | 0x20 == UInt8(ascii: "q"),
+                ByteScanner.byte(bytes, index + 1) == UInt8(ascii: "=")
+            {
                 break
             }
             index += 1

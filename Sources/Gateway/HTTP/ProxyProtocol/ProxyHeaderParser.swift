@@ -5,20 +5,20 @@ import Posix
 /// more have arrived.
 package enum ProxyHeaderParser {
     /// The maximum length of a version 1 header (section 2.1 of the PROXY protocol specification).
-    private static let longestLine = 107
+    private static let maxV1Bytes = 107
     /// The length of the fixed part of a version 2 header: signature, version and command, family and protocol, and
     /// length (section 2.2 of the PROXY protocol specification).
-    private static let fixedBytes = 16
+    private static let v2FixedBytes = 16
 
     package static func parse(_ bytes: RawSpan) -> ProxyHeaderParseResult {
         switch bytes.isEmpty ? 0 : ByteScanner.byte(bytes, 0) {
         case 0 where bytes.isEmpty: .incomplete
-        case UInt8(ascii: "P"): begins(bytes, with: "PROXY ") { line(bytes) }
-        default: begins(bytes, with: "\r\n\r\n\0\r\nQUIT\n") { binary(bytes) }
+        case UInt8(ascii: "P"): matchSignature(bytes, with: "PROXY ") { parseV1(bytes) }
+        default: matchSignature(bytes, with: "\r\n\r\n\0\r\nQUIT\n") { parseV2(bytes) }
         }
     }
 
-    private static func begins(
+    private static func matchSignature(
         _ bytes: RawSpan, with signature: StaticString, _ parse: () -> ProxyHeaderParseResult
     ) -> ProxyHeaderParseResult {
         let count = min(bytes.byteCount, signature.utf8CodeUnitCount)
@@ -30,32 +30,32 @@ package enum ProxyHeaderParser {
 
     // A version 1 header is one line, such as `PROXY TCP4 192.0.2.7 203.0.113.1 49152 443` followed by CRLF.
 
-    private static func line(_ bytes: RawSpan) -> ProxyHeaderParseResult {
+    private static func parseV1(_ bytes: RawSpan) -> ProxyHeaderParseResult {
         var end = 6
-        let limit = min(bytes.byteCount, longestLine - 1)
+        let limit = min(bytes.byteCount, maxV1Bytes - 1)
         while end < limit, ByteScanner.byte(bytes, end) != .carriageReturn {
             if ByteScanner.byte(bytes, end) == .lineFeed { return .invalid(.malformed) }
             end += 1
         }
-        if end + 1 >= bytes.byteCount, end < longestLine - 1 { return .incomplete }
-        guard end < longestLine - 1 else { return .invalid(.tooLong) }
+        if end + 1 >= bytes.byteCount, end < maxV1Bytes - 1 { return .incomplete }
+        guard end < maxV1Bytes - 1 else { return .invalid(.tooLong) }
         guard ByteScanner.byte(bytes, end + 1) == .lineFeed else { return .invalid(.malformed) }
-        var words = SpaceSeparatedTokenizer(position: 6, end: end)
-        guard let family = words.next(bytes) else { return .invalid(.malformed) }
+        var tokens = SpaceSeparatedTokenizer(position: 6, end: end)
+        guard let family = tokens.next(bytes) else { return .invalid(.malformed) }
         // After UNKNOWN, the specification requires the rest of the line to be ignored.
         if isEqual(bytes, family, "UNKNOWN") { return .complete(ProxyHeader(byteCount: end + 2, client: nil)) }
-        let kind: Int32
+        let addressFamily: Int32
         if isEqual(bytes, family, "TCP4") {
-            kind = AF_INET
+            addressFamily = AF_INET
         } else if isEqual(bytes, family, "TCP6") {
-            kind = AF_INET6
+            addressFamily = AF_INET6
         } else {
             return .invalid(.malformed)
         }
-        guard let source = words.next(bytes), let client = IPAddressParser.parse(bytes, source, kind),
-            let destination = words.next(bytes), IPAddressParser.parse(bytes, destination, kind) != nil,
-            let port = words.next(bytes).flatMap({ number(bytes, $0) }),
-            words.next(bytes).flatMap({ number(bytes, $0) }) != nil, words.areAllRead
+        guard let source = tokens.next(bytes), let client = IPAddressParser.parse(bytes, source, addressFamily),
+            let destination = tokens.next(bytes), IPAddressParser.parse(bytes, destination, addressFamily) != nil,
+            let port = tokens.next(bytes).flatMap({ parsePort(bytes, $0) }),
+            tokens.next(bytes).flatMap({ parsePort(bytes, $0) }) != nil, tokens.isAtEnd
         else { return .invalid(.malformed) }
         return .complete(ProxyHeader(byteCount: end + 2, client: SocketAddress(ip: client, port: port)))
     }
@@ -66,7 +66,7 @@ package enum ProxyHeaderParser {
     }
 
     /// Parses a decimal port number. Leading zeros are invalid.
-    private static func number(_ bytes: RawSpan, _ slice: ByteSlice) -> UInt16? {
+    private static func parsePort(_ bytes: RawSpan, _ slice: ByteSlice) -> UInt16? {
         guard slice.count <= 5, slice.count == 1 || ByteScanner.byte(bytes, slice.start) != UInt8(ascii: "0") else {
             return nil
         }
@@ -79,22 +79,21 @@ package enum ProxyHeaderParser {
         return UInt16(exactly: value)
     }
 
-
-    private static func binary(_ bytes: RawSpan) -> ProxyHeaderParseResult {
-        guard bytes.byteCount >= fixedBytes else { return .incomplete }
+    private static func parseV2(_ bytes: RawSpan) -> ProxyHeaderParseResult {
+        guard bytes.byteCount >= v2FixedBytes else { return .incomplete }
         let (version, command) = (ByteScanner.byte(bytes, 12) >> 4, ByteScanner.byte(bytes, 12) & 15)
         let (family, transport) = (ByteScanner.byte(bytes, 13) >> 4, ByteScanner.byte(bytes, 13) & 15)
         let length = Int(ByteScanner.byte(bytes, 14)) << 8 | Int(ByteScanner.byte(bytes, 15))
         guard version == 2, command <= 1 else { return .invalid(.malformed) }
-        let isOwn = command == 0
-        guard isOwn || (family <= 3 && transport <= 2 && length >= addressBytes(family)) else {
+        let isLocalCommand = command == 0
+        guard isLocalCommand || (family <= 3 && transport <= 2 && length >= addressBytes(family)) else {
             return .invalid(.malformed)
         }
-        let total = fixedBytes + length
+        let total = v2FixedBytes + length
         guard total <= ProxyHeader.maximumBytes else { return .invalid(.tooLong) }
         guard bytes.byteCount >= total else { return .incomplete }
         // The TLV extensions after the addresses are skipped, because the gateway needs none of them.
-        return .complete(ProxyHeader(byteCount: total, client: isOwn ? nil : source(bytes, family)))
+        return .complete(ProxyHeader(byteCount: total, client: isLocalCommand ? nil : sourceAddress(bytes, family)))
     }
 
     /// Returns the size of the version 2 address block for an address family: 0 is unspecified, 1 is IPv4, 2 is IPv6
@@ -108,7 +107,7 @@ package enum ProxyHeaderParser {
         }
     }
 
-    private static func source(_ bytes: RawSpan, _ family: UInt8) -> SocketAddress? {
+    private static func sourceAddress(_ bytes: RawSpan, _ family: UInt8) -> SocketAddress? {
         switch family {
         case 1:
             return SocketAddress(
@@ -136,11 +135,11 @@ private struct SpaceSeparatedTokenizer {
     mutating func next(_ bytes: RawSpan) -> ByteSlice? {
         let start = position
         while position < end, ByteScanner.byte(bytes, position) != .space { position += 1 }
-        let word = ByteSlice(from: min(start, end), to: min(position, end))
+        let token = ByteSlice(from: min(start, end), to: min(position, end))
         // Advance even past the last token, so that `isAtEnd` is false if the line has a trailing space.
         position += 1
-        return word.isEmpty ? nil : word
+        return token.isEmpty ? nil : token
     }
 
-    var areAllRead: Bool { position == end + 1 }
+    var isAtEnd: Bool { position == end + 1 }
 }

@@ -1,7 +1,7 @@
 import Posix
 
 package enum ProxyHeaderWriter {
-    package static let longest = 107
+    package static let maxBytes = 107
 
     /// Writes the PROXY header for a connection from `client` to the gateway's address `server`. `target` must hold
     /// `maxBytes`.
@@ -11,27 +11,27 @@ package enum ProxyHeaderWriter {
         _ version: ProxyHeaderVersion, client: SocketAddress, server: SocketAddress,
         into target: UnsafeMutableRawBufferPointer
     ) -> Int {
-        precondition(target.count >= longest, "the buffer must hold the largest PROXY header")
+        precondition(target.count >= maxBytes, "the buffer must hold the largest PROXY header")
         var output = HeadWriter(target)
         // Both addresses must have the same family, so a mixed pair is written as IPv6 with an IPv4-mapped address.
         let isIPv4 = client.ip.isIPv4 && server.ip.isIPv4
         switch version {
-        case .v1: writeLine(client, server, isIPv4, &output)
-        case .v2: writeBinary(client, server, isIPv4, &output)
+        case .v1: writeV1(client, server, isIPv4, &output)
+        case .v2: writeV2(client, server, isIPv4, &output)
         }
         guard let count = output.count else { preconditionFailure("the buffer holds the largest PROXY header") }
         return count
     }
 
     /// Returns the PROXY header for a connection that the gateway opens for itself, such as a health check.
-    package static func own(_ version: ProxyHeaderVersion) -> [UInt8] {
+    package static func localHeader(_ version: ProxyHeaderVersion) -> [UInt8] {
         switch version {
         case .v1: Array("PROXY UNKNOWN\r\n".utf8)
         case .v2: Array("\r\n\r\n\0\r\nQUIT\n".utf8) + [0x20, 0, 0, 0]
         }
     }
 
-    private static func writeLine(
+    private static func writeV1(
         _ client: SocketAddress, _ server: SocketAddress, _ isIPv4: Bool, _ output: inout HeadWriter
     ) {
         output.write(isIPv4 ? "PROXY TCP4 " : "PROXY TCP6 ")
@@ -49,7 +49,7 @@ package enum ProxyHeaderWriter {
         output.write(.space)
     }
 
-    private static func writeBinary(
+    private static func writeV2(
         _ client: SocketAddress, _ server: SocketAddress, _ isIPv4: Bool, _ output: inout HeadWriter
     ) {
         output.write("\r\n\r\n\0\r\nQUIT\n")

@@ -6,9 +6,9 @@ package struct RequestTrace {
         /// Request IDs are disabled, so the client's field is forwarded like any other.
         case untouched
         /// The client's request ID is forwarded.
-        case kept(ByteSlice)
+        case preserved(ByteSlice)
         /// A newly generated ID replaces any request ID that the client sent.
-        case made(TraceID)
+        case generated(TraceID)
     }
 
     /// Where the forwarded W3C trace context (https://www.w3.org/TR/trace-context/) comes from.
@@ -16,19 +16,19 @@ package struct RequestTrace {
         /// Neither `traceparent` nor `tracestate` is forwarded.
         case none
         /// `traceparent` and `tracestate` are forwarded unchanged. The slice is the trace ID.
-        case passed(ByteSlice)
+        case propagated(ByteSlice)
         /// The gateway starts a new trace, whose first span is the request to the backend.
-        case made(trace: TraceID, span: UInt64, isSampled: Bool)
+        case generated(trace: TraceID, span: UInt64, isSampled: Bool)
     }
 
-    package var identity: RequestIDSource
+    package var requestID: RequestIDSource
     package var context: TraceContextSource
     /// The name of the request ID field, or nil if request IDs are disabled.
     var field: RequestIDField?
     var addsVia = false
 
     /// Adds nothing to a request and forwards its fields unchanged, except that the trace context fields are dropped.
-    package static var none: RequestTrace { RequestTrace(identity: .untouched, context: .none, field: nil) }
+    package static var none: RequestTrace { RequestTrace(requestID: .untouched, context: .none, field: nil) }
 
     /// Chooses the request ID and the trace context for the request that was parsed into `head` and `fields`.
     ///
@@ -37,77 +37,80 @@ package struct RequestTrace {
     static func decide(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ settings: TracingRules,
-        isTrusted: Bool, _ random: inout TraceIDGenerator
+        isTrusted: Bool, _ generator: inout TraceIDGenerator
     ) -> RequestTrace {
-        let identity = identity(head, source, fields, settings, isTrusted, &random)
+        let requestID = requestID(head, source, fields, settings, isTrusted, &generator)
         return RequestTrace(
-            identity: identity, context: context(head, source, fields, settings, isTrusted, identity, &random),
-            field: identity == .untouched ? nil : settings.field, addsVia: settings.addsVia)
+            requestID: requestID, context: context(head, source, fields, settings, isTrusted, requestID, &generator),
+            field: requestID == .untouched ? nil : settings.field, addsVia: settings.addsVia)
     }
 
     @inline(__always)
-    private static func identity(
+    private static func requestID(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ settings: TracingRules,
-        _ isTrusted: Bool, _ random: inout TraceIDGenerator
+        _ isTrusted: Bool, _ generator: inout TraceIDGenerator
     ) -> RequestIDSource {
         switch settings.requestID {
         case .off: return .untouched
         case .create where !isTrusted: break
         case .create, .keep:
-            if let given = settings.field.given(in: head, source, fields) { return .kept(given) }
+            if let incoming = settings.field.incomingID(in: head, source, fields) { return .preserved(incoming) }
         }
-        return .made(random.number())
+        return .generated(generator.nextID())
     }
 
     @inline(__always)
     private static func context(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ settings: TracingRules,
-        _ isTrusted: Bool, _ identity: RequestIDSource, _ random: inout TraceIDGenerator
+        _ isTrusted: Bool, _ requestID: RequestIDSource, _ generator: inout TraceIDGenerator
     ) -> TraceContextSource {
-        let believes: Bool
+        let acceptsIncoming: Bool
         switch settings.traceparent {
-        case .pass, .create: believes = true
-        case .restart: believes = isTrusted
+        case .pass, .create: acceptsIncoming = true
+        case .restart: acceptsIncoming = isTrusted
         }
-        if believes, head.hasTraceFields, let trace = TraceparentParser.find(head, source, fields) { return .passed(trace) }
+        if acceptsIncoming, head.hasTraceFields, let trace = TraceparentParser.findTraceID(head, source, fields) {
+            return .propagated(trace)
+        }
         switch settings.traceparent {
         case .pass: return .none
         case .create, .restart:
-            var number = TraceID(high: 0, low: 0)
+            var id = TraceID(high: 0, low: 0)
             // Reuse the request ID as the trace ID, so that one value finds the request in all logs.
-            if case .made(let made) = identity { number = made } else { number = random.number() }
-            return .made(trace: number, span: random.span(), isSampled: random.draws(percent: settings.sampledPercent))
+            if case .generated(let generated) = requestID { id = generated } else { id = generator.nextID() }
+            return .generated(
+                trace: id, span: generator.nextSpanID(), isSampled: generator.sample(percent: settings.sampledPercent))
         }
     }
 
     @inline(__always)
-    var passesContext: Bool {
+    var propagatesContext: Bool {
         switch context {
-        case .passed: true
-        case .none, .made: false
+        case .propagated: true
+        case .none, .generated: false
         }
     }
 
     /// Returns whether the given client field holds the request ID that is being preserved.
     @inline(__always)
-    func keeps(_ other: HeaderField) -> Bool { identity == .kept(other.value) }
+    func preserves(_ other: HeaderField) -> Bool { requestID == .preserved(other.value) }
 
     /// Returns whether the given client field must be dropped in favor of the generated request ID.
     @inline(__always)
     func replaces(_ other: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
-        guard case .made = identity, let field else { return false }
+        guard case .generated = requestID, let field else { return false }
         return field.matches(source, other.name)
     }
 
     /// Writes the request ID and `traceparent` fields if the gateway generated them.
     @inline(__always)
     func write(to output: inout HeadWriter) {
-        if case .made(let number) = identity, let field {
-            output.write(field.line)
-            output.write(number)
+        if case .generated(let id) = requestID, let field {
+            output.write(field.linePrefix)
+            output.write(id)
             output.write("\r\n")
         }
-        if case .made(let trace, let span, let isSampled) = context {
+        if case .generated(let trace, let span, let isSampled) = context {
             output.write("traceparent: 00-")
             output.write(trace)
             output.write(UInt8(ascii: "-"))
@@ -140,7 +143,7 @@ struct TraceIDGenerator {
     }
 
     @inline(__always)
-    mutating func number() -> TraceID {
+    mutating func nextID() -> TraceID {
         let high = high.next()
         let low = low.next()
         return TraceID(high: high, low: high | low == 0 ? 1 : low)
@@ -148,11 +151,11 @@ struct TraceIDGenerator {
 
     /// Returns a random span ID, which is never zero.
     @inline(__always)
-    mutating func span() -> UInt64 {
+    mutating func nextSpanID() -> UInt64 {
         let span = low.next()
         return span == 0 ? 1 : span
     }
 
     @inline(__always)
-    mutating func draws(percent: UInt32) -> Bool { percent >= 100 || high.below(100) < percent }
+    mutating func sample(percent: UInt32) -> Bool { percent >= 100 || high.below(100) < percent }
 }

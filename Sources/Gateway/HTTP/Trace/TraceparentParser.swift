@@ -2,11 +2,11 @@
 /// flags>`, in lowercase hexadecimal. Later versions may append more data after another hyphen.
 enum TraceparentParser {
     private static let length = 55
-    private static let longest = 256
+    private static let maxLength = 256
     private static let hyphens = (2, 35, 52)
 
     /// Returns the request's trace ID, or nil unless the request has exactly one valid `traceparent` field.
-    static func find(
+    static func findTraceID(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {
         var found: ByteSlice?
@@ -14,7 +14,7 @@ enum TraceparentParser {
             if found != nil { return nil }
             let field = fields[index]
             if head.connectionNamesFields,
-                FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
+                FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
             {
                 return nil
             }
@@ -26,7 +26,7 @@ enum TraceparentParser {
 
     /// Returns the trace ID within a `traceparent` value, or nil if the value is invalid.
     static func traceID(_ bytes: RawSpan, _ value: ByteSlice) -> ByteSlice? {
-        guard length...longest ~= Int(value.count) else { return nil }
+        guard length...maxLength ~= Int(value.count) else { return nil }
         let start = value.start
         for index in 0..<length {
             let byte = ByteScanner.byte(bytes, start + index)

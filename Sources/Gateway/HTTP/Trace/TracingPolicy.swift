@@ -31,7 +31,8 @@ package struct TracingPolicy: Equatable, Sendable {
     package var addsVia: Bool
 
     package init(
-        requestID: RequestIDMode = .create, requestIDField: String = "X-Request-Id", traceparent: TraceparentMode = .pass,
+        requestID: RequestIDMode = .create, requestIDField: String = "X-Request-Id",
+        traceparent: TraceparentMode = .pass,
         sampledPercent: Int = 100, addsVia: Bool = false
     ) {
         self.requestID = requestID

@@ -19,24 +19,24 @@ struct TracingRules {
 
 struct RequestIDField {
     /// The maximum length of a client-supplied request ID that is preserved.
-    static let longestID = 128
+    static let maxIDLength = 128
 
     private let text: UnsafeBufferPointer<UInt8>
 
-    init(_ name: String) { text = copied(Array("\(name): ".utf8)) }
+    init(_ name: String) { text = allocateCopy(Array("\(name): ".utf8)) }
 
     func deallocate() { text.deallocate() }
 
     /// The field name followed by a colon and a space.
     @inline(__always)
-    var line: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
+    var linePrefix: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
 
     /// Returns whether backends would treat `name` as the request ID field. See `KnownField.classifyLookalike`.
     @inline(__always)
     func matches(_ source: UnsafeRawBufferPointer, _ name: ByteSlice) -> Bool {
         let count = text.count &- 2
         guard Int(name.count) == count else { return false }
-        for index in 0..<count where source[name.start &+ index].inVariableName != text[index].inVariableName {
+        for index in 0..<count where source[name.start &+ index].cgiNormalized != text[index].cgiNormalized {
             return false
         }
         return true
@@ -45,24 +45,25 @@ struct RequestIDField {
     /// Returns the client's request ID if it can be preserved, and nil otherwise. There must be exactly one such field
     /// and no lookalike, Connection must not name it, and its value must be 1 to `maxIDLength` visible ASCII
     /// characters.
-    func given(
+    func incomingID(
         in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {
-        var given: ByteSlice?
+        var incoming: ByteSlice?
         for index in 0..<head.fieldCount {
             let field = fields[index]
-            guard field.known == .unknown || field.known == .proxyStatement, matches(source, field.name) else {
+            guard field.known == .unknown || field.known == .proxyAsserted, matches(source, field.name) else {
                 continue
             }
-            let isNamed =
+            let isHopByHop =
                 head.connectionNamesFields
-                && FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
-            guard given == nil, !isNamed, ByteScanner.wordEnd(source.bytes, from: field.name.start) >= field.name.end,
-                1...RequestIDField.longestID ~= Int(field.value.count),
+                && FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
+            guard incoming == nil, !isHopByHop,
+                ByteScanner.plainTokenEnd(source.bytes, from: field.name.start) >= field.name.end,
+                1...RequestIDField.maxIDLength ~= Int(field.value.count),
                 field.value.range.allSatisfy({ source[$0] &- 0x21 < 0x5e })
             else { return nil }
-            given = field.value
+            incoming = field.value
         }
-        return given
+        return incoming
     }
 }

@@ -20,7 +20,7 @@ enum FieldForwarder {
     }
 
     /// Returns whether a Connection field lists `name`, which makes that field hop-by-hop (RFC 9110 section 7.6.1).
-    static func connectionNames(
+    static func isNamedInConnection(
         _ name: ByteSlice, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int
     ) -> Bool {
         let bytes = source.bytes
@@ -29,7 +29,7 @@ enum FieldForwarder {
             var position = list.start
             while let element = CommaSeparatedList.next(bytes, at: &position, to: list.end) {
                 if element.count == name.count,
-                    source.equals(element, UnsafeRawBufferPointer(rebasing: source[name.range]))
+                    source.equalsIgnoringCase(element, UnsafeRawBufferPointer(rebasing: source[name.range]))
                 {
                     return true
                 }

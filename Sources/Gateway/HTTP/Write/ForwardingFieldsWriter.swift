@@ -12,12 +12,12 @@ enum ForwardingFieldsWriter {
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, to output: inout HeadWriter
     ) {
-        if context.isFromNode { return copyAll(head, source, fields, &output) }
+        if context.isFromCachePeer { return copyAll(head, source, fields, &output) }
         output.write("X-Real-IP: ")
         output.write(context.client)
         output.write("\r\n")
         if context.trustedField == .xForwardedFor {
-            return continueList(head, source, fields, context, &output)
+            return appendToXForwardedFor(head, source, fields, context, &output)
         }
         output.write("X-Forwarded-For: ")
         output.write(context.client)
@@ -28,7 +28,7 @@ enum ForwardingFieldsWriter {
                 source, fields, count: head.fieldCount, in: .forwarded, trusted: context.forwardedProxies)
         writeProto(isHTTPSAtProxy ? .https : context.scheme, &output)
         writeHost(head, source, &output)
-        if head.hasForwarded { writeForwarded(head, source, fields, context, &output) }
+        if head.hasForwardedField { writeForwarded(head, source, fields, context, &output) }
     }
 
     @inline(never)
@@ -41,7 +41,7 @@ enum ForwardingFieldsWriter {
     }
 
     /// Appends the trusted peer to X-Forwarded-For, and preserves the scheme and host that the peer reported.
-    private static func continueList(
+    private static func appendToXForwardedFor(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ output: inout HeadWriter
     ) {
@@ -51,7 +51,7 @@ enum ForwardingFieldsWriter {
         output.write("\r\n")
         if !copyLines(of: .forwardedProto, head, source, fields, &output) { writeProto(context.scheme, &output) }
         if !copyLines(of: .forwardedHost, head, source, fields, &output) { writeHost(head, source, &output) }
-        if head.hasForwarded { writeForwarded(head, source, fields, context, &output) }
+        if head.hasForwardedField { writeForwarded(head, source, fields, context, &output) }
     }
 
     private static func writeProto(_ scheme: ForwardingContext.Scheme, _ output: inout HeadWriter) {
@@ -76,10 +76,10 @@ enum ForwardingFieldsWriter {
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ output: inout HeadWriter
     ) {
-        let keeps = context.trustedField == .forwarded
+        let isTrusted = context.trustedField == .forwarded
         output.write("Forwarded: ")
-        if keeps { copyValues(of: .forwarded, head, source, fields, &output) }
-        let address = keeps ? context.peer : context.client
+        if isTrusted { copyValues(of: .forwarded, head, source, fields, &output) }
+        let address = isTrusted ? context.peer : context.client
         output.write(address.isIPv4 ? "for=" : "for=\"[")
         output.write(address)
         if !address.isIPv4 { output.write("]\"") }
@@ -100,7 +100,7 @@ enum ForwardingFieldsWriter {
         of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ output: inout HeadWriter
     ) {
-        for index in 0..<head.fieldCount where counts(fields[index], known, head, source, fields) {
+        for index in 0..<head.fieldCount where shouldCopy(fields[index], known, head, source, fields) {
             output.write(fields[index].value, of: source)
             output.write(", ")
         }
@@ -111,24 +111,24 @@ enum ForwardingFieldsWriter {
         of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ output: inout HeadWriter
     ) -> Bool {
-        var isThere = false
-        for index in 0..<head.fieldCount where counts(fields[index], known, head, source, fields) {
-            isThere = true
+        var isPresent = false
+        for index in 0..<head.fieldCount where shouldCopy(fields[index], known, head, source, fields) {
+            isPresent = true
             output.write(fields[index].name, of: source)
             output.write(": ")
             output.write(fields[index].value, of: source)
             output.write("\r\n")
         }
-        return isThere
+        return isPresent
     }
 
     /// Returns whether `field` is of the kind `known`, has a value, and is not named in Connection.
-    private static func counts(
+    private static func shouldCopy(
         _ field: HeaderField, _ known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable
     ) -> Bool {
         guard field.known == known, !field.value.isEmpty else { return false }
         return !head.connectionNamesFields
-            || !FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
+            || !FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
     }
 }

@@ -1,13 +1,13 @@
 /// Writes the Location field (RFC 9110 section 10.2.2) that redirects a request to the same host and target over HTTPS.
 enum HTTPSRedirectLocation {
-    private static let standardPort: UInt16 = 443
+    private static let defaultPort: UInt16 = 443
 
     static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, port: UInt16, to output: inout HeadWriter
     ) {
         output.write("Location: https://")
         output.write(head.host, of: source)
-        if port != standardPort {
+        if port != defaultPort {
             output.write(.colon)
             output.write(decimal: UInt64(port))
         }

@@ -11,15 +11,15 @@ struct ClientAddressRules {
     /// The rules, sorted by descending prefix length.
     private let rules: UnsafeBufferPointer<Rule>
     /// Whether a client that matches no rule is allowed.
-    private let allowsOthers: Bool
+    private let allowsByDefault: Bool
 
-    init(allow: [IPNetwork], deny: [IPNetwork], in memory: MemoryArena) {
+    init(allow: [IPNetwork], deny: [IPNetwork], in arena: MemoryArena) {
         let rules = deny.map { Rule(network: $0, isAllowed: false) } + allow.map { Rule(network: $0, isAllowed: true) }
-        self.rules = memory.copy(rules.sorted { $0.network.prefixLength > $1.network.prefixLength })
-        allowsOthers = allow.isEmpty
+        self.rules = arena.copy(rules.sorted { $0.network.prefixLength > $1.network.prefixLength })
+        allowsByDefault = allow.isEmpty
     }
 
-    func admit(_ client: IPAddress) -> Bool {
-        rules.first { $0.network.contains(client) }?.isAllowed ?? allowsOthers
+    func allows(_ client: IPAddress) -> Bool {
+        rules.first { $0.network.contains(client) }?.isAllowed ?? allowsByDefault
     }
 }

@@ -1,29 +1,29 @@
 /// Reads the request fields of the CORS protocol (Fetch Standard).
 enum CORSRequestFields {
     /// Returns the value of the `Origin` field, or an empty slice if the request has none or more than one.
-    static func find(
+    static func origin(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice {
-        value("origin", head, source, fields) ?? .empty
+        singleValue("origin", head, source, fields) ?? .empty
     }
 
     /// Returns the `Access-Control-Request-Method` of a preflight request, or nil for any other request, including
     /// OPTIONS with a body.
-    static func announcedMethod(
+    static func preflightMethod(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {
-        guard head.traits.method == .options, head.traits.framing.isEmpty, !find(head, of: source, fields).isEmpty
+        guard head.traits.method == .options, head.traits.framing.isEmpty, !origin(head, of: source, fields).isEmpty
         else { return nil }
-        return value("access-control-request-method", head, source, fields)
+        return singleValue("access-control-request-method", head, source, fields)
     }
 
-    static func announcedHeaders(
+    static func preflightHeaders(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {
-        value("access-control-request-headers", head, source, fields)
+        singleValue("access-control-request-headers", head, source, fields)
     }
 
-    private static func value(
+    private static func singleValue(
         _ name: StaticString, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {
         var found: ByteSlice?

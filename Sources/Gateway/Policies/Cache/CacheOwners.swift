@@ -9,25 +9,25 @@ package struct CachePeers: Equatable, Sendable {
         /// The address of the peer's Raft port, which also accepts peer cache connections.
         package var address: SocketAddress
         /// The TLS client that holds the pre-shared key for connecting to this peer.
-        package var client: TLSClientContext
+        package var tlsClient: TLSClientContext
 
-        package init(id: UInt64, address: SocketAddress, client: TLSClientContext) {
+        package init(id: UInt64, address: SocketAddress, tlsClient: TLSClientContext) {
             self.id = id
             self.address = address
-            self.client = client
+            self.tlsClient = tlsClient
         }
     }
 
-    package var own: UInt64
+    package var localID: UInt64
     /// The nodes that can serve peer fetches, including the local node.
     package var members: [Member]
 
-    package init(own: UInt64, members: [Member]) {
-        self.own = own
+    package init(localID: UInt64, members: [Member]) {
+        self.localID = localID
         self.members = members
     }
 
-    package static let none = CachePeers(own: 0, members: [])
+    package static let none = CachePeers(localID: 0, members: [])
 }
 
 /// Maps each URL to the node that fetches it from the backend for the whole cluster. The routing table owns the memory.
@@ -37,26 +37,26 @@ package struct CachePeers: Equatable, Sendable {
 package struct CacheOwners {
     struct Node {
         var id: UInt64
-        var isOwn: Bool
+        var isLocal: Bool
         /// The hash of the name of the listener whose requests are sent over this entry's connections; see
         /// `ListenerSettings.name`.
         var listener: UInt64
         var backend: BackendSlot
         /// The bytes that are sent first on a new connection to the peer.
-        var greeting: UnsafeRawBufferPointer
+        var handshake: UnsafeRawBufferPointer
     }
 
-    private let own: UInt64
+    private let localID: UInt64
     let nodes: UnsafeBufferPointer<Node>
 
     /// - Parameter register: Returns the counters and the runtime ID for a peer, which is treated like a backend.
     init(
-        _ nodes: CachePeers, of configuration: GatewayConfiguration, in memory: MemoryArena,
+        _ nodes: CachePeers, of configuration: GatewayConfiguration, in arena: MemoryArena,
         register: (BackendKey) -> (BackendCountersReference, UInt32)
     ) {
-        own = nodes.own
+        localID = nodes.localID
         let listeners = configuration.routes.contains { $0.behavior.cache != nil } ? configuration.listeners : []
-        self.nodes = memory.copy(
+        self.nodes = arena.copy(
             listeners.flatMap { listener -> [Node] in
                 nodes.members.map { node -> Node in
                     // This pseudo-upstream name cannot collide with that of a configured upstream.
@@ -65,16 +65,17 @@ package struct CacheOwners {
                     let name = StableHash.hash(listener.name)
                     let backend = BackendSlot(
                         address: node.address, weight: 1, isUsable: true, isBackup: false, counters: counters,
-                        security: Unmanaged.passUnretained(node.client), version: .http1, runtimeID: id)
-                    let greeting = UnsafeRawBufferPointer(memory.copy(HostConnectionPreface.bytes(name)))
+                        security: Unmanaged.passUnretained(node.tlsClient), version: .http1, runtimeID: id)
+                    let handshake = UnsafeRawBufferPointer(arena.copy(HostConnectionPreface.bytes(name)))
                     return Node(
-                        id: node.id, isOwn: node.id == nodes.own, listener: name, backend: backend, greeting: greeting)
+                        id: node.id, isLocal: node.id == nodes.localID, listener: name, backend: backend,
+                        handshake: handshake)
                 }
             })
     }
 
     private init() {
-        own = 0
+        localID = 0
         nodes = UnsafeBufferPointer(start: nil, count: 0)
     }
 
@@ -84,19 +85,19 @@ package struct CacheOwners {
     /// Returns the index in `nodes` of the peer that owns a cache key, or nil if the local node owns it.
     func owner(of key: UnsafeRawBufferPointer, listener: UInt64, at now: Instant) -> Int? {
         let hash = StableHash.hash(key)
-        let others = able(listener: listener, at: now).filter { !nodes[$0].isOwn }
-        let owner = Self.owner(of: hash, among: [own] + others.map { nodes[$0].id })
+        let others = availableNodes(listener: listener, at: now).filter { !nodes[$0].isLocal }
+        let owner = Self.owner(of: hash, among: [localID] + others.map { nodes[$0].id })
         return others.first { nodes[$0].id == owner }
     }
 
     /// Returns the index of the local node in `nodes`, or nil if it is not available for this listener.
-    func own(listener: UInt64, at now: Instant) -> Int? {
-        able(listener: listener, at: now).first { nodes[$0].isOwn }
+    func localIndex(listener: UInt64, at now: Instant) -> Int? {
+        availableNodes(listener: listener, at: now).first { nodes[$0].isLocal }
     }
 
-    private func able(listener: UInt64, at now: Instant) -> [Int] {
+    private func availableNodes(listener: UInt64, at now: Instant) -> [Int] {
         nodes.indices.filter {
-            nodes[$0].listener == listener && !nodes[$0].backend.counters.pointee.isPassedOver(at: now)
+            nodes[$0].listener == listener && !nodes[$0].backend.counters.pointee.isAvoided(at: now)
         }
     }
 

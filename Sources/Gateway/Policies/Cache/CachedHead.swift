@@ -3,33 +3,33 @@ import Posix
 /// Converts response heads to and from the form in which the cache stores them.
 enum CachedHead {
     /// Returns the status code, reason phrase and end-to-end fields of a response, without framing fields and `Origin`.
-    static func copy(
+    static func serialize(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> [UInt8] {
-        var lines = Array("\(head.traits.status) ".utf8)
-        lines += source[head.reason.range]
-        lines += end
-        for index in 0..<head.fieldCount where isKept(fields[index], head, source, fields) {
-            lines += source[fields[index].name.range]
-            lines += [.colon, .space]
-            lines += source[fields[index].value.range]
-            lines += end
+        var bytes = Array("\(head.traits.status) ".utf8)
+        bytes += source[head.reason.range]
+        bytes += crlf
+        for index in 0..<head.fieldCount where isStored(fields[index], head, source, fields) {
+            bytes += source[fields[index].name.range]
+            bytes += [.colon, .space]
+            bytes += source[fields[index].value.range]
+            bytes += crlf
         }
-        return lines
+        return bytes
     }
 
     /// Returns the positions of the fields in a head that `serialize` has produced.
-    static func lines(of head: UnsafeRawBufferPointer) -> [HeaderField] {
-        var lines: [HeaderField] = []
+    static func parseFields(of head: UnsafeRawBufferPointer) -> [HeaderField] {
+        var parsed: [HeaderField] = []
         var position = (head.firstIndex(of: .lineFeed) ?? -1) + 1
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
-        while (try? FieldLineParser.next(head.bytes, at: &position, into: &field)) == true { lines.append(field) }
-        return lines
+        while (try? FieldLineParser.next(head.bytes, at: &position, into: &field)) == true { parsed.append(field) }
+        return parsed
     }
 
-    private static let end: [UInt8] = [.carriageReturn, .lineFeed]
+    private static let crlf: [UInt8] = [.carriageReturn, .lineFeed]
 
-    private static func isKept(
+    private static func isStored(
         _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable
     ) -> Bool {
@@ -38,21 +38,21 @@ enum CachedHead {
             .dropped:
             return false
         case .unknown, .date, .host, .expect, .http2Settings, .forwardedFor, .forwardedProto, .forwardedHost,
-            .forwarded, .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyStatement,
-            .imitation:
-            if source.equals(field.name, "age") { return false }
+            .forwarded, .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyAsserted,
+            .lookalike:
+            if source.equalsIgnoringCase(field.name, "age") { return false }
             return !head.connectionNamesFields
-                || !FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
+                || !FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
         }
     }
 
     /// Returns the sorted lowercase names of the request fields that select a variant: the route's key headers and
     /// those in the response's `Vary`.
-    static func selectingNames(
-        _ own: [[UInt8]], _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+    static func varyFieldNames(
+        _ keyHeaders: [[UInt8]], _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> [[UInt8]] {
-        var names = Set(own)
-        for index in 0..<head.fieldCount where source.equals(fields[index].name, "vary") {
+        var names = Set(keyHeaders)
+        for index in 0..<head.fieldCount where source.equalsIgnoringCase(fields[index].name, "vary") {
             let list = fields[index].value
             var position = list.start
             while let element = CommaSeparatedList.next(source.bytes, at: &position, to: list.end) {
@@ -70,7 +70,7 @@ enum CachedHead {
         guard let colon = stored[line.range].firstIndex(of: .colon) else { return false }
         let name = UnsafeRawBufferPointer(rebasing: stored[line.start..<colon])
         for index in 0..<head.fieldCount where fields[index].name.count == name.count {
-            if source.equals(fields[index].name, name) { return true }
+            if source.equalsIgnoringCase(fields[index].name, name) { return true }
         }
         return false
     }

@@ -9,35 +9,35 @@ extension CachedResponse {
     ///
     /// - Parameter reason: The `Cache-Status` parameters, such as `hit` (RFC 9211).
     func writeHead(
-        of part: CachedResponsePart, because reason: StaticString, at now: Instant, _ fields: borrowing FieldTable,
-        into place: UnsafeMutableRawBufferPointer
+        of part: CachedResponsePart, cacheStatus reason: StaticString, at now: Instant, _ fields: borrowing FieldTable,
+        into buffer: UnsafeMutableRawBufferPointer
     ) -> ResponseHead? {
-        var (result, output) = (ResponseHead(), HeadWriter(place))
-        let linesStart = lines.first?.name.start ?? head.count
+        var (result, output) = (ResponseHead(), HeadWriter(buffer))
+        let linesStart = parsedFields.first?.name.start ?? head.count
         result.traits.status = writeStatus(of: part, upTo: linesStart, to: &output)
         result.reason = ByteSlice(from: 4, to: output.end - 2)
         let shift = UInt32(truncatingIfNeeded: output.end - linesStart)
         output.write(linesStart..<head.count, of: head)
-        for var field in lines {
+        for var field in parsedFields {
             if field.known == .date { result.hasDate = true }
-            if case .notModified = part, head.equals(field.name, "content-type") { field.known = .dropped }
+            if case .notModified = part, head.equalsIgnoringCase(field.name, "content-type") { field.known = .dropped }
             field.name.offset &+= shift
             field.value.offset &+= shift
             fields[result.fieldCount] = field
             result.fieldCount += 1
         }
-        if let field = writeRange(of: part, to: &output) {
+        if let field = writeContentRange(of: part, to: &output) {
             fields[result.fieldCount] = field
             result.fieldCount += 1
         }
-        fields[result.fieldCount] = output.line("Age") { $0.write(decimal: UInt64(max(age(at: now), 0))) }
-        fields[result.fieldCount + 1] = output.line("Cache-Status") { output in
-            let rest = rest(at: now)
+        fields[result.fieldCount] = output.writeField("Age") { $0.write(decimal: UInt64(max(age(at: now), 0))) }
+        fields[result.fieldCount + 1] = output.writeField("Cache-Status") { output in
+            let ttl = remainingFreshness(at: now)
             output.write("gwnode; ")
             output.write(reason)
-            output.write(rest < 0 ? "; ttl=-" : "; ttl=")
-            output.write(decimal: rest.magnitude)
-            if isElsewhere { output.write("; detail=other-node") }
+            output.write(ttl < 0 ? "; ttl=-" : "; ttl=")
+            output.write(decimal: ttl.magnitude)
+            if isFromPeer { output.write("; detail=other-node") }
         }
         result.fieldCount += 2
         output.write("\r\n")
@@ -48,7 +48,7 @@ extension CachedResponse {
 
     private func writeStatus(of part: CachedResponsePart, upTo end: Int, to output: inout HeadWriter) -> UInt16 {
         switch part {
-        case .whole:
+        case .full:
             output.write(0..<end, of: head)
             return status
         case .notModified:
@@ -57,17 +57,17 @@ extension CachedResponse {
         case .range:
             output.write("206 Partial Content\r\n")
             return 206
-        case .none:
+        case .unsatisfiableRange:
             output.write("416 Range Not Satisfiable\r\n")
             return 416
         }
     }
 
-    private func writeRange(of part: CachedResponsePart, to output: inout HeadWriter) -> HeaderField? {
+    private func writeContentRange(of part: CachedResponsePart, to output: inout HeadWriter) -> HeaderField? {
         switch part {
-        case .whole, .notModified: nil
+        case .full, .notModified: nil
         case .range(let range):
-            output.line("Content-Range") { output in
+            output.writeField("Content-Range") { output in
                 output.write("bytes ")
                 output.write(decimal: UInt64(range.lowerBound))
                 output.write("-")
@@ -75,8 +75,8 @@ extension CachedResponse {
                 output.write("/")
                 output.write(decimal: UInt64(body.bytes.count))
             }
-        case .none:
-            output.line("Content-Range") { output in
+        case .unsatisfiableRange:
+            output.writeField("Content-Range") { output in
                 output.write("bytes */")
                 output.write(decimal: UInt64(body.bytes.count))
             }
@@ -86,13 +86,13 @@ extension CachedResponse {
 
 extension HeadWriter {
     @inline(__always)
-    fileprivate mutating func line(_ name: StaticString, _ value: (inout HeadWriter) -> Void) -> HeaderField {
-        let place = ByteSlice(offset: end, count: name.utf8CodeUnitCount)
+    fileprivate mutating func writeField(_ name: StaticString, _ value: (inout HeadWriter) -> Void) -> HeaderField {
+        let nameSlice = ByteSlice(offset: end, count: name.utf8CodeUnitCount)
         write(name)
         write(": ")
         let start = end
         value(&self)
         defer { write("\r\n") }
-        return HeaderField(name: place, value: ByteSlice(from: start, to: end), known: .unknown)
+        return HeaderField(name: nameSlice, value: ByteSlice(from: start, to: end), known: .unknown)
     }
 }

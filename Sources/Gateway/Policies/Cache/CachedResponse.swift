@@ -55,62 +55,64 @@ package final class CachedResponse: @unchecked Sendable {
     /// The status code, reason phrase and fields as the backend sent them, without the hop-by-hop fields.
     let head: UnsafeRawBufferPointer
     /// The positions of the fields in `head`, so that a cache hit does not have to parse it.
-    let lines: [HeaderField]
+    let parsedFields: [HeaderField]
     let status: UInt16
     package let body: CachedBody
-    let lifetime: CacheFreshness
+    let freshness: CacheFreshness
     private let arrivedAt: Instant
     /// Identifies the route and upstream that the response came from; see `CacheRules.scope`.
     let scope: UInt64
     let forwardedURL: [UInt8]
     let coding: ContentCoding?
-    let selecting: [VaryField]
+    let varyFields: [VaryField]
     /// The compression that was applied to the body before it was stored.
     let compression: CompressionEffect
     /// Whether the response was fetched from a peer's cache.
-    let isElsewhere: Bool
+    let isFromPeer: Bool
 
     package init(
-        head: [UInt8], status: UInt16, body: CachedBody, lifetime: CacheFreshness, at now: Instant, scope: UInt64 = 0,
-        forwardedURL: [UInt8] = [], coding: ContentCoding? = nil, selecting: [VaryField] = [],
+        head: [UInt8], status: UInt16, body: CachedBody, freshness: CacheFreshness, at now: Instant, scope: UInt64 = 0,
+        forwardedURL: [UInt8] = [], coding: ContentCoding? = nil, varyFields: [VaryField] = [],
         compression: CompressionEffect = .none,
-        isElsewhere: Bool = false
+        isFromPeer: Bool = false
     ) {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: head.count, alignment: 1)
         copy.copyBytes(from: head)
         self.head = UnsafeRawBufferPointer(copy)
-        lines = CachedHead.lines(of: self.head)
+        parsedFields = CachedHead.parseFields(of: self.head)
         self.status = status
         self.body = body
-        self.lifetime = lifetime
+        self.freshness = freshness
         arrivedAt = now
         self.scope = scope
         self.forwardedURL = forwardedURL
         self.coding = coding
-        self.selecting = selecting
+        self.varyFields = varyFields
         self.compression = compression
-        self.isElsewhere = isElsewhere
+        self.isFromPeer = isFromPeer
     }
 
     deinit { head.deallocate() }
 
     /// The approximate memory use of the response, including its body and metadata.
     var byteCount: Int {
-        let own = head.count + lines.capacity * MemoryLayout<HeaderField>.stride + body.bytes.count + 512
-        return selecting.reduce(own + forwardedURL.capacity) { $0 + $1.byteCount }
+        let baseSize = head.count + parsedFields.capacity * MemoryLayout<HeaderField>.stride + body.bytes.count + 512
+        return varyFields.reduce(baseSize + forwardedURL.capacity) { $0 + $1.byteCount }
     }
 
     /// Returns the current age in seconds (RFC 9111 section 4.2.3).
     func age(at now: Instant) -> Int64 {
-        lifetime.initialAge + Int64((now - arrivedAt).count / 1_000_000_000)
+        freshness.initialAge + Int64((now - arrivedAt).count / 1_000_000_000)
     }
 
     /// Returns the number of seconds for which the response stays fresh. The result is zero or negative once it is
     /// stale.
-    func rest(at now: Instant) -> Int64 { lifetime.fresh - age(at: now) }
+    func remainingFreshness(at now: Instant) -> Int64 { freshness.freshnessLifetime - age(at: now) }
 
     /// Whether the response is still fresh or within its `stale-while-revalidate` window (RFC 5861 section 3).
-    func servesWhileRevalidated(at now: Instant) -> Bool { rest(at: now) + lifetime.whileRevalidating > 0 }
+    func canServeWhileRevalidating(at now: Instant) -> Bool {
+        remainingFreshness(at: now) + freshness.staleWhileRevalidate > 0
+    }
 
     /// Returns the first value of a field. `name` must include the colon.
     func value(of name: StaticString) -> UnsafeRawBufferPointer? {
@@ -133,8 +135,8 @@ package final class CachedResponse: @unchecked Sendable {
     }
 
     /// Whether both responses match exactly the same requests, so that the newer one replaces the older.
-    func takesThePlace(of other: CachedResponse) -> Bool {
+    func isSameVariant(as other: CachedResponse) -> Bool {
         scope == other.scope && forwardedURL == other.forwardedURL && coding == other.coding
-            && selecting == other.selecting
+            && varyFields == other.varyFields
     }
 }

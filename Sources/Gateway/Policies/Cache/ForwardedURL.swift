@@ -6,12 +6,12 @@
 enum ForwardedURL {
     /// Writes the secondary cache key for a request. Returns false if the forwarding headers are too long.
     static func write(
-        _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, _ facts: RequestVariables,
+        _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, _ variables: RequestVariables,
         to output: inout HeadWriter
     ) -> Bool {
-        guard headers.context.trustedField != nil || headers.head.hasForwarded else { return true }
+        guard headers.context.trustedField != nil || headers.head.hasForwardedField else { return true }
         let source = headers.source
-        for index in 0..<headers.head.fieldCount where fields[index].known == .proxyStatement {
+        for index in 0..<headers.head.fieldCount where fields[index].known == .proxyAsserted {
             let field = fields[index]
             guard ProxyAssertedField(field.name, of: source) == .url, headers.forwards(field, fields) else { continue }
             for byte in source[field.name.range] { output.write(byte.lowercased) }
@@ -20,8 +20,8 @@ enum ForwardedURL {
             output.write(.lineFeed)
         }
         guard let lines = headers.forwardingLines(fields) else { return false }
-        write(bytes("x-forwarded-proto"), in: lines, unless: bytes(facts.isSecure ? "https" : "http"), &output)
-        write(bytes("x-forwarded-host"), in: lines, unless: facts.authority, &output)
+        write(bytes("x-forwarded-proto"), in: lines, unless: bytes(variables.isSecure ? "https" : "http"), &output)
+        write(bytes("x-forwarded-host"), in: lines, unless: variables.authority, &output)
         HeadLines.forEachValue(of: bytes("forwarded"), in: lines) { value in
             output.write("forwarded:")
             writeWithoutAddresses(UnsafeRawBufferPointer(rebasing: lines[value.range]), &output)
@@ -31,15 +31,15 @@ enum ForwardedURL {
     }
 
     private static func write(
-        _ name: UnsafeRawBufferPointer, in lines: UnsafeRawBufferPointer, unless standard: UnsafeRawBufferPointer,
+        _ name: UnsafeRawBufferPointer, in lines: UnsafeRawBufferPointer, unless defaultValue: UnsafeRawBufferPointer,
         _ output: inout HeadWriter
     ) {
-        var (count, isStandard) = (0, false)
+        var (count, isDefault) = (0, false)
         HeadLines.forEachValue(of: name, in: lines) { value in
             count += 1
-            isStandard = standard.isExactly(UnsafeRawBufferPointer(rebasing: lines[value.range]))
+            isDefault = defaultValue.equalsExactly(UnsafeRawBufferPointer(rebasing: lines[value.range]))
         }
-        if count == 1, isStandard { return }
+        if count == 1, isDefault { return }
         HeadLines.forEachValue(of: name, in: lines) { value in
             output.write(name)
             output.write(.colon)
@@ -59,7 +59,9 @@ enum ForwardedURL {
             if byte == .semicolon || byte == .comma || byte.isWhitespace { start = index }
             guard byte == UInt8(ascii: "=") else { continue }
             let name = ByteSlice(from: start, to: index - 1)
-            if value.equals(name, "for") || value.equals(name, "by") { index = addressEnd(in: value, from: index) }
+            if value.equalsIgnoringCase(name, "for") || value.equalsIgnoringCase(name, "by") {
+                index = addressEnd(in: value, from: index)
+            }
         }
     }
 

@@ -15,30 +15,30 @@ package struct VaryField: Equatable, Sendable {
     /// - Parameter head: The request head as the backend receives it.
     init(_ name: some Sequence<UInt8>, inHead head: UnsafeRawBufferPointer) {
         self.name = name.map(\.lowercased)
-        var (text, isThere) = ([UInt8](), false)
+        var (text, isPresent) = ([UInt8](), false)
         var preferences = AcceptEncodingPreferences()
         self.name.withUnsafeBytes { name in
             HeadLines.forEachValue(of: name, in: head) { value in
-                if isThere { text += VaryField.separator }
+                if isPresent { text += VaryField.separator }
                 text += head[value.range]
-                isThere = true
-                preferences.take(value, of: head)
+                isPresent = true
+                preferences.parse(value, of: head)
             }
         }
         if self.name.elementsEqual("accept-encoding".utf8) {
-            content = .codings(preferences.accepted)
+            content = .codings(preferences.acceptedMask)
         } else {
-            content = isThere ? .text(text) : .absent
+            content = isPresent ? .text(text) : .absent
         }
     }
 
     /// Whether the request has a field that only some backends treat as `name`, such as `X_Tenant` for `X-Tenant`.
-    static func isImitated(_ name: [UInt8], inHead head: UnsafeRawBufferPointer) -> Bool {
+    static func hasAmbiguousSpelling(_ name: [UInt8], inHead head: UnsafeRawBufferPointer) -> Bool {
         HeadLines(head).contains { (line: ByteSlice) -> Bool in
             guard Int(line.count) > name.count, head[line.start + name.count] == UInt8.colon else { return false }
             let written = head[line.start..<line.start + name.count]
             if written.elementsEqual(name, by: { $0.lowercased == $1 }) { return false }
-            return written.elementsEqual(name, by: { $0.inVariableName == $1.inVariableName })
+            return written.elementsEqual(name, by: { $0.cgiNormalized == $1.cgiNormalized })
         }
     }
 
@@ -56,25 +56,25 @@ package struct VaryField: Equatable, Sendable {
             switch content {
             case .codings(let accepted):
                 var preferences = AcceptEncodingPreferences()
-                let isRead = headers.forEachValue(of: name, fields) { preferences.take($0, of: $1) }
-                return isRead && preferences.accepted == accepted
+                let isReadable = headers.forEachValue(of: name, fields) { preferences.parse($0, of: $1) }
+                return isReadable && preferences.acceptedMask == accepted
             case .absent:
-                var isThere = false
-                let isRead = headers.forEachValue(of: name, fields) { _, _ in isThere = true }
-                return isRead && !isThere
+                var isPresent = false
+                let isReadable = headers.forEachValue(of: name, fields) { _, _ in isPresent = true }
+                return isReadable && !isPresent
             case .text(let text):
-                var (position, isThere, isSame) = (0, false, true)
-                let isRead = headers.forEachValue(of: name, fields) { value, bytes in
-                    if isThere, !Self.take(Self.separator, text, &position) { isSame = false }
-                    if !Self.take(bytes[value.range], text, &position) { isSame = false }
-                    isThere = true
+                var (position, isPresent, isEqual) = (0, false, true)
+                let isReadable = headers.forEachValue(of: name, fields) { value, bytes in
+                    if isPresent, !Self.consume(Self.separator, text, &position) { isEqual = false }
+                    if !Self.consume(bytes[value.range], text, &position) { isEqual = false }
+                    isPresent = true
                 }
-                return isRead && isThere && isSame && position == text.count
+                return isReadable && isPresent && isEqual && position == text.count
             }
         }
     }
 
-    private static func take(_ part: some Collection<UInt8>, _ text: [UInt8], _ position: inout Int)
+    private static func consume(_ part: some Collection<UInt8>, _ text: [UInt8], _ position: inout Int)
         -> Bool
     {
         guard part.count <= text.count - position else { return false }

@@ -5,23 +5,23 @@ struct AcceptEncodingPreferences {
     private var br = -1
     private var gzip = -1
     private var identity = -1
-    private var others = -1
+    private var wildcard = -1
 
     /// Adds the preferences in one `Accept-Encoding` field value.
-    mutating func take(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
+    mutating func parse(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
         let bytes = source.bytes
         var position = list.start
         while let element = WeightedListElement.next(bytes, at: &position, to: list.end) {
-            if ContentCoding.gzip.isNamed(element.name, in: source) {
+            if ContentCoding.gzip.matches(element.name, in: source) {
                 gzip = element.quality
-            } else if ContentCoding.br.isNamed(element.name, in: source) {
+            } else if ContentCoding.br.matches(element.name, in: source) {
                 br = element.quality
-            } else if ContentCoding.zstd.isNamed(element.name, in: source) {
+            } else if ContentCoding.zstd.matches(element.name, in: source) {
                 zstd = element.quality
-            } else if source.equals(element.name, "identity") {
+            } else if source.equalsIgnoringCase(element.name, "identity") {
                 identity = element.quality
-            } else if source.equals(element.name, "*") {
-                others = element.quality
+            } else if source.equalsIgnoringCase(element.name, "*") {
+                wildcard = element.quality
             }
         }
     }
@@ -38,8 +38,8 @@ struct AcceptEncodingPreferences {
     }
 
     /// A bit for each coding that the client accepts. The lowest bit is set if the client refuses `identity`.
-    var accepted: UInt8 {
-        var bits: UInt8 = identity == 0 || identity < 0 && others == 0 ? 1 : 0
+    var acceptedMask: UInt8 {
+        var bits: UInt8 = identity == 0 || identity < 0 && wildcard == 0 ? 1 : 0
         if quality(of: .zstd) > 0 { bits |= 2 }
         if quality(of: .br) > 0 { bits |= 4 }
         if quality(of: .gzip) > 0 { bits |= 8 }
@@ -47,12 +47,12 @@ struct AcceptEncodingPreferences {
     }
 
     private func quality(of coding: ContentCoding) -> Int {
-        let own =
+        let explicit =
             switch coding {
             case .zstd: zstd
             case .br: br
             case .gzip: gzip
             }
-        return own >= 0 ? own : others
+        return explicit >= 0 ? explicit : wildcard
     }
 }

@@ -5,10 +5,10 @@ import Glibc
 struct BodyCompressor {
     enum FlushMode {
         /// The compressor may buffer the input and emit output when it chooses.
-        case goOn
+        case process
         /// The compressor emits all buffered data, because more input may not arrive soon.
         case flush
-        case end
+        case finish
     }
 
     private enum Library {
@@ -19,7 +19,7 @@ struct BodyCompressor {
 
     /// Selects a 256 KB window. A larger one would barely help typical pages, and every compressor allocates a window.
     private static let windowBits: Int32 = 18
-    private static let leastRoom = 4096
+    private static let minOutputSpace = 4096
 
     private let library: Library
 
@@ -41,9 +41,9 @@ struct BodyCompressor {
             let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
             stream.initialize(to: z_stream())
             // 15 selects the largest deflate window, and adding 16 selects the gzip header and trailer.
-            let (window, memory): (Int32, Int32) = (15 + 16, 8)
+            let (window, memoryLevel): (Int32, Int32) = (15 + 16, 8)
             let code = deflateInit2_(
-                stream, level, Z_DEFLATED, window, memory, Z_DEFAULT_STRATEGY, ZLIB_VERSION,
+                stream, level, Z_DEFLATED, window, memoryLevel, Z_DEFAULT_STRATEGY, ZLIB_VERSION,
                 Int32(MemoryLayout<z_stream>.size))
             guard code == Z_OK else {
                 stream.deallocate()
@@ -51,7 +51,7 @@ struct BodyCompressor {
             }
             library = .gzip(stream)
         }
-        guard renew(level: level, length: length) else {
+        guard reset(level: level, length: length) else {
             free()
             return nil
         }
@@ -59,7 +59,7 @@ struct BodyCompressor {
 
     /// Prepares the compressor for another body, reusing its memory. Returns false if that fails, as it always does for
     /// Brotli.
-    func renew(level: Int32, length: UInt64?) -> Bool {
+    func reset(level: Int32, length: UInt64?) -> Bool {
         switch library {
         case .zstd(let context):
             ZSTD_CCtx_reset(context, ZSTD_reset_session_only)
@@ -82,75 +82,77 @@ struct BodyCompressor {
     }
 
     /// Compresses all of `input`. Returns false on an error, after which the body cannot be completed.
-    func encode(_ input: UnsafeRawBufferPointer, _ step: FlushMode, into output: inout FilterOutputBuffer) -> Bool {
-        if input.isEmpty, step == .goOn { return true }
+    func encode(_ input: UnsafeRawBufferPointer, _ mode: FlushMode, into output: inout FilterOutputBuffer) -> Bool {
+        if input.isEmpty, mode == .process { return true }
         switch library {
-        case .zstd(let context): return Self.encodeZstandard(context, input, step, &output)
-        case .br(let state): return Self.encodeBrotli(state, input, step, &output)
-        case .gzip(let stream): return Self.encodeGzip(stream, input, step, &output)
+        case .zstd(let context): return Self.encodeZstandard(context, input, mode, &output)
+        case .br(let state): return Self.encodeBrotli(state, input, mode, &output)
+        case .gzip(let stream): return Self.encodeGzip(stream, input, mode, &output)
         }
     }
 
     private static func encodeZstandard(
-        _ context: OpaquePointer, _ input: UnsafeRawBufferPointer, _ step: FlushMode, _ output: inout FilterOutputBuffer
+        _ context: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout FilterOutputBuffer
     ) -> Bool {
         let directive =
-            switch step {
-            case .goOn: ZSTD_e_continue
+            switch mode {
+            case .process: ZSTD_e_continue
             case .flush: ZSTD_e_flush
-            case .end: ZSTD_e_end
+            case .finish: ZSTD_e_end
             }
         var source = ZSTD_inBuffer(src: input.baseAddress, size: input.count, pos: 0)
         while true {
-            let room = output.room(for: leastRoom)
-            var target = ZSTD_outBuffer(dst: room.baseAddress, size: room.count, pos: 0)
-            let unsaid = ZSTD_compressStream2(context, &target, &source, directive)
-            if ZSTD_isError(unsaid) != 0 { return false }
+            let space = output.reserve(count: minOutputSpace)
+            var target = ZSTD_outBuffer(dst: space.baseAddress, size: space.count, pos: 0)
+            let unflushed = ZSTD_compressStream2(context, &target, &source, directive)
+            if ZSTD_isError(unflushed) != 0 { return false }
             output.grow(by: target.pos)
-            if step == .goOn ? source.pos == source.size : unsaid == 0 { return true }
+            if mode == .process ? source.pos == source.size : unflushed == 0 { return true }
         }
     }
 
     private static func encodeBrotli(
-        _ state: OpaquePointer, _ input: UnsafeRawBufferPointer, _ step: FlushMode, _ output: inout FilterOutputBuffer
+        _ state: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout FilterOutputBuffer
     ) -> Bool {
         let operation =
-            switch step {
-            case .goOn: BROTLI_OPERATION_PROCESS
+            switch mode {
+            case .process: BROTLI_OPERATION_PROCESS
             case .flush: BROTLI_OPERATION_FLUSH
-            case .end: BROTLI_OPERATION_FINISH
+            case .finish: BROTLI_OPERATION_FINISH
             }
-        var (left, next) = (input.count, input.baseAddress?.assumingMemoryBound(to: UInt8.self))
+        var (availableIn, nextIn) = (input.count, input.baseAddress?.assumingMemoryBound(to: UInt8.self))
         repeat {
-            let room = output.room(for: leastRoom)
-            var (free, place) = (room.count, room.baseAddress?.assumingMemoryBound(to: UInt8.self))
-            guard BrotliEncoderCompressStream(state, operation, &left, &next, &free, &place, nil) != 0 else {
+            let space = output.reserve(count: minOutputSpace)
+            var (availableOut, nextOut) = (space.count, space.baseAddress?.assumingMemoryBound(to: UInt8.self))
+            guard
+                BrotliEncoderCompressStream(state, operation, &availableIn, &nextIn, &availableOut, &nextOut, nil) != 0
+            else {
                 return false
             }
-            output.grow(by: room.count - free)
-        } while left > 0 || BrotliEncoderHasMoreOutput(state) != 0
+            output.grow(by: space.count - availableOut)
+        } while availableIn > 0 || BrotliEncoderHasMoreOutput(state) != 0
         return true
     }
 
     private static func encodeGzip(
-        _ stream: UnsafeMutablePointer<z_stream>, _ input: UnsafeRawBufferPointer, _ step: FlushMode,
+        _ stream: UnsafeMutablePointer<z_stream>, _ input: UnsafeRawBufferPointer, _ mode: FlushMode,
         _ output: inout FilterOutputBuffer
     ) -> Bool {
         let flush =
-            switch step {
-            case .goOn: Z_NO_FLUSH
+            switch mode {
+            case .process: Z_NO_FLUSH
             case .flush: Z_SYNC_FLUSH
-            case .end: Z_FINISH
+            case .finish: Z_FINISH
             }
         stream.pointee.next_in = UnsafeMutablePointer(
             mutating: input.baseAddress?.assumingMemoryBound(to: UInt8.self))
         stream.pointee.avail_in = UInt32(input.count)
         repeat {
-            let room = output.room(for: leastRoom)
-            stream.pointee.next_out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
-            stream.pointee.avail_out = UInt32(clamping: room.count)
+            let space = output.reserve(count: minOutputSpace)
+            stream.pointee.next_out = space.baseAddress?.assumingMemoryBound(to: UInt8.self)
+            stream.pointee.avail_out = UInt32(clamping: space.count)
             if deflate(stream, flush) == Z_STREAM_ERROR { return false }
-            output.grow(by: room.count - Int(stream.pointee.avail_out))
+            output.grow(by: space.count - Int(stream.pointee.avail_out))
         } while stream.pointee.avail_out == 0
         return true
     }

@@ -2,15 +2,15 @@
 struct CompressionRules {
     /// A media type pattern, split at its `*`. Without a wildcard, `prefix` is the whole type.
     private struct MediaTypePattern {
-        var beginning: UnsafeRawBufferPointer
-        var end: UnsafeRawBufferPointer
+        var prefix: UnsafeRawBufferPointer
+        var suffix: UnsafeRawBufferPointer
         var hasWildcard: Bool
 
-        func takes(_ type: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
-            guard hasWildcard else { return type.count == beginning.count && source.equals(type, beginning) }
-            guard type.count >= beginning.count + end.count else { return false }
-            return source.equals(type.start..<type.start + beginning.count, beginning)
-                && source.equals(type.end - end.count..<type.end, end)
+        func matches(_ type: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+            guard hasWildcard else { return type.count == prefix.count && source.equalsIgnoringCase(type, prefix) }
+            guard type.count >= prefix.count + suffix.count else { return false }
+            return source.equalsIgnoringCase(type.start..<type.start + prefix.count, prefix)
+                && source.equalsIgnoringCase(type.end - suffix.count..<type.end, suffix)
         }
     }
 
@@ -19,13 +19,13 @@ struct CompressionRules {
     private let minimumBytes: UInt64
     private let levels: CompressionPolicy.Levels
 
-    init(_ policy: CompressionPolicy, in memory: MemoryArena) {
-        codings = memory.copy(policy.encodings)
-        types = memory.copy(
+    init(_ policy: CompressionPolicy, in arena: MemoryArena) {
+        codings = arena.copy(policy.encodings)
+        types = arena.copy(
             policy.types.map { type in
                 let parts = type.split(separator: "*", omittingEmptySubsequences: false).map(String.init)
                 return MediaTypePattern(
-                    beginning: memory.copy(parts[0]), end: memory.copy(parts.count > 1 ? parts[1] : ""),
+                    prefix: arena.copy(parts[0]), suffix: arena.copy(parts.count > 1 ? parts[1] : ""),
                     hasWildcard: parts.count > 1)
             })
         minimumBytes = UInt64(policy.minimumBytes)
@@ -48,8 +48,8 @@ struct CompressionRules {
         var preferences = AcceptEncodingPreferences()
         for index in 0..<head.fieldCount {
             let field = fields[index]
-            if source.equals(field.name, "accept-encoding") { preferences.take(field.value, of: source) }
-            if source.equals(field.name, "range") { return nil }
+            if source.equalsIgnoringCase(field.name, "accept-encoding") { preferences.parse(field.value, of: source) }
+            if source.equalsIgnoringCase(field.name, "range") { return nil }
         }
         return preferences.best(of: codings)
     }
@@ -65,41 +65,48 @@ struct CompressionRules {
     ) -> CompressionEffect {
         let status = head.traits.status
         // A 304 validates an earlier response, which the gateway may have compressed.
-        if status == 304 { return coding == nil ? .varies : .weakens }
+        if status == 304 { return coding == nil ? .varies : .weakensETag }
         guard status >= 200, status != 204, status != 206, length ?? .max >= minimumBytes else { return .none }
-        var isOfType = false
+        var hasCompressibleType = false
         for index in 0..<head.fieldCount {
             let field = fields[index]
-            if source.equals(field.name, "content-type") {
-                isOfType = takes(type: field.value, of: source)
-            } else if Self.keepsAsItIs(field, of: source) {
+            if source.equalsIgnoringCase(field.name, "content-type") {
+                hasCompressibleType = isCompressible(type: field.value, of: source)
+            } else if Self.preventsCompression(field, of: source) {
                 return .none
             }
         }
-        return !isOfType ? .none : coding.map { .compresses($0) } ?? .varies
+        return !hasCompressibleType ? .none : coding.map { .compresses($0) } ?? .varies
     }
 
     /// Whether the policy covers this `Content-Type`. Server-sent events and gRPC are never compressed, because their
     /// messages must arrive without delay.
-    private func takes(type value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+    private func isCompressible(type value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let end = source[value.range].firstIndex(of: .semicolon) ?? value.end
         let type = ByteSlice(
             from: value.start, to: ByteScanner.trimWhitespace(source.bytes, from: value.start, to: end))
-        if source.equals(type, "text/event-stream") || GRPCCall.isType(value, of: source) { return false }
-        return types.contains { $0.takes(type, of: source) }
+        if source.equalsIgnoringCase(type, "text/event-stream") || GRPCCall.isGRPCContentType(value, of: source) {
+            return false
+        }
+        return types.contains { $0.matches(type, of: source) }
     }
 
     /// Whether a response field rules out compression: `no-transform`, an existing encoding, or a digest or range that
     /// compression would invalidate.
-    private static func keepsAsItIs(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
+    private static func preventsCompression(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         switch field.name.count {
-        case 6: return source.equals(field.name, "digest")
-        case 11: return source.equals(field.name, "content-md5") || source.equals(field.name, "repr-digest")
+        case 6: return source.equalsIgnoringCase(field.name, "digest")
+        case 11:
+            return source.equalsIgnoringCase(field.name, "content-md5")
+                || source.equalsIgnoringCase(field.name, "repr-digest")
         case 13:
-            if source.equals(field.name, "content-range") { return true }
-            return source.equals(field.name, "cache-control") && source.hasElement("no-transform", in: field.value)
-        case 14: return source.equals(field.name, "content-digest")
-        case 16: return source.equals(field.name, "content-encoding") && !source.equals(field.value, "identity")
+            if source.equalsIgnoringCase(field.name, "content-range") { return true }
+            return source.equalsIgnoringCase(field.name, "cache-control")
+                && source.hasElement("no-transform", in: field.value)
+        case 14: return source.equalsIgnoringCase(field.name, "content-digest")
+        case 16:
+            return source.equalsIgnoringCase(field.name, "content-encoding")
+                && !source.equalsIgnoringCase(field.value, "identity")
         case _: return false
         }
     }
@@ -107,10 +114,10 @@ struct CompressionRules {
 
 extension UnsafeRawBufferPointer {
     /// Whether a comma-separated list contains `token`, ignoring case.
-    func hasElement(_ word: StaticString, in list: ByteSlice) -> Bool {
+    func hasElement(_ token: StaticString, in list: ByteSlice) -> Bool {
         var position = list.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: list.end) {
-            if equals(element, word) { return true }
+            if equalsIgnoringCase(element, token) { return true }
         }
         return false
     }

@@ -43,13 +43,13 @@ package struct BackendHeaders {
         _ body: (ByteSlice, UnsafeRawBufferPointer) -> Void
     ) -> Bool {
         if mayAdd(name) {
-            guard let lines = wholeHead(fields) else { return false }
+            guard let lines = completeHead(fields) else { return false }
             HeadLines.forEachValue(of: name, in: lines) { body($0, lines) }
             return true
         }
         for index in 0..<head.fieldCount where fields[index].name.count == name.count {
             let field = fields[index]
-            if source.equals(field.name, name), forwards(field, fields) { body(field.value, source) }
+            if source.equalsIgnoringCase(field.name, name), forwards(field, fields) { body(field.value, source) }
         }
         return true
     }
@@ -70,7 +70,7 @@ package struct BackendHeaders {
     }
 
     /// Returns the head that the backend receives, or nil if it is too long.
-    mutating func wholeHead(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
+    mutating func completeHead(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
         if writtenHead == nil { writtenHead = writeHead(fields) }
         return writtenHead
     }
@@ -85,8 +85,8 @@ package struct BackendHeaders {
 
     private func mayAdd(_ name: UnsafeRawBufferPointer) -> Bool {
         let field = HeaderField(name: ByteSlice(offset: 0, count: name.count), value: .empty, known: .unknown)
-        return KnownField.ofName(name.bytes, field.name) != .unknown || trace.replaces(field, of: name)
-            || name.equals(field.name, "via") || route?.mayAdd(field.name, of: name) == true
+        return KnownField.classifyToken(name.bytes, field.name) != .unknown || trace.replaces(field, of: name)
+            || name.equalsIgnoringCase(field.name, "via") || route?.mayAdd(field.name, of: name) == true
     }
 
     private func writeHead(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {

@@ -1,7 +1,7 @@
 /// The changes that a route makes to the head of one request.
 struct RouteEdits {
     let plan: UnsafePointer<RoutePlan>
-    let facts: RequestVariables?
+    let variables: RequestVariables?
     let consumer: UnsafePointer<CompiledConsumer>?
     /// The buffer into which the route's `requestHeaders` lines are written.
     let linesBuffer: UnsafeMutableRawBufferPointer
@@ -15,18 +15,19 @@ struct RouteEdits {
     ) -> UnsafeMutableRawBufferPointer? {
         plan.pointee.rewrite?.pointee.apply(head, of: source, fields, to: &edits)
         var output = HeadWriter(linesBuffer)
-        plan.pointee.requestHeaders?.pointee.apply(to: fields, count: head.fieldCount, of: source, facts, into: &output)
+        plan.pointee.requestHeaders?.pointee.apply(
+            to: fields, count: head.fieldCount, of: source, variables, into: &output)
         guard let count = output.count else { return nil }
         edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))
         if let access = plan.pointee.access?.pointee, let consumer {
-            access.introduce(consumer, of: head, source, fields, to: &edits)
+            access.addIdentityFields(consumer, of: head, source, fields, to: &edits)
         }
         return UnsafeMutableRawBufferPointer(rebasing: linesBuffer[count...])
     }
 
     /// Whether `apply` drops the client's fields of this name. `Host` is not covered.
     func drops(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
-        plan.pointee.requestHeaders?.pointee.replaced.contains(name, of: source) == true
+        plan.pointee.requestHeaders?.pointee.droppedNames.contains(name, of: source) == true
             || isIdentity(name, of: source)
     }
 
@@ -37,6 +38,6 @@ struct RouteEdits {
     }
 
     private func isIdentity(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
-        consumer != nil && plan.pointee.access?.pointee.statements.contains(name, of: source) == true
+        consumer != nil && plan.pointee.access?.pointee.identityFields.contains(name, of: source) == true
     }
 }

@@ -8,11 +8,11 @@ struct SecurityHeaders {
     private let fields: UnsafeBufferPointer<Field>
 
     /// - Parameter changes: The route's response header edits. A field that they set, add or remove gets no default.
-    init(besides changes: HeaderEdits, in memory: MemoryArena) {
-        let named = Set((changes.remove + (changes.set + changes.add).map(\.name)).map { $0.lowercased() })
-        fields = memory.copy(
-            SecurityHeaders.all.filter { !named.contains($0.name.lowercased()) }.map { name, value in
-                Field(name: memory.copy(name), line: memory.copy("\(name): \(value)\r\n"))
+    init(excluding changes: HeaderEdits, in arena: MemoryArena) {
+        let editedNames = Set((changes.remove + (changes.set + changes.add).map(\.name)).map { $0.lowercased() })
+        fields = arena.copy(
+            SecurityHeaders.all.filter { !editedNames.contains($0.name.lowercased()) }.map { name, value in
+                Field(name: arena.copy(name), line: arena.copy("\(name): \(value)\r\n"))
             })
     }
 
@@ -23,16 +23,16 @@ struct SecurityHeaders {
 
     /// Writes the security headers that the response does not already have.
     func write(
-        besides head: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, to output: inout HeadWriter
+        excluding head: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, to output: inout HeadWriter
     ) {
-        for field in fields where !isThere(field, head, count, source) { output.write(field.line) }
+        for field in fields where !isPresent(field, head, count, source) { output.write(field.line) }
     }
 
-    private func isThere(
+    private func isPresent(
         _ field: Field, _ head: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer
     ) -> Bool {
         for index in 0..<count where head[index].name.count == field.name.count {
-            if source.equals(head[index].name, field.name) { return true }
+            if source.equalsIgnoringCase(head[index].name, field.name) { return true }
         }
         return false
     }

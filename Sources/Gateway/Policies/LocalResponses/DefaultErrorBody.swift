@@ -1,7 +1,7 @@
 /// The built-in body of an error response from the gateway: the status and a one-line reason.
 struct DefaultErrorBody {
     /// A longer `detail` is truncated to this many bytes.
-    private static let maximumDetailBytes = 512
+    private static let maxDetailBytes = 512
 
     let status: UInt16
     let reason: StaticString
@@ -17,24 +17,24 @@ struct DefaultErrorBody {
         self.requestID = requestID
         self.status = status
         self.reason = reason
-        self.detail = UnsafeRawBufferPointer(rebasing: detail.prefix(DefaultErrorBody.maximumDetailBytes))
+        self.detail = UnsafeRawBufferPointer(rebasing: detail.prefix(DefaultErrorBody.maxDetailBytes))
     }
 
-    static func type(_ form: LocalResponseFormat) -> StaticString {
-        switch form {
+    static func contentType(_ format: LocalResponseFormat) -> StaticString {
+        switch format {
         case .text: "text/plain; charset=utf-8"
         case .html: "text/html; charset=utf-8"
         case .json: "application/problem+json"
-        case .call: "application/grpc"
+        case .grpc: "application/grpc"
         }
     }
 
-    func write(as form: LocalResponseFormat, to output: inout HeadWriter) {
-        switch form {
+    func write(as format: LocalResponseFormat, to output: inout HeadWriter) {
+        switch format {
         case .text:
             writeStatus(&output)
             output.write(": ")
-            writeWhy(.plain, &output)
+            writeReason(.plain, &output)
             output.write(.lineFeed)
         case .html:
             output.write("<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>")
@@ -42,7 +42,7 @@ struct DefaultErrorBody {
             output.write("</title>\n<h1>")
             writeStatus(&output)
             output.write("</h1>\n<p>")
-            writeWhy(.html, &output)
+            writeReason(.html, &output)
             output.write("</p>")
             if !requestID.isEmpty {
                 output.write("\n<p>Request <code>")
@@ -57,13 +57,13 @@ struct DefaultErrorBody {
             output.write("\",\"status\":")
             output.write(decimal: UInt64(status))
             output.write(",\"detail\":\"")
-            writeWhy(.json, &output)
+            writeReason(.json, &output)
             if !requestID.isEmpty {
                 output.write("\",\"requestId\":\"")
                 output.write(requestID, as: .json)
             }
             output.write("\"}\n")
-        case .call: writeWhy(.callMessage, &output)
+        case .grpc: writeReason(.grpcMessage, &output)
         }
     }
 
@@ -73,10 +73,10 @@ struct DefaultErrorBody {
         output.write(ReasonPhrase.of(status))
     }
 
-    private func writeWhy(_ form: EscapingContext, _ output: inout HeadWriter) {
+    private func writeReason(_ escaping: EscapingContext, _ output: inout HeadWriter) {
         output.write(reason)
         if detail.isEmpty { return }
         output.write(": ")
-        output.write(detail, as: form)
+        output.write(detail, as: escaping)
     }
 }

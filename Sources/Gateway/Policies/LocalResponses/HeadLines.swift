@@ -21,7 +21,7 @@ struct HeadLines: Sequence, IteratorProtocol {
     ) {
         for line in HeadLines(head) where Int(line.count) > name.count {
             let colon = line.start + name.count
-            guard head[colon] == UInt8.colon, head.equals(line.start..<colon, name) else { continue }
+            guard head[colon] == UInt8.colon, head.equalsIgnoringCase(line.start..<colon, name) else { continue }
             let start = ByteScanner.skipWhitespace(head.bytes, from: colon + 1, to: line.end)
             body(ByteSlice(from: start, to: ByteScanner.trimWhitespace(head.bytes, from: start, to: line.end)))
         }
@@ -30,7 +30,9 @@ struct HeadLines: Sequence, IteratorProtocol {
     /// Returns the values of a field without leading whitespace. `name` must include the colon.
     static func values(of name: UnsafeRawBufferPointer, in head: UnsafeRawBufferPointer) -> some Sequence<ByteSlice> {
         HeadLines(head).lazy.compactMap { line in
-            guard line.count > name.count, head.equals(line.start..<line.start + name.count, name) else { return nil }
+            guard line.count > name.count, head.equalsIgnoringCase(line.start..<line.start + name.count, name) else {
+                return nil
+            }
             let start = ByteScanner.skipWhitespace(head.bytes, from: line.start + name.count, to: line.end)
             return ByteSlice(from: start, to: line.end)
         }

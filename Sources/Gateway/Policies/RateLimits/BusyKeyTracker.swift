@@ -3,12 +3,12 @@ import Synchronization
 
 /// Tracks the rate limit keys with the most requests or refusals on this node. It is thread-safe.
 package final class BusyKeyTracker: Sendable {
-    private let table = Mutex(BusyKeySketch())
+    private let sketch = Mutex(BusyKeySketch())
 
     /// - Parameter subject: The limit's name, a line feed, and a description of the key, such as the client's address.
-    func note(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
+    func record(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
         let subject = Subject(bytes: subject)
-        table.withLock { $0.note(key, requests: requests, refused: refused, subject.bytes) }
+        sketch.withLock { $0.record(key, requests: requests, refused: refused, subject.bytes) }
     }
 
     /// Passes borrowed bytes into the lock's closure. They stay valid while the lock is held.
@@ -17,7 +17,7 @@ package final class BusyKeyTracker: Sendable {
     }
 
     /// Returns the busiest keys first, with their counts for roughly the last minute.
-    package func report(at now: Instant) -> [BusyRateLimitKey] { table.withLock { $0.report(at: now) } }
+    package func report(at now: Instant) -> [BusyRateLimitKey] { sketch.withLock { $0.report(at: now) } }
 }
 
 /// The requests and refusals of one rate limit key in roughly the last minute.
@@ -44,53 +44,53 @@ package struct BusyKeySketch: Sendable {
         package static let textBytes = 256
     }
 
-    private static let places = 128
-    private static let leastRequests: Float = 48
+    private static let capacity = 128
+    private static let minReportedRequests: Float = 48
     /// The time in which the counts decay to about a third.
-    private static let memory = Nanoseconds.seconds(60)
+    private static let decayPeriod = Nanoseconds.seconds(60)
 
     private var entries: [Entry] = []
     private var texts: [UInt8] = []
-    private var fadedAt: Instant?
+    private var decayedAt: Instant?
 
     package init() {}
 
     /// - Parameter subject: The limit's name, a line feed, and a description of the key, such as the client's address.
-    package mutating func note(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
+    package mutating func record(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
         if texts.isEmpty {
-            texts = [UInt8](repeating: 0, count: Self.places * Limit.textBytes)
-            entries.reserveCapacity(Self.places)
+            texts = [UInt8](repeating: 0, count: Self.capacity * Limit.textBytes)
+            entries.reserveCapacity(Self.capacity)
         }
-        var place = entries.firstIndex { $0.key == key }
-        if place == nil {
+        var slot = entries.firstIndex { $0.key == key }
+        if slot == nil {
             var entry = Entry(key: key, weight: 0)
-            if entries.count < Self.places {
-                place = entries.count
+            if entries.count < Self.capacity {
+                slot = entries.count
                 entries.append(entry)
             } else {
-                place = entries.indices.min { entries[$0].weight < entries[$1].weight }
-                entry.weight = entries[place!].weight
+                slot = entries.indices.min { entries[$0].weight < entries[$1].weight }
+                entry.weight = entries[slot!].weight
             }
             entry.textBytes = min(subject.count, Limit.textBytes)
-            let start = place! * Limit.textBytes
+            let start = slot! * Limit.textBytes
             for index in 0..<entry.textBytes { texts[start + index] = subject[index] }
-            entries[place!] = entry
+            entries[slot!] = entry
         }
-        guard let place else { return }
-        entries[place].weight += requests
-        entries[place].requests += requests
-        entries[place].refused += refused
+        guard let slot else { return }
+        entries[slot].weight += requests
+        entries[slot].requests += requests
+        entries[slot].refused += refused
     }
 
     package mutating func report(at now: Instant) -> [BusyRateLimitKey] {
-        fade(at: now)
+        decay(at: now)
         let busiest = entries.enumerated().sorted {
             ($1.element.refused, $1.element.requests) < ($0.element.refused, $0.element.requests)
         }
-        return busiest.prefix(Limit.keys).compactMap { place, entry in
+        return busiest.prefix(Limit.keys).compactMap { slot, entry in
             // Admitted requests are only sampled, so a small count without refusals is noise.
-            guard entry.refused >= 0.5 || entry.requests >= Self.leastRequests else { return nil }
-            let start = place * Limit.textBytes
+            guard entry.refused >= 0.5 || entry.requests >= Self.minReportedRequests else { return nil }
+            let start = slot * Limit.textBytes
             let text = String(decoding: texts[start..<start + entry.textBytes], as: UTF8.self)
             guard let end = text.firstIndex(of: "\n") else { return nil }
             return BusyRateLimitKey(
@@ -100,15 +100,15 @@ package struct BusyKeySketch: Sendable {
     }
 
     /// Decays all counts by the time since the last call, and clears the sketch once they are all negligible.
-    private mutating func fade(at now: Instant) {
-        let span = fadedAt.map { now - $0 } ?? .zero
-        fadedAt = now
+    private mutating func decay(at now: Instant) {
+        let elapsed = decayedAt.map { now - $0 } ?? .zero
+        decayedAt = now
         if entries.isEmpty { return }
-        let share = Float(max(1 - span.seconds / Self.memory.seconds, 0))
-        for place in entries.indices {
-            entries[place].weight *= share
-            entries[place].requests *= share
-            entries[place].refused *= share
+        let factor = Float(max(1 - elapsed.seconds / Self.decayPeriod.seconds, 0))
+        for slot in entries.indices {
+            entries[slot].weight *= factor
+            entries[slot].requests *= factor
+            entries[slot].refused *= factor
         }
         if entries.allSatisfy({ $0.requests < 0.5 }) { entries.removeAll(keepingCapacity: true) }
     }

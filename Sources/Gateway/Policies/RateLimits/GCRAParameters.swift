@@ -9,7 +9,7 @@ package struct GCRAParameters: Equatable, Sendable {
     package let burst: UInt32
 
     package init(_ rate: RateLimit.Rate) {
-        self.init(interval: rate.span / UInt64(rate.requests), burst: UInt32(rate.burst))
+        self.init(interval: rate.period / UInt64(rate.requests), burst: UInt32(rate.burst))
     }
 
     init(interval: Nanoseconds, burst: UInt32) {
@@ -18,11 +18,11 @@ package struct GCRAParameters: Equatable, Sendable {
     }
 
     /// The time that an empty bucket takes to become full.
-    var span: Nanoseconds { interval * UInt64(burst) }
+    var refillTime: Nanoseconds { interval * UInt64(burst) }
 
     /// Returns the number of requests that remain in a bucket that will be full at `fullAt`.
-    func rest(until fullAt: Instant, at now: Instant) -> UInt32 {
-        UInt32(clamping: (span - (fullAt - now)).count / interval.count)
+    func remainingRequests(until fullAt: Instant, at now: Instant) -> UInt32 {
+        UInt32(clamping: (refillTime - (fullAt - now)).count / interval.count)
     }
 }
 

@@ -6,20 +6,20 @@ extension RateLimitCoordinator {
         package enum Role: Equatable, Sendable {
             case owner
             case borrower(of: NodeID)
-            case alone
+            case leaderless
         }
 
         package var role: Role
         package var voters: Int
-        package var connected: [NodeID]
+        package var connectedPeers: [NodeID]
         /// The number of peer connections opened so far. An increase can mean that a peer has restarted and needs the
         /// full state.
         package var openedConnections: UInt64
 
-        package init(role: Role, voters: Int, connected: [NodeID], openedConnections: UInt64) {
+        package init(role: Role, voters: Int, connectedPeers: [NodeID], openedConnections: UInt64) {
             self.role = role
             self.voters = voters
-            self.connected = connected
+            self.connectedPeers = connectedPeers
             self.openedConnections = openedConnections
         }
     }

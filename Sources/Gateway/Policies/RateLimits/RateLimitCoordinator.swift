@@ -22,213 +22,219 @@ package struct RateLimitCoordinator {
         var settings: GCRAParameters
         var waiters: [SuspendedRequest]
         /// The number of waiters that the quota request covered, or 0 if it has not been sent yet.
-        var told = 0
-        var since: Instant
+        var reportedWaiters = 0
+        var startedAt: Instant
     }
 
     /// The maximum delay before usage is sent to peers. It lets them learn of a request within 100 ms even when threads
     /// wait for a CPU.
-    package static let interval = Nanoseconds.milliseconds(50)
+    package static let syncInterval = Nanoseconds.milliseconds(50)
     /// How long a node may use the quota that it has borrowed.
-    static let lease = Nanoseconds.milliseconds(50)
+    static let leaseDuration = Nanoseconds.milliseconds(50)
     /// How long a borrower waits for the owner before it decides locally. A busy owner is worth waiting for, because it
     /// has the accurate counts.
-    static let patience = Nanoseconds.milliseconds(500)
+    static let ownerTimeout = Nanoseconds.milliseconds(500)
     /// The interval between passes that evict idle keys and shrink the rate limit tables.
-    private static let tidying = Nanoseconds.seconds(10)
+    private static let trimInterval = Nanoseconds.seconds(10)
     /// The approximate number of key states that are sent to newly connected peers in each sync interval.
-    private static let changesAtOnce = 10_000
-    private static let mostEarlyQuestions = 1000
+    private static let snapshotBatchSize = 10_000
+    private static let maxEarlyRequests = 1000
 
-    private let counts: RateLimitStore
+    private let store: RateLimitStore
     private var ownership = RateLimitOwnership()
     /// Quota requests from peers that learned before this node did that it is the owner.
-    private var earlyQuestions: [(question: QuotaRequest, node: NodeID, at: Instant)] = []
+    private var earlyRequests: [(question: QuotaRequest, node: NodeID, at: Instant)] = []
     /// Quota that was borrowed from the previous owner and not used, to be returned to the next owner.
-    private var unusedLoans: [QuotaRequest] = []
-    private var asked: [UInt64: PendingQuota] = [:]
+    private var unusedQuota: [QuotaRequest] = []
+    private var pending: [UInt64: PendingQuota] = [:]
     /// The quota requests that have not been sent to the owner yet.
-    private var questions: [QuotaRequest] = []
-    private var nextTelling = Instant.distantFuture
-    private var nextTidying = Instant.distantFuture
+    private var quotaRequests: [QuotaRequest] = []
+    private var nextSync = Instant.distantFuture
+    private var nextTrim = Instant.distantFuture
     /// The next shard to send in the snapshot for new peers. It equals the shard count when no snapshot is in progress.
-    private var nextPart = RateLimitStore.partCount
+    private var nextSnapshotShard = RateLimitStore.shardCount
     private var outputs: [Output] = []
 
-    package init(_ limiter: RateLimiter) { counts = limiter.counts }
+    package init(_ limiter: RateLimiter) { store = limiter.store }
 
     /// The time at which `turn` must be called next.
     package var nextDeadline: Instant {
-        let answers = asked.values.reduce(Instant.distantFuture) { min($0, $1.since + Self.patience) }
-        return min(nextTelling, nextTidying, answers, ownership.nextDeadline)
+        let responseDeadline = pending.values.reduce(Instant.distantFuture) {
+            min($0, $1.startedAt + Self.ownerTimeout)
+        }
+        return min(nextSync, nextTrim, responseDeadline, ownership.nextDeadline)
     }
 
-    package mutating func follow(_ sight: ClusterSnapshot, at now: Instant) {
-        let isNew = ownership.sight.openedConnections != sight.openedConnections
-        change(at: now) { $0.follow(sight, at: now) }
-        if isNew {
-            nextPart = 0
-            nextTelling = now
-            tellStanding()
+    package mutating func update(_ cluster: ClusterSnapshot, at now: Instant) {
+        let hasNewConnection = ownership.cluster.openedConnections != cluster.openedConnections
+        updateOwnership(at: now) { $0.update(cluster, at: now) }
+        if hasNewConnection {
+            nextSnapshotShard = 0
+            nextSync = now
+            announceRole()
         }
-        noteChange(at: now)
+        scheduleSync(at: now)
     }
 
     /// Stops coordinating with other nodes, decides all waiting requests locally, and returns the final outputs.
-    package mutating func end(at now: Instant) -> [Output] {
-        var last = ownership.sight
-        last.role = .alone
+    package mutating func shutDown(at now: Instant) -> [Output] {
+        var last = ownership.cluster
+        last.role = .leaderless
         // Reset the ownership state, because a node that is shutting down cannot wait for its peers' final reports.
         ownership = RateLimitOwnership()
-        ownership.follow(last, at: now)
-        takeCourse(at: now)
+        ownership.update(last, at: now)
+        enterPhase(at: now)
         return turn(at: now)
     }
 
-    private mutating func change(at now: Instant, _ body: (inout RateLimitOwnership) -> Void) {
-        let former = ownership.course
+    private mutating func updateOwnership(at now: Instant, _ body: (inout RateLimitOwnership) -> Void) {
+        let previous = ownership.phase
         body(&ownership)
-        if ownership.course != former { takeCourse(at: now) }
+        if ownership.phase != previous { enterPhase(at: now) }
     }
 
     /// Switches the store to the mode of the new ownership phase, after reporting to the peers what this node has
     /// admitted so far.
-    private mutating func takeCourse(at now: Instant) {
-        switch ownership.course {
+    private mutating func enterPhase(at now: Instant) {
+        switch ownership.phase {
         // Borrowed quota stays valid while this node waits for the previous owner's final report.
-        case .waiting: break
-        case .part(let count): take(.part(of: count), at: now)
-        case .borrower: take(.lent(elsePartOf: UInt32(max(ownership.sight.voters, 1))), at: now)
-        case .owner: take(.all, at: now)
+        case .awaitingPreviousOwner: break
+        case .equalShare(let count): apply(.equalShare(of: count), at: now)
+        case .borrower: apply(.borrower(fallbackShareOf: UInt32(max(ownership.cluster.voters, 1))), at: now)
+        case .owner: apply(.owner, at: now)
         }
-        tellStanding()
-        askAnew(at: now)
-        switch ownership.course {
-        case .waiting, .part: return
-        case .borrower: questions += unusedLoans
+        announceRole()
+        retryPending(at: now)
+        switch ownership.phase {
+        case .awaitingPreviousOwner, .equalShare: return
+        case .borrower: quotaRequests += unusedQuota
         case .owner:
-            for loan in unusedLoans { _ = lend(loan, at: now) }
-            for early in earlyQuestions where now - early.at < Self.patience {
-                answer([early.question], early.node, at: now)
+            for unused in unusedQuota { _ = lend(unused, at: now) }
+            for early in earlyRequests where now - early.at < Self.ownerTimeout {
+                respond([early.question], early.node, at: now)
             }
         }
-        (unusedLoans, earlyQuestions) = ([], [])
+        (unusedQuota, earlyRequests) = ([], [])
     }
 
-    private mutating func take(_ mode: RateLimitMode, at now: Instant) {
-        let (uses, returned) = counts.change(to: mode, at: now)
-        unusedLoans += returned
-        send(uses) { .uses($0) }
+    private mutating func apply(_ mode: RateLimitMode, at now: Instant) {
+        let (usages, returned) = store.switchMode(to: mode, at: now)
+        unusedQuota += returned
+        broadcast(usages) { .usage($0) }
     }
 
     /// Decides the waiting requests locally, or queues them for the new owner.
-    private mutating func askAnew(at now: Instant) {
-        let waiting = asked
-        asked = [:]
-        questions = []
-        for (key, asked) in waiting {
-            for waiter in asked.waiters { ask(PendingRateLimitCheck(key: key, settings: asked.settings, waiter: waiter), at: now) }
+    private mutating func retryPending(at now: Instant) {
+        let waiting = pending
+        pending = [:]
+        quotaRequests = []
+        for (key, pending) in waiting {
+            for waiter in pending.waiters {
+                check(PendingRateLimitCheck(key: key, settings: pending.settings, waiter: waiter), at: now)
+            }
         }
     }
 
-    private mutating func tellStanding() {
-        for node in ownership.sight.connected {
-            let standing: RateLimitPeerRole =
-                switch ownership.course {
+    private mutating func announceRole() {
+        for node in ownership.cluster.connectedPeers {
+            let role: RateLimitPeerRole =
+                switch ownership.phase {
                 case .owner: .owner
                 case .borrower(of: node): .borrowerOfReceiver
-                case .borrower, .part, .waiting: .other
+                case .borrower, .equalShare, .awaitingPreviousOwner: .other
                 }
-            outputs.append(.send(.standing(standing), to: node))
+            outputs.append(.send(.role(role), to: node))
         }
     }
 
     /// The node from which this node borrows quota, or nil if it is not a borrower.
     private var owner: NodeID? {
-        if case .borrower(let owner) = ownership.course { owner } else { nil }
+        if case .borrower(let owner) = ownership.phase { owner } else { nil }
     }
 
     /// Schedules a usage report to the peers and a trim of the tables, because the buckets have changed.
-    package mutating func noteChange(at now: Instant) {
-        nextTelling = min(nextTelling, now + Self.interval)
-        nextTidying = min(nextTidying, now + Self.tidying)
+    package mutating func scheduleSync(at now: Instant) {
+        nextSync = min(nextSync, now + Self.syncInterval)
+        nextTrim = min(nextTrim, now + Self.trimInterval)
     }
 
-    package mutating func ask(_ ask: PendingRateLimitCheck, at now: Instant) {
-        guard owner != nil || ownership.course == .waiting else { return decide(ask, at: now) }
-        noteChange(at: now)
-        if asked[ask.key]?.waiters.append(ask.waiter) != nil { return }
+    package mutating func check(_ check: PendingRateLimitCheck, at now: Instant) {
+        guard owner != nil || ownership.phase == .awaitingPreviousOwner else { return decideLocally(check, at: now) }
+        scheduleSync(at: now)
+        if pending[check.key]?.waiters.append(check.waiter) != nil { return }
         // A lease for this key may have arrived since the worker submitted the check.
-        var isNews = false
-        let decision = counts.take(ask.key, ask.settings, at: now, isNews: &isNews)
-        if decision != .unknown { return outputs.append(.decided(ask.waiter, decision)) }
-        asked[ask.key] = PendingQuota(settings: ask.settings, waiters: [ask.waiter], since: now)
+        var needsSync = false
+        let decision = store.acquire(check.key, check.settings, at: now, needsSync: &needsSync)
+        if decision != .unknown { return outputs.append(.decided(check.waiter, decision)) }
+        pending[check.key] = PendingQuota(settings: check.settings, waiters: [check.waiter], startedAt: now)
     }
 
-    private mutating func decide(_ ask: PendingRateLimitCheck, at now: Instant) {
-        var isNews = false
-        outputs.append(.decided(ask.waiter, counts.take(ask.key, ask.settings, at: now, isNews: &isNews)))
-        if isNews { noteChange(at: now) }
+    private mutating func decideLocally(_ check: PendingRateLimitCheck, at now: Instant) {
+        var needsSync = false
+        outputs.append(.decided(check.waiter, store.acquire(check.key, check.settings, at: now, needsSync: &needsSync)))
+        if needsSync { scheduleSync(at: now) }
     }
 
-    package mutating func received(_ note: RateLimitMessage, from node: NodeID, at now: Instant) {
-        switch note {
-        case .changes(let changes):
-            for change in changes { counts.withPart(of: change.key) { $0.adopt(change, at: now) } }
-            nextTidying = min(nextTidying, now + Self.tidying)
-        case .uses(let uses):
-            let isLenders = ownership.isLender(node)
-            let isOwners = owner == node
-            for use in uses {
-                counts.withPart(of: use.key) { $0.add(use, isLenders: isLenders, isOwners: isOwners, at: now) }
+    package mutating func handle(_ message: RateLimitMessage, from node: NodeID, at now: Instant) {
+        switch message {
+        case .snapshot(let states):
+            for state in states { store.withShard(of: state.key) { $0.adopt(state, at: now) } }
+            nextTrim = min(nextTrim, now + Self.trimInterval)
+        case .usage(let usages):
+            let isFromLender = ownership.isLender(node)
+            let isFromOwner = owner == node
+            for usage in usages {
+                store.withShard(of: usage.key) {
+                    $0.add(usage, isFromLender: isFromLender, isFromOwner: isFromOwner, at: now)
+                }
             }
-            nextTidying = min(nextTidying, now + Self.tidying)
-        case .standing(let standing): change(at: now) { $0.heard(standing, from: node, at: now) }
-        case .questions(let questions):
-            if ownership.course == .owner { return answer(questions, node, at: now) }
-            earlyQuestions.removeAll { now - $0.at >= Self.patience }
-            let room = Self.mostEarlyQuestions - earlyQuestions.count
-            earlyQuestions += questions.prefix(room).map { ($0, node, now) }
-        case .answers(let answers):
+            nextTrim = min(nextTrim, now + Self.trimInterval)
+        case .role(let role): updateOwnership(at: now) { $0.handle(role, from: node, at: now) }
+        case .quotaRequests(let quotaRequests):
+            if ownership.phase == .owner { return respond(quotaRequests, node, at: now) }
+            earlyRequests.removeAll { now - $0.at >= Self.ownerTimeout }
+            let capacity = Self.maxEarlyRequests - earlyRequests.count
+            earlyRequests += quotaRequests.prefix(capacity).map { ($0, node, now) }
+        case .quotaResponses(let responses):
             guard owner == node else { return }
-            for answer in answers { take(answer, at: now) }
+            for response in responses { apply(response, at: now) }
         }
     }
 
-    private mutating func answer(_ questions: [QuotaRequest], _ node: NodeID, at now: Instant) {
-        var answers: [QuotaResponse] = []
-        for question in questions {
-            let answer = lend(question, at: now)
-            if question.waiting > 0 { answers.append(answer) }
+    private mutating func respond(_ quotaRequests: [QuotaRequest], _ node: NodeID, at now: Instant) {
+        var responses: [QuotaResponse] = []
+        for request in quotaRequests {
+            let response = lend(request, at: now)
+            if request.waitingRequests > 0 { responses.append(response) }
         }
-        noteChange(at: now)
-        if !answers.isEmpty { outputs.append(.send(.answers(answers), to: node)) }
+        scheduleSync(at: now)
+        if !responses.isEmpty { outputs.append(.send(.quotaResponses(responses), to: node)) }
     }
 
-    private func lend(_ question: QuotaRequest, at now: Instant) -> QuotaResponse {
-        counts.withPart(of: question.key) { $0.lend(question, at: now) }
+    private func lend(_ request: QuotaRequest, at now: Instant) -> QuotaResponse {
+        store.withShard(of: request.key) { $0.lend(request, at: now) }
     }
 
-    private mutating func take(_ answer: QuotaResponse, at now: Instant) {
-        guard var question = asked.removeValue(forKey: answer.key) else { return }
-        let admitted = min(Int(answer.lent), question.waiters.count)
-        for waiter in question.waiters[..<admitted] { outputs.append(.decided(waiter, .admitted)) }
-        var late = question.waiters[admitted...]
-        if answer.refused > .zero {
-            for waiter in late { outputs.append(.decided(waiter, .refused(answer.refused))) }
-            late = []
+    private mutating func apply(_ response: QuotaResponse, at now: Instant) {
+        guard var entry = pending.removeValue(forKey: response.key) else { return }
+        let admitted = min(Int(response.lent), entry.waiters.count)
+        for waiter in entry.waiters[..<admitted] { outputs.append(.decided(waiter, .admitted)) }
+        var remaining = entry.waiters[admitted...]
+        if response.retryAfter > .zero {
+            for waiter in remaining { outputs.append(.decided(waiter, .refused(response.retryAfter))) }
+            remaining = []
         }
         let lease = RateLimitShard.QuotaLease(
-            settings: question.settings, rest: answer.lent - UInt32(admitted), used: UInt32(admitted),
-            end: question.since + Self.lease,
-            refusedUntil: now + answer.refused)
-        counts.withPart(of: answer.key) { $0.keep(lease, of: answer.key) }
-        nextTelling = min(nextTelling, now + Self.interval)
-        if late.isEmpty { return }
-        question.waiters = Array(late)
-        question.told = 0
-        question.since = now
-        asked[answer.key] = question
+            settings: entry.settings, remaining: response.lent - UInt32(admitted), used: UInt32(admitted),
+            expiresAt: entry.startedAt + Self.leaseDuration,
+            refusedUntil: now + response.retryAfter)
+        store.withShard(of: response.key) { $0.storeLease(lease, of: response.key) }
+        nextSync = min(nextSync, now + Self.syncInterval)
+        if remaining.isEmpty { return }
+        entry.waiters = Array(remaining)
+        entry.reportedWaiters = 0
+        entry.startedAt = now
+        pending[response.key] = entry
     }
 
     /// Handles timeouts and sends the messages that are due. Call this after each batch of events and at
@@ -236,18 +242,18 @@ package struct RateLimitCoordinator {
     ///
     /// - Returns: The actions to perform.
     package mutating func turn(at now: Instant) -> [Output] {
-        change(at: now) { $0.turn(at: now) }
-        giveUpAsking(at: now)
-        sendQuestions(at: now)
-        if now >= nextTelling {
-            nextTelling = .distantFuture
-            tellChanges(at: now)
-            tellAll(at: now)
+        updateOwnership(at: now) { $0.turn(at: now) }
+        expirePending(at: now)
+        sendQuotaRequests(at: now)
+        if now >= nextSync {
+            nextSync = .distantFuture
+            broadcastUsage(at: now)
+            broadcastSnapshot(at: now)
             endLeases(at: now)
         }
-        if now >= nextTidying {
-            for index in 0..<RateLimitStore.partCount { counts.withPart(index) { $0.tidy(at: now) } }
-            nextTidying = counts.reduce(0) { $0 + $1.count } > 0 ? now + Self.tidying : .distantFuture
+        if now >= nextTrim {
+            for index in 0..<RateLimitStore.shardCount { store.withShard(index) { $0.trim(at: now) } }
+            nextTrim = store.reduce(0) { $0 + $1.count } > 0 ? now + Self.trimInterval : .distantFuture
         }
         defer { outputs = [] }
         return outputs
@@ -255,80 +261,83 @@ package struct RateLimitCoordinator {
 
     /// Decides requests from the local buckets if the owner has not responded in time, since it has probably failed or
     /// lost ownership.
-    private mutating func giveUpAsking(at now: Instant) {
-        for (key, question) in asked.filter({ $0.value.since + Self.patience <= now }) {
-            asked[key] = nil
-            for waiter in question.waiters {
-                let decision = counts.withPart(of: key) { part in
-                    var isNews = false
-                    return part.takeUnasked(key, question.settings, at: now, isNews: &isNews)
+    private mutating func expirePending(at now: Instant) {
+        for (key, entry) in pending.filter({ $0.value.startedAt + Self.ownerTimeout <= now }) {
+            pending[key] = nil
+            for waiter in entry.waiters {
+                let decision = store.withShard(of: key) { shard in
+                    var needsSync = false
+                    return shard.acquireLocally(key, entry.settings, at: now, needsSync: &needsSync)
                 }
                 outputs.append(.decided(waiter, decision))
             }
         }
     }
 
-    private mutating func sendQuestions(at now: Instant) {
+    private mutating func sendQuotaRequests(at now: Instant) {
         guard let owner else { return }
-        for (key, question) in asked where question.told == 0 {
-            asked[key]!.told = question.waiters.count
-            let former = counts.withPart(of: key) { $0.endLease(of: key) }
-            let isUsedUp = former.map { $0.rest == 0 && now < $0.end } ?? false
-            let used = former?.used ?? 0
-            questions.append(
+        for (key, entry) in pending where entry.reportedWaiters == 0 {
+            pending[key]!.reportedWaiters = entry.waiters.count
+            let previous = store.withShard(of: key) { $0.endLease(of: key) }
+            let isUsedUp = previous.map { $0.remaining == 0 && now < $0.expiresAt } ?? false
+            let used = previous?.used ?? 0
+            quotaRequests.append(
                 QuotaRequest(
-                    key: key, settings: question.settings, waiting: UInt32(question.waiters.count),
-                    wanted: isUsedUp ? used &* 2 : used, returned: min(former?.rest ?? 0, question.settings.burst)))
+                    key: key, settings: entry.settings, waitingRequests: UInt32(entry.waiters.count),
+                    expectedDemand: isUsedUp ? used &* 2 : used,
+                    returned: min(previous?.remaining ?? 0, entry.settings.burst)))
         }
-        for part in questions.inParts(of: RateLimitMessage.limit) { outputs.append(.send(.questions(part), to: owner)) }
-        questions = []
+        for batch in quotaRequests.batches(of: RateLimitMessage.maxEntries) {
+            outputs.append(.send(.quotaRequests(batch), to: owner))
+        }
+        quotaRequests = []
     }
 
-    private mutating func tellChanges(at now: Instant) {
+    private mutating func broadcastUsage(at now: Instant) {
         // Usage of an equal share is reported only when the buckets have an owner again.
-        if case .part = ownership.course { return }
-        send(counts.takeUses(at: now)) { .uses($0) }
+        if case .equalShare = ownership.phase { return }
+        broadcast(store.drainUsage(at: now)) { .usage($0) }
     }
 
     /// Sends a list to all connected peers, split into messages that fit the size limit.
-    private mutating func send<Element>(_ list: [Element], _ note: ([Element]) -> RateLimitMessage) {
-        for part in list.inParts(of: RateLimitMessage.limit) {
-            for node in ownership.sight.connected { outputs.append(.send(note(part), to: node)) }
+    private mutating func broadcast<Element>(_ list: [Element], _ message: ([Element]) -> RateLimitMessage) {
+        for batch in list.batches(of: RateLimitMessage.maxEntries) {
+            for node in ownership.cluster.connectedPeers { outputs.append(.send(message(batch), to: node)) }
         }
     }
 
     /// Sends the next few shards of this node's state to the peers, so that a newly started process learns the current
     /// counts.
-    private mutating func tellAll(at now: Instant) {
-        guard nextPart < RateLimitStore.partCount else { return }
-        var changes: [RateLimitKeyState] = []
-        while nextPart < RateLimitStore.partCount, changes.count < Self.changesAtOnce {
-            counts.withPart(nextPart) { $0.all(at: now, into: &changes) }
-            nextPart += 1
+    private mutating func broadcastSnapshot(at now: Instant) {
+        guard nextSnapshotShard < RateLimitStore.shardCount else { return }
+        var states: [RateLimitKeyState] = []
+        while nextSnapshotShard < RateLimitStore.shardCount, states.count < Self.snapshotBatchSize {
+            store.withShard(nextSnapshotShard) { $0.snapshot(at: now, into: &states) }
+            nextSnapshotShard += 1
         }
-        if nextPart < RateLimitStore.partCount { nextTelling = now + Self.interval }
-        send(changes) { .changes($0) }
+        if nextSnapshotShard < RateLimitStore.shardCount { nextSync = now + Self.syncInterval }
+        broadcast(states) { .snapshot($0) }
     }
 
     /// Ends the expired leases and returns their unused quota to the owner.
     private mutating func endLeases(at now: Instant) {
         guard owner != nil else { return }
-        var isLeft = false
-        for index in 0..<RateLimitStore.partCount {
-            counts.withPart(index) { part in
-                part.endLeases(at: now) { key, lease in
-                    if lease.rest > 0 { questions.append(lease.returned(key)) }
+        var hasLeases = false
+        for index in 0..<RateLimitStore.shardCount {
+            store.withShard(index) { shard in
+                shard.endLeases(at: now) { key, lease in
+                    if lease.remaining > 0 { quotaRequests.append(lease.returnRequest(key)) }
                 }
-                isLeft = isLeft || part.hasLeases
+                hasLeases = hasLeases || shard.hasLeases
             }
         }
-        if isLeft { nextTelling = min(nextTelling, now + Self.interval) }
-        sendQuestions(at: now)
+        if hasLeases { nextSync = min(nextSync, now + Self.syncInterval) }
+        sendQuotaRequests(at: now)
     }
 }
 
 extension Array {
-    fileprivate func inParts(of count: Int) -> [[Element]] {
+    fileprivate func batches(of count: Int) -> [[Element]] {
         stride(from: 0, to: self.count, by: count).map { Array(self[$0..<Swift.min($0 + count, self.count)]) }
     }
 }

@@ -10,72 +10,75 @@ struct RateLimitOwnership {
     enum Phase: Equatable {
         case owner
         case borrower(of: NodeID)
-        case part(of: UInt32)
+        case equalShare(of: UInt32)
         /// This node is waiting for the previous owner's final usage report before it decides locally.
-        case waiting
+        case awaitingPreviousOwner
     }
 
     /// How long this node waits for a peer's final usage report, since the peer may be hung.
-    static let patience = Nanoseconds.milliseconds(10)
+    static let reportTimeout = Nanoseconds.milliseconds(10)
 
-    private(set) var course = Phase.part(of: 1)
-    private(set) var sight = RateLimitCoordinator.ClusterSnapshot(role: .alone, voters: 1, connected: [], openedConnections: 0)
-    private var standings: [NodeID: RateLimitPeerRole] = [:]
+    private(set) var phase = Phase.equalShare(of: 1)
+    private(set) var cluster = RateLimitCoordinator.ClusterSnapshot(
+        role: .leaderless, voters: 1, connectedPeers: [], openedConnections: 0)
+    private var peerRoles: [NodeID: RateLimitPeerRole] = [:]
     /// The previous owner from which this node borrowed quota, until its final report arrives or times out.
     private var lender: NodeID?
     private var lenderDeadline = Instant.zero
     /// Whether this node has just become the owner and some peers have not yet reported their usage.
-    private var awaitsOthers = false
-    private var othersDeadline = Instant.zero
+    private var awaitsPeerReports = false
+    private var peerReportDeadline = Instant.zero
 
-    mutating func follow(_ sight: RateLimitCoordinator.ClusterSnapshot, at now: Instant) {
-        if sight.role != self.sight.role {
-            if case .borrower(let owner) = self.sight.role { (lender, lenderDeadline) = (owner, now + Self.patience) }
-            (awaitsOthers, othersDeadline) = (sight.role == .owner, now + Self.patience)
+    mutating func update(_ cluster: RateLimitCoordinator.ClusterSnapshot, at now: Instant) {
+        if cluster.role != self.cluster.role {
+            if case .borrower(let owner) = self.cluster.role {
+                (lender, lenderDeadline) = (owner, now + Self.reportTimeout)
+            }
+            (awaitsPeerReports, peerReportDeadline) = (cluster.role == .owner, now + Self.reportTimeout)
         }
         // Remove only the roles of peers that have disconnected, because a role message can arrive before its
         // connection is listed.
-        for node in self.sight.connected where !sight.connected.contains(node) { standings[node] = nil }
-        self.sight = sight
+        for node in self.cluster.connectedPeers where !cluster.connectedPeers.contains(node) { peerRoles[node] = nil }
+        self.cluster = cluster
         turn(at: now)
     }
 
-    mutating func heard(_ standing: RateLimitPeerRole, from node: NodeID, at now: Instant) {
-        standings[node] = standing
+    mutating func handle(_ role: RateLimitPeerRole, from node: NodeID, at now: Instant) {
+        peerRoles[node] = role
         turn(at: now)
     }
 
     /// Recomputes the phase. Call this at `nextDeadline`.
     mutating func turn(at now: Instant) {
-        if let lender, standings[lender] != .owner || now >= lenderDeadline { self.lender = nil }
-        if now >= othersDeadline || sight.connected.allSatisfy({ standings[$0] == .borrowerOfReceiver }) {
-            awaitsOthers = false
+        if let lender, peerRoles[lender] != .owner || now >= lenderDeadline { self.lender = nil }
+        if now >= peerReportDeadline || cluster.connectedPeers.allSatisfy({ peerRoles[$0] == .borrowerOfReceiver }) {
+            awaitsPeerReports = false
         }
-        course =
-            switch sight.role {
+        phase =
+            switch cluster.role {
             case .borrower(let owner): .borrower(of: owner)
-            case .owner, .alone:
+            case .owner, .leaderless:
                 if lender != nil {
-                    .waiting
-                } else if sight.role == .owner, !awaitsOthers {
+                    .awaitingPreviousOwner
+                } else if cluster.role == .owner, !awaitsPeerReports {
                     .owner
                 } else {
-                    .part(of: UInt32(parts))
+                    .equalShare(of: UInt32(shareCount))
                 }
             }
     }
 
     var nextDeadline: Instant {
-        min(lender == nil ? .distantFuture : lenderDeadline, awaitsOthers ? othersDeadline : .distantFuture)
+        min(lender == nil ? .distantFuture : lenderDeadline, awaitsPeerReports ? peerReportDeadline : .distantFuture)
     }
 
     /// Whether this node borrows quota from `node`, or did so and is still waiting for its final report.
-    func isLender(_ node: NodeID) -> Bool { lender == node || course == .borrower(of: node) }
+    func isLender(_ node: NodeID) -> Bool { lender == node || phase == .borrower(of: node) }
 
     /// The number of equal shares into which each limit is divided. If this node sees a majority, unreachable nodes get
     /// no share.
-    private var parts: Int {
-        let seen = sight.connected.count + 1
-        return seen > sight.voters / 2 ? seen : max(sight.voters, 1)
+    private var shareCount: Int {
+        let visibleNodes = cluster.connectedPeers.count + 1
+        return visibleNodes > cluster.voters / 2 ? visibleNodes : max(cluster.voters, 1)
     }
 }

@@ -3,21 +3,21 @@ import Synchronization
 
 /// The compiled rate limits of a route.
 struct RateLimitRules {
-    static let maximumCount = 8
+    static let maxRulesPerRoute = 8
 
     /// The route's rules, with those keyed by client address first.
     let rules: UnsafeBufferPointer<RateLimitRule>
     /// The number of leading rules that are keyed by client address and are therefore checked before authentication.
-    let earlyCount: Int
+    let addressRuleCount: Int
     /// Whether any of the rules limits the number of concurrent requests.
-    let countsUnderWay: Bool
+    let limitsConcurrency: Bool
 
-    init(_ limits: [RateLimitWithStats], route label: String, in memory: MemoryArena) {
-        let early = limits.filter { $0.limit.subject == .address }
-        let late = limits.filter { $0.limit.subject != .address }
-        rules = memory.copy((early + late).map { RateLimitRule($0, route: label, in: memory) })
-        earlyCount = early.count
-        countsUnderWay = limits.contains { $0.limit.concurrent != nil }
+    init(_ limits: [RateLimitWithStats], route label: String, in arena: MemoryArena) {
+        let addressLimits = limits.filter { $0.limit.keySource == .address }
+        let otherLimits = limits.filter { $0.limit.keySource != .address }
+        rules = arena.copy((addressLimits + otherLimits).map { RateLimitRule($0, route: label, in: arena) })
+        addressRuleCount = addressLimits.count
+        limitsConcurrency = limits.contains { $0.limit.concurrent != nil }
     }
 }
 
@@ -37,34 +37,34 @@ struct RateLimitRule {
     /// The request rate, or nil if the rule limits only concurrency.
     let settings: GCRAParameters?
     /// The maximum number of concurrent requests per key on this node, or 0 for no limit.
-    let concurrent: UInt32
+    let maxConcurrent: UInt32
     let isDryRun: Bool
     let refused: UnsafeMutablePointer<Atomic<UInt64>>
     private let name: UnsafeRawBufferPointer
     /// The serialized `RateLimit-Policy` line and the start of the `RateLimit` line, up to the number of seconds.
-    private let fields: UnsafeRawBufferPointer
+    private let policyFields: UnsafeRawBufferPointer
 
-    init(_ counted: RateLimitWithStats, route label: String, in memory: MemoryArena) {
-        let limit = counted.limit
+    init(_ entry: RateLimitWithStats, route label: String, in arena: MemoryArena) {
+        let limit = entry.limit
         subject =
-            switch limit.subject {
+            switch limit.keySource {
             case .address: .address
             case .consumer: .consumer
             case .route: .route(StableHash.hash(label))
-            case .header(let name): .header(memory.copy(name))
+            case .header(let name): .header(arena.copy(name))
             }
         // The refill time is part of the seed, so that changing it resets the buckets. State from a longer refill time
         // would otherwise become a debt under the shorter one.
-        let refill = limit.rate.map { $0.span.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
-        seed = StableHash.hash("\(limit.name) \(limit.subject) \(refill)")
+        let refill = limit.rate.map { $0.period.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
+        seed = StableHash.hash("\(limit.name) \(limit.keySource) \(refill)")
         settings = limit.rate.map { GCRAParameters($0) }
-        concurrent = UInt32(limit.concurrent ?? 0)
+        maxConcurrent = UInt32(limit.concurrent ?? 0)
         isDryRun = limit.isDryRun
-        refused = counted.tally.refused
-        name = memory.copy(limit.name)
-        fields = memory.copy(
+        refused = entry.stats.refused
+        name = arena.copy(limit.name)
+        policyFields = arena.copy(
             limit.rate.map { rate in
-                "RateLimit-Policy: \"\(limit.name)\";q=\(rate.requests);w=\(Int(rate.span.seconds))\r\n"
+                "RateLimit-Policy: \"\(limit.name)\";q=\(rate.requests);w=\(Int(rate.period.seconds))\r\n"
                     + "RateLimit: \"\(limit.name)\";r=0;t="
             } ?? "")
     }
@@ -92,15 +92,14 @@ struct RateLimitRule {
     /// identifier at will.
     private static func hash(_ client: IPAddress) -> UInt64 { client.isIPv4 ? client.low : client.high }
 
-
     /// Writes the `Retry-After` and `RateLimit` fields for a refused request.
-    func write(after wait: Nanoseconds, to output: inout HeadWriter) {
+    func writeRefusalFields(retryAfter wait: Nanoseconds, to output: inout HeadWriter) {
         let seconds = max((wait.count + 999_999_999) / 1_000_000_000, 1)
         output.write("Retry-After: ")
         output.write(decimal: seconds)
         output.write("\r\n")
-        if fields.isEmpty { return }
-        output.write(fields)
+        if policyFields.isEmpty { return }
+        output.write(policyFields)
         output.write(decimal: seconds)
         output.write("\r\n")
     }
@@ -119,25 +118,25 @@ struct RateLimitRule {
             output.write(name)
             output.write(": ")
             // Show only a prefix, because the header value may be a secret.
-            output.write(UnsafeRawBufferPointer(rebasing: value.prefix(Self.shownBytes)))
-            if value.count > Self.shownBytes { output.write("...") }
+            output.write(UnsafeRawBufferPointer(rebasing: value.prefix(Self.maxDisplayedBytes)))
+            if value.count > Self.maxDisplayedBytes { output.write("...") }
             return
         case .consumer:
             guard let consumer else { break }
             return output.write(consumer.pointee.name)
         case .address: break
         }
-        output.write(client.ofHost)
+        output.write(client.hostPrefix)
         if !client.isIPv4 { output.write("/64") }
     }
 
-    private static let shownBytes = 8
+    private static let maxDisplayedBytes = 8
 }
 
 extension IPAddress {
     /// Identifies the host: the IPv4 address, or the /64 prefix because an IPv6 host can change its interface
     /// identifier at will.
-    var ofHost: IPAddress { isIPv4 ? self : IPAddress(high: high, low: 0) }
+    var hostPrefix: IPAddress { isIPv4 ? self : IPAddress(high: high, low: 0) }
 }
 
 /// Counts the requests that a rate limit has refused, or would have refused in a dry run. It survives configuration
@@ -158,5 +157,5 @@ final class RateLimitStats: @unchecked Sendable {
 
 struct RateLimitWithStats {
     var limit: RateLimit
-    var tally: RateLimitStats
+    var stats: RateLimitStats
 }

@@ -11,11 +11,11 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
         /// The time at which the key's bucket is full again (GCRA's theoretical arrival time).
         var fullAt: Instant
         /// Packs `unreported` and `inFlight` into one word, because a million keys must fit into 64 MB.
-        private var rest: UInt64 = 0
+        private var packed: UInt64 = 0
 
-        private static let underWayBits: UInt64 = 20
+        private static let inFlightBits: UInt64 = 20
         /// The unit, in nanoseconds, in which `unreported` is stored. It is coarse enough for the longest burst to fit.
-        private static let unit: UInt64 = 512
+        private static let resolution: UInt64 = 512
 
         init(key: UInt64, fullAt: Instant) {
             self.key = key
@@ -23,116 +23,115 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
         }
 
         /// The usage that this node has admitted since its last report to the peers, expressed as refill time.
-        var untold: Nanoseconds {
-            get { Nanoseconds((rest >> Self.underWayBits) * Self.unit) }
+        var unreported: Nanoseconds {
+            get { Nanoseconds((packed >> Self.inFlightBits) * Self.resolution) }
             set {
-                let units = min((newValue.count + Self.unit / 2) / Self.unit, .max >> Self.underWayBits)
-                rest = units << Self.underWayBits | UInt64(underWay)
+                let units = min((newValue.count + Self.resolution / 2) / Self.resolution, .max >> Self.inFlightBits)
+                packed = units << Self.inFlightBits | UInt64(inFlight)
             }
         }
 
         /// The number of requests for this key that are in flight, for concurrency limits.
-        var underWay: UInt32 {
-            get { UInt32(truncatingIfNeeded: rest & (1 << Self.underWayBits - 1)) }
-            set { rest = (rest >> Self.underWayBits) << Self.underWayBits | UInt64(newValue) }
+        var inFlight: UInt32 {
+            get { UInt32(truncatingIfNeeded: packed & (1 << Self.inFlightBits - 1)) }
+            set { packed = (packed >> Self.inFlightBits) << Self.inFlightBits | UInt64(newValue) }
         }
     }
 
-    private static let leastPlaces = 16
+    private static let minCapacity = 16
 
     private let seed: UInt64
-    private let mostPlaces: Int
+    private let maxCapacity: Int
     private var entries: UnsafeMutablePointer<Entry>
-    private var places: Int
+    private var capacity: Int
     package private(set) var count = 0
 
     /// - Parameters:
     ///   - seed: A secret that prevents clients from constructing colliding keys.
     ///   - maxCapacity: The maximum number of slots, a power of two. Up to three quarters of them are used.
-    package init(seed: UInt64, mostPlaces: Int) {
+    package init(seed: UInt64, maxCapacity: Int) {
         self.seed = seed
-        self.mostPlaces = mostPlaces
-        places = Self.leastPlaces
-        entries = Self.allocate(Self.leastPlaces)
+        self.maxCapacity = maxCapacity
+        capacity = Self.minCapacity
+        entries = Self.allocate(Self.minCapacity)
     }
 
     deinit { free(entries) }
 
     /// Allocates empty slots with `calloc`: zero bytes are an empty slot, and the pages of a large table stay untouched
     /// until used.
-    private static func allocate(_ places: Int) -> UnsafeMutablePointer<Entry> {
-        calloc(places, MemoryLayout<Entry>.stride)!.bindMemory(to: Entry.self, capacity: places)
+    private static func allocate(_ capacity: Int) -> UnsafeMutablePointer<Entry> {
+        calloc(capacity, MemoryLayout<Entry>.stride)!.bindMemory(to: Entry.self, capacity: capacity)
     }
 
-    package var bytes: Int { places * MemoryLayout<Entry>.stride }
-
+    package var bytes: Int { capacity * MemoryLayout<Entry>.stride }
 
     @inline(__always)
-    private func home(of key: UInt64) -> Int { Int(truncatingIfNeeded: mix(key ^ seed)) & (places &- 1) }
+    private func homeSlot(of key: UInt64) -> Int { Int(truncatingIfNeeded: mix(key ^ seed)) & (capacity &- 1) }
 
     /// Returns the slot that holds `key`, or the empty slot where it would be inserted.
     @inline(__always)
-    private func place(of key: UInt64) -> Int {
-        var place = home(of: key)
-        while entries[place].key != key, entries[place].key != 0 { place = (place &+ 1) & (places &- 1) }
-        return place
+    private func slot(of key: UInt64) -> Int {
+        var slot = homeSlot(of: key)
+        while entries[slot].key != key, entries[slot].key != 0 { slot = (slot &+ 1) & (capacity &- 1) }
+        return slot
     }
 
     /// Returns the key's entry, or nil if it has none, which means that its bucket is full.
     @inline(__always)
     func find(_ key: UInt64) -> UnsafeMutablePointer<Entry>? {
-        let entry = entries + place(of: key)
+        let entry = entries + slot(of: key)
         return entry.pointee.key == key ? entry : nil
     }
 
     /// Returns nil if the table is full and no entry can be evicted.
     @inline(__always)
-    mutating func findOrMake(_ key: UInt64, at now: Instant) -> UnsafeMutablePointer<Entry>? {
+    mutating func findOrInsert(_ key: UInt64, at now: Instant) -> UnsafeMutablePointer<Entry>? {
         if let entry = find(key) { return entry }
-        return make(key, at: now)
+        return insert(key, at: now)
     }
 
-    private mutating func make(_ key: UInt64, at now: Instant) -> UnsafeMutablePointer<Entry>? {
-        if count >= places / 4 * 3 { makeRoom(at: now) }
-        if count >= places - 1 { return nil }
+    private mutating func insert(_ key: UInt64, at now: Instant) -> UnsafeMutablePointer<Entry>? {
+        if count >= capacity / 4 * 3 { makeRoom(at: now) }
+        if count >= capacity - 1 { return nil }
         count += 1
-        let entry = entries + place(of: key)
+        let entry = entries + slot(of: key)
         entry.initialize(to: Entry(key: key, fullAt: now))
         return entry
     }
 
     private mutating func makeRoom(at now: Instant) {
-        forget(until: now)
-        if count <= places / 2 { return }
-        if places < mostPlaces { return resize(to: places * 2) }
-        while count > places / 2 {
+        evict(fullBy: now)
+        if count <= capacity / 2 { return }
+        if capacity < maxCapacity { return resize(to: capacity * 2) }
+        while count > capacity / 2 {
             let before = count
-            forget(until: now + meanRest(at: now))
+            evict(fullBy: now + meanTimeToFull(at: now))
             if count == before { return }
         }
     }
 
-    private func meanRest(at now: Instant) -> Nanoseconds {
+    private func meanTimeToFull(at now: Instant) -> Nanoseconds {
         var sum = 0.0
-        for place in 0..<places where entries[place].key != 0 { sum += Double((entries[place].fullAt - now).count) }
+        for slot in 0..<capacity where entries[slot].key != 0 { sum += Double((entries[slot].fullAt - now).count) }
         return Nanoseconds(UInt64(sum / Double(count)))
     }
 
     /// Evicts the keys whose buckets will be full by `deadline` and that have no requests in flight.
-    private mutating func forget(until moment: Instant) {
-        var place = 0
-        while place < places {
-            let entry = entries[place]
+    private mutating func evict(fullBy deadline: Instant) {
+        var slot = 0
+        while slot < capacity {
+            let entry = entries[slot]
             // Removal can shift another key into this slot, so check the same slot again.
-            if entry.key != 0, entry.fullAt <= moment, entry.underWay == 0 { remove(at: place) } else { place += 1 }
+            if entry.key != 0, entry.fullAt <= deadline, entry.inFlight == 0 { remove(at: slot) } else { slot += 1 }
         }
     }
 
-    private mutating func remove(at place: Int) {
-        let mask = places - 1
-        var (hole, next) = (place, (place + 1) & mask)
+    private mutating func remove(at slot: Int) {
+        let mask = capacity - 1
+        var (hole, next) = (slot, (slot + 1) & mask)
         while entries[next].key != 0 {
-            let distance = (next - home(of: entries[next].key)) & mask
+            let distance = (next - homeSlot(of: entries[next].key)) & mask
             if distance >= (next - hole) & mask {
                 entries[hole] = entries[next]
                 hole = next
@@ -143,25 +142,25 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
         count -= 1
     }
 
-    private mutating func resize(to wanted: Int) {
-        let (former, formerPlaces) = (entries, places)
-        entries = Self.allocate(wanted)
-        places = wanted
-        for index in 0..<formerPlaces where former[index].key != 0 {
-            entries[place(of: former[index].key)] = former[index]
+    private mutating func resize(to newCapacity: Int) {
+        let (oldEntries, oldCapacity) = (entries, capacity)
+        entries = Self.allocate(newCapacity)
+        capacity = newCapacity
+        for index in 0..<oldCapacity where oldEntries[index].key != 0 {
+            entries[slot(of: oldEntries[index].key)] = oldEntries[index]
         }
-        free(former)
+        free(oldEntries)
     }
 
     /// Evicts idle keys and shrinks the table after a peak. Call this periodically.
-    package mutating func tidy(at now: Instant) {
-        forget(until: now)
-        var wanted = places
-        while wanted > Self.leastPlaces, count < wanted / 8 { wanted /= 2 }
-        if wanted < places { resize(to: wanted) }
+    package mutating func trim(at now: Instant) {
+        evict(fullBy: now)
+        var newCapacity = capacity
+        while newCapacity > Self.minCapacity, count < newCapacity / 8 { newCapacity /= 2 }
+        if newCapacity < capacity { resize(to: newCapacity) }
     }
 
     func forEach(_ body: (UnsafeMutablePointer<Entry>) -> Void) {
-        for place in 0..<places where entries[place].key != 0 { body(entries + place) }
+        for slot in 0..<capacity where entries[slot].key != 0 { body(entries + slot) }
     }
 }

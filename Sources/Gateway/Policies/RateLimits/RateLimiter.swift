@@ -7,43 +7,43 @@ package final class RateLimiter: Sendable {
     /// An event for the thread that runs the `RateLimitCoordinator`.
     package enum Event: Sendable {
         /// A worker has suspended a request until the owner of the buckets provides quota.
-        case ask(PendingRateLimitCheck)
+        case check(PendingRateLimitCheck)
         /// This node has usage that it has not reported to its peers.
-        case changed
-        case follow(RateLimitCoordinator.ClusterSnapshot)
-        case note([UInt8], NodeID)
+        case usageChanged
+        case clusterChanged(RateLimitCoordinator.ClusterSnapshot)
+        case message([UInt8], NodeID)
         case stop
     }
 
-    package let counts: RateLimitStore
-    package let busy = BusyKeyTracker()
+    package let store: RateLimitStore
+    package let busyKeys = BusyKeyTracker()
     /// The coordinator's mailbox, or nil if rate limits are not synchronized with other nodes.
     private let events: Mailbox<Event>?
-    private let hasEnded = Atomic(false)
+    private let isShutDown = Atomic(false)
 
     package init(events: Mailbox<Event>? = nil) {
         self.events = events
-        counts = RateLimitStore()
+        store = RateLimitStore()
     }
 
-    deinit { counts.deallocate() }
+    deinit { store.deallocate() }
 
     /// The number of keys that currently have a bucket.
-    package var keyCount: Int { counts.reduce(0) { $0 + $1.count } }
+    package var keyCount: Int { store.reduce(0) { $0 + $1.count } }
     /// The memory that the bucket tables use.
-    package var bytes: Int { counts.reduce(0) { $0 + $1.bytes } }
+    package var bytes: Int { store.reduce(0) { $0 + $1.bytes } }
 
     /// Hands a check to the coordinator. Returns false if there is no coordinator, it has shut down, or its mailbox is
     /// full.
-    func ask(_ ask: PendingRateLimitCheck) -> Bool {
-        guard let events, !hasEnded.load(ordering: .acquiring) else { return false }
-        return events.post(.ask(ask))
+    func submit(_ check: PendingRateLimitCheck) -> Bool {
+        guard let events, !isShutDown.load(ordering: .acquiring) else { return false }
+        return events.post(.check(check))
     }
 
     /// Marks the coordinator as stopped, so that workers no longer submit checks to it.
-    package func end() { hasEnded.store(true, ordering: .sequentiallyConsistent) }
+    package func shutDown() { isShutDown.store(true, ordering: .sequentiallyConsistent) }
 
-    func noteChange() { events?.post(.changed) }
+    func scheduleSync() { events?.post(.usageChanged) }
 }
 
 /// A suspended request that is waiting for rate limit quota from the owner of the buckets.
@@ -62,93 +62,96 @@ package struct PendingRateLimitCheck: Sendable {
 /// The buckets of all rate limit keys, in shards that each have their own lock. A `RateLimiter` owns the memory, so
 /// that requests need no reference counting.
 package struct RateLimitStore: @unchecked Sendable {
-    static let partCount = 64
+    static let shardCount = 64
     /// With this many slots per shard, the store holds a million keys in 50 MB.
-    private static let mostPlaces = 1 << 15
+    private static let maxSlotsPerShard = 1 << 15
 
-    private let parts: UnsafeMutablePointer<Mutex<RateLimitShard>>
+    private let shards: UnsafeMutablePointer<Mutex<RateLimitShard>>
     /// Whether there is usage that the coordinator has not drained yet.
-    private let hasNews: UnsafeMutablePointer<Atomic<Bool>>
+    private let hasUnreportedUsage: UnsafeMutablePointer<Atomic<Bool>>
     private let multiplier: UInt64
 
     init() {
         multiplier = .random(in: 0 ... .max) | 1
-        hasNews = .allocate(capacity: 1)
-        hasNews.initialize(to: Atomic(false))
-        parts = .allocate(capacity: Self.partCount)
-        for index in 0..<Self.partCount {
-            let part = RateLimitShard(seed: .random(in: 0 ... .max), mostPlaces: Self.mostPlaces)
-            (parts + index).initialize(to: Mutex(part))
+        hasUnreportedUsage = .allocate(capacity: 1)
+        hasUnreportedUsage.initialize(to: Atomic(false))
+        shards = .allocate(capacity: Self.shardCount)
+        for index in 0..<Self.shardCount {
+            let shard = RateLimitShard(seed: .random(in: 0 ... .max), maxCapacity: Self.maxSlotsPerShard)
+            (shards + index).initialize(to: Mutex(shard))
         }
     }
 
     func deallocate() {
-        parts.deinitialize(count: Self.partCount)
-        parts.deallocate()
-        hasNews.deinitialize(count: 1)
-        hasNews.deallocate()
+        shards.deinitialize(count: Self.shardCount)
+        shards.deallocate()
+        hasUnreportedUsage.deinitialize(count: 1)
+        hasUnreportedUsage.deallocate()
     }
 
     @inline(__always)
-    private func part(of key: UInt64) -> UnsafeMutablePointer<Mutex<RateLimitShard>> {
-        parts + Int(truncatingIfNeeded: (key &* multiplier) >> 58)
+    private func shard(of key: UInt64) -> UnsafeMutablePointer<Mutex<RateLimitShard>> {
+        shards + Int(truncatingIfNeeded: (key &* multiplier) >> 58)
     }
 
     /// Decides whether to admit one request for `key`, and charges it if so.
     ///
     /// - Parameter needsSync: Set to true if the caller must notify the coordinator of unreported usage.
     @inline(__always)
-    package func take(_ key: UInt64, _ settings: GCRAParameters, at now: Instant, isNews: inout Bool) -> RateLimitDecision {
-        let (decision, isChanged) = part(of: key).pointee.withLock { part in
+    package func acquire(_ key: UInt64, _ settings: GCRAParameters, at now: Instant, needsSync: inout Bool)
+        -> RateLimitDecision
+    {
+        let (decision, isChanged) = shard(of: key).pointee.withLock { shard in
             var isChanged = false
-            let decision = part.take(key, settings, at: now, isNews: &isChanged)
+            let decision = shard.acquire(key, settings, at: now, needsSync: &isChanged)
             return (decision, isChanged)
         }
-        isNews = isChanged && noteNews()
+        needsSync = isChanged && markUnreportedUsage()
         return decision
     }
 
     /// Sets `hasUnreportedUsage`. Returns true only for the first call since the usage was last drained.
-    private func noteNews() -> Bool {
-        guard !hasNews.pointee.load(ordering: .relaxed) else { return false }
-        return !hasNews.pointee.exchange(true, ordering: .relaxed)
+    private func markUnreportedUsage() -> Bool {
+        guard !hasUnreportedUsage.pointee.load(ordering: .relaxed) else { return false }
+        return !hasUnreportedUsage.pointee.exchange(true, ordering: .relaxed)
     }
 
-    func giveBack(_ key: UInt64, _ settings: GCRAParameters) {
-        part(of: key).pointee.withLock { $0.giveBack(key, settings) }
+    func refund(_ key: UInt64, _ settings: GCRAParameters) {
+        shard(of: key).pointee.withLock { $0.refund(key, settings) }
     }
 
-    func enter(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool {
-        part(of: key).pointee.withLock { $0.enter(key, limit: limit, at: now) }
+    func acquireConcurrent(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool {
+        shard(of: key).pointee.withLock { $0.acquireConcurrent(key, limit: limit, at: now) }
     }
 
-    func leave(_ key: UInt64) { part(of: key).pointee.withLock { $0.leave(key) } }
+    func releaseConcurrent(_ key: UInt64) { shard(of: key).pointee.withLock { $0.releaseConcurrent(key) } }
 
-
-    func reduce<Result: Sendable>(_ first: Result, _ body: (Result, borrowing RateLimitShard) -> Result) -> Result {
-        (0..<Self.partCount).reduce(first) { result, index in parts[index].withLock { body(result, $0) } }
+    func reduce<Result: Sendable>(_ initial: Result, _ body: (Result, borrowing RateLimitShard) -> Result) -> Result {
+        (0..<Self.shardCount).reduce(initial) { result, index in shards[index].withLock { body(result, $0) } }
     }
 
-    func withPart<Result: Sendable>(_ index: Int, _ body: (inout RateLimitShard) -> Result) -> Result {
-        parts[index].withLock { body(&$0) }
+    func withShard<Result: Sendable>(_ index: Int, _ body: (inout RateLimitShard) -> Result) -> Result {
+        shards[index].withLock { body(&$0) }
     }
 
-    func withPart<Result: Sendable>(of key: UInt64, _ body: (inout RateLimitShard) -> Result) -> Result {
-        part(of: key).pointee.withLock { body(&$0) }
+    func withShard<Result: Sendable>(of key: UInt64, _ body: (inout RateLimitShard) -> Result) -> Result {
+        shard(of: key).pointee.withLock { body(&$0) }
     }
 
-    func takeUses(at now: Instant) -> [RateLimitUsage] {
-        hasNews.pointee.store(false, ordering: .sequentiallyConsistent)
-        var uses: [RateLimitUsage] = []
-        for index in 0..<Self.partCount { withPart(index) { $0.takeUses(at: now, into: &uses) } }
-        return uses
+    func drainUsage(at now: Instant) -> [RateLimitUsage] {
+        hasUnreportedUsage.pointee.store(false, ordering: .sequentiallyConsistent)
+        var usages: [RateLimitUsage] = []
+        for index in 0..<Self.shardCount { withShard(index) { $0.drainUsage(at: now, into: &usages) } }
+        return usages
     }
 
     /// Switches every shard to `mode`. Returns the unreported usage and the unused borrowed quota.
-    func change(to mode: RateLimitMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [QuotaRequest]) {
-        hasNews.pointee.store(false, ordering: .sequentiallyConsistent)
-        var (uses, returned): ([RateLimitUsage], [QuotaRequest]) = ([], [])
-        for index in 0..<Self.partCount { withPart(index) { $0.change(to: mode, at: now, into: &uses, &returned) } }
-        return (uses, returned)
+    func switchMode(to mode: RateLimitMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [QuotaRequest]) {
+        hasUnreportedUsage.pointee.store(false, ordering: .sequentiallyConsistent)
+        var (usages, returned): ([RateLimitUsage], [QuotaRequest]) = ([], [])
+        for index in 0..<Self.shardCount {
+            withShard(index) { $0.switchMode(to: mode, at: now, into: &usages, &returned) }
+        }
+        return (usages, returned)
     }
 }

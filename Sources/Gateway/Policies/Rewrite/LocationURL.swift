@@ -11,10 +11,10 @@ struct LocationURL {
     /// Returns nil for other schemes and for references that are relative to the request's path.
     init?(_ text: UnsafeRawBufferPointer) {
         var start = 0
-        if text.begins(with: "https:") {
+        if text.startsIgnoringCase(with: "https:") {
             start = 6
             isSecure = true
-        } else if text.begins(with: "http:") {
+        } else if text.startsIgnoringCase(with: "http:") {
             start = 5
         }
         guard text.count > start, text[start] == .slash else { return nil }
@@ -32,24 +32,25 @@ struct LocationURL {
     }
 
     /// Whether the URL has the same host as the authority `other`, ignoring ports.
-    func isHost(_ other: UnsafeRawBufferPointer) -> Bool {
-        let (own, other) = (LocationURL.name(authority), LocationURL.name(other[...]))
-        return !own.isEmpty && own.count == other.count
-            && authority.base.equals(own.startIndex..<own.endIndex, UnsafeRawBufferPointer(rebasing: other))
+    func hasHost(_ other: UnsafeRawBufferPointer) -> Bool {
+        let (ownName, other) = (LocationURL.hostName(authority), LocationURL.hostName(other[...]))
+        return !ownName.isEmpty && ownName.count == other.count
+            && authority.base.equalsIgnoringCase(
+                ownName.startIndex..<ownName.endIndex, UnsafeRawBufferPointer(rebasing: other))
     }
 
-    func isHost(_ address: IPAddress?) -> Bool {
+    func hasHost(_ address: IPAddress?) -> Bool {
         guard let address else { return false }
         return withUnsafeTemporaryAllocation(byteCount: 64, alignment: 1) { buffer in
             var output = HeadWriter(buffer)
             // The port is only a placeholder, because the comparison ignores it.
             output.write(SocketAddress(ip: address, port: 1))
-            return isHost(UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)]))
+            return hasHost(UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)]))
         }
     }
 
     /// Returns the host part of an authority, without the port.
-    private static func name(_ authority: Slice<UnsafeRawBufferPointer>) -> Slice<UnsafeRawBufferPointer> {
+    private static func hostName(_ authority: Slice<UnsafeRawBufferPointer>) -> Slice<UnsafeRawBufferPointer> {
         if authority.first == UInt8(ascii: "[") {
             return authority[...(authority.firstIndex(of: UInt8(ascii: "]")) ?? authority.endIndex - 1)]
         }
@@ -58,13 +59,14 @@ struct LocationURL {
 }
 
 extension UnsafeRawBufferPointer {
-    fileprivate func begins(with text: StaticString) -> Bool {
+    fileprivate func startsIgnoringCase(with text: StaticString) -> Bool {
         let count = text.utf8CodeUnitCount
-        return self.count >= count && equals(0..<count, UnsafeRawBufferPointer(start: text.utf8Start, count: count))
+        return self.count >= count
+            && equalsIgnoringCase(0..<count, UnsafeRawBufferPointer(start: text.utf8Start, count: count))
     }
 
     /// Whether this path starts with `prefix` at a segment boundary.
-    func begins(withSegments prefix: UnsafeRawBufferPointer) -> Bool {
+    func starts(withSegments prefix: UnsafeRawBufferPointer) -> Bool {
         guard count >= prefix.count, self[..<prefix.count].elementsEqual(prefix) else { return false }
         if count == prefix.count { return true }
         let next = self[prefix.count]

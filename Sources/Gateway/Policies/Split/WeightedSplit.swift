@@ -16,8 +16,8 @@ struct WeightedSplit {
     private let shares: UnsafeBufferPointer<Share>
 
     /// - Parameter targets: The index in `RoutingTable.targets` of each share's upstream, in the order of `shares`.
-    init(_ shares: [WeightedUpstream], targets: [Int32], in memory: MemoryArena) {
-        self.shares = memory.copy(
+    init(_ shares: [WeightedUpstream], targets: [Int32], in arena: MemoryArena) {
+        self.shares = arena.copy(
             zip(shares, targets).filter { $0.0.weight > 0 }.map { share, target in
                 Share(seed: StableHash.hash(share.upstream), weight: Double(share.weight), target: target)
             })

@@ -3,12 +3,12 @@ enum EscapingContext {
     /// A header field value or a plain-text body.
     case plain
     /// The part of a URL after the authority.
-    case address
-    case parameter
+    case url
+    case queryParameter
     case html
     case json
     /// The value of the `grpc-message` field.
-    case callMessage
+    case grpcMessage
 
     /// Chooses the escaping for a body from its `Content-Type`.
     init(contentType: String) {
@@ -19,13 +19,13 @@ enum EscapingContext {
     }
 
     @inline(__always)
-    fileprivate func has(_ byte: UInt8) -> Bool {
+    fileprivate func allowsUnescaped(_ byte: UInt8) -> Bool {
         switch self {
         case .plain: byte < 0x80
-        case .address: ByteSet.address.contains(byte)
-        case .parameter: ByteSet.unreserved.contains(byte)
-        case .html, .json: ByteSet.markup.contains(byte)
-        case .callMessage: 0x20..<0x7f ~= byte && byte != .percent
+        case .url: ByteSet.urlSafe.contains(byte)
+        case .queryParameter: ByteSet.unreserved.contains(byte)
+        case .html, .json: ByteSet.markupSafe.contains(byte)
+        case .grpcMessage: 0x20..<0x7f ~= byte && byte != .percent
         }
     }
 }
@@ -33,15 +33,15 @@ enum EscapingContext {
 extension HeadWriter {
     /// Writes request data, escaped for `context`. The parsers have already rejected control characters, and non-ASCII
     /// bytes are percent-encoded in every context.
-    mutating func write(_ bytes: UnsafeRawBufferPointer, as form: EscapingContext) {
+    mutating func write(_ bytes: UnsafeRawBufferPointer, as context: EscapingContext) {
         for byte in bytes {
-            if form.has(byte) {
+            if context.allowsUnescaped(byte) {
                 write(byte)
             } else if byte >= 0x80 {
                 write(.percent, hexadecimal: byte)
             } else {
-                switch form {
-                case .plain, .address, .parameter, .callMessage: write(.percent, hexadecimal: byte)
+                switch context {
+                case .plain, .url, .queryParameter, .grpcMessage: write(.percent, hexadecimal: byte)
                 case .html:
                     write("&#")
                     write(decimal: UInt64(byte))

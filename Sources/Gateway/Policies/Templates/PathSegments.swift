@@ -5,7 +5,7 @@ enum PathSegments {
 
     /// Returns the offset in `path` of what follows the first `segments` segments: the last of the slashes after them,
     /// or the end of the path.
-    static func rest(of path: UnsafeRawBufferPointer, behind segments: Int) -> Int {
+    static func restOffset(of path: UnsafeRawBufferPointer, after segments: Int) -> Int {
         var index = 0
         for _ in 0..<segments {
             index = slashesEnd(path, from: index)

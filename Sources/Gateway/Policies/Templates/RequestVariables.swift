@@ -19,15 +19,15 @@ struct RequestVariables {
         var client: IPAddress
     }
 
-    private let measures: Layout
-    private let texts: UnsafeRawPointer
+    private let layout: Layout
+    private let strings: UnsafeRawPointer
     /// The name of the authenticated consumer. It is not part of the copy, because authentication happens later.
     var consumer = UnsafeRawBufferPointer.empty
 
     /// - Parameter copy: The bytes that `write` produced, aligned like a heap allocation.
     init(_ copy: UnsafeRawBufferPointer) {
-        measures = copy.load(as: Layout.self)
-        texts = copy.baseAddress! + MemoryLayout<Layout>.size
+        layout = copy.load(as: Layout.self)
+        strings = copy.baseAddress! + MemoryLayout<Layout>.size
     }
 
     /// Copies the variables of a request into `buffer`.
@@ -41,64 +41,64 @@ struct RequestVariables {
     static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ trace: RequestTrace,
         segments: Int, client: IPAddress, isSecure: Bool,
-        areTextsWanted: Bool, into buffer: UnsafeMutableRawBufferPointer
+        includesAllValues: Bool, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
         var output = HeadWriter(buffer)
-        var measures = Layout(client: client)
-        measures.authority = head.authority.count
-        measures.host = head.host.count
-        measures.isSecure = isSecure
-        if !areTextsWanted {
-            withUnsafeBytes(of: measures) { output.write($0) }
+        var layout = Layout(client: client)
+        layout.authority = head.authority.count
+        layout.host = head.host.count
+        layout.isSecure = isSecure
+        if !includesAllValues {
+            withUnsafeBytes(of: layout) { output.write($0) }
             output.write(head.authority, of: source)
             return output.count
         }
-        let origin = CORSRequestFields.find(head, of: source, fields)
+        let origin = CORSRequestFields.origin(head, of: source, fields)
         let path = UnsafeRawBufferPointer(rebasing: source[head.path.range])
-        measures.path = head.path.count
-        measures.rest = UInt32(PathSegments.rest(of: path, behind: segments))
-        measures.query = head.hasQuery ? head.query.count : 0
-        measures.hasQuery = head.hasQuery
-        measures.origin = origin.count
-        switch trace.identity {
+        layout.path = head.path.count
+        layout.rest = UInt32(PathSegments.restOffset(of: path, after: segments))
+        layout.query = head.hasQuery ? head.query.count : 0
+        layout.hasQuery = head.hasQuery
+        layout.origin = origin.count
+        switch trace.requestID {
         case .untouched: break
-        case .kept(let id): measures.requestID = id.count
-        case .made: measures.requestID = 32
+        case .preserved(let id): layout.requestID = id.count
+        case .generated: layout.requestID = 32
         }
-        withUnsafeBytes(of: measures) { output.write($0) }
+        withUnsafeBytes(of: layout) { output.write($0) }
         output.write(head.authority, of: source)
         output.write(path)
         if head.hasQuery { output.write(head.query, of: source) }
-        switch trace.identity {
+        switch trace.requestID {
         case .untouched: break
-        case .kept(let id): output.write(id, of: source)
-        case .made(let number): output.write(number)
+        case .preserved(let id): output.write(id, of: source)
+        case .generated(let number): output.write(number)
         }
         output.write(origin, of: source)
         return output.count
     }
 
-    var client: IPAddress { measures.client }
-    var isSecure: Bool { measures.isSecure }
-    var hasQuery: Bool { measures.hasQuery }
-    var authority: UnsafeRawBufferPointer { text(at: 0, measures.authority) }
-    var host: UnsafeRawBufferPointer { text(at: 0, measures.host) }
-    var path: UnsafeRawBufferPointer { text(at: measures.authority, measures.path) }
+    var client: IPAddress { layout.client }
+    var isSecure: Bool { layout.isSecure }
+    var hasQuery: Bool { layout.hasQuery }
+    var authority: UnsafeRawBufferPointer { slice(at: 0, layout.authority) }
+    var host: UnsafeRawBufferPointer { slice(at: 0, layout.host) }
+    var path: UnsafeRawBufferPointer { slice(at: layout.authority, layout.path) }
     /// The path after the route's prefix. It is empty or starts with exactly one slash.
-    var rest: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: path[Int(measures.rest)...]) }
+    var rest: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: path[Int(layout.rest)...]) }
     /// The query without the leading question mark.
-    var query: UnsafeRawBufferPointer { text(at: measures.authority + measures.path, measures.query) }
+    var query: UnsafeRawBufferPointer { slice(at: layout.authority + layout.path, layout.query) }
 
     var requestID: UnsafeRawBufferPointer {
-        text(at: measures.authority + measures.path + measures.query, measures.requestID)
+        slice(at: layout.authority + layout.path + layout.query, layout.requestID)
     }
 
     /// The value of the request's `Origin` field, or empty if there is none.
     var origin: UnsafeRawBufferPointer {
-        text(at: measures.authority + measures.path + measures.query + measures.requestID, measures.origin)
+        slice(at: layout.authority + layout.path + layout.query + layout.requestID, layout.origin)
     }
 
-    private func text(at offset: UInt32, _ count: UInt32) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(start: texts + Int(offset), count: Int(count))
+    private func slice(at offset: UInt32, _ count: UInt32) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: strings + Int(offset), count: Int(count))
     }
 }

@@ -23,21 +23,21 @@ package final class ClientAddressCounts: Sendable {
     /// Counts a new connection from `address`. Returns false, without counting, if the address already has `limit`
     /// connections.
     package func add(_ address: IPAddress, limit: Int) -> Bool {
-        let (first, second) = places(address)
-        let before = counts[first].pointee.add(1, ordering: .relaxed).oldValue
-        let other = counts[second].pointee.add(1, ordering: .relaxed).oldValue
-        if min(before, other) < limit { return true }
+        let (first, second) = indices(address)
+        let firstCount = counts[first].pointee.add(1, ordering: .relaxed).oldValue
+        let secondCount = counts[second].pointee.add(1, ordering: .relaxed).oldValue
+        if min(firstCount, secondCount) < limit { return true }
         remove(address)
         return false
     }
 
     package func remove(_ address: IPAddress) {
-        let (first, second) = places(address)
+        let (first, second) = indices(address)
         counts[first].pointee.subtract(1, ordering: .relaxed)
         counts[second].pointee.subtract(1, ordering: .relaxed)
     }
 
-    private func places(_ address: IPAddress) -> (Int, Int) {
+    private func indices(_ address: IPAddress) -> (Int, Int) {
         let network = address.isIPv4 ? address.low : address.high
         let hash = mix(network ^ mix(seed))
         let mask = ClientAddressCounts.rowLength - 1

@@ -13,16 +13,16 @@ final class ClientConnectionLimiter: Sendable {
     }
 
     /// Counts a new connection against the total limit. Returns false if the limit is reached.
-    func enter() -> Bool {
+    func tryAcquire() -> Bool {
         if total.add(1, ordering: .relaxed).newValue <= limit { return true }
-        leave()
+        release()
         return false
     }
 
-    func leave() { total.subtract(1, ordering: .relaxed) }
+    func release() { total.subtract(1, ordering: .relaxed) }
 
     /// Counts a new connection against the limit of its client address. Returns false if the limit is reached.
-    func enter(from address: IPAddress, limit: Int) -> Bool { addresses.add(address, limit: limit) }
+    func tryAcquire(from address: IPAddress, limit: Int) -> Bool { addresses.add(address, limit: limit) }
 
-    func leave(from address: IPAddress) { addresses.remove(address) }
+    func release(from address: IPAddress) { addresses.remove(address) }
 }

@@ -36,7 +36,7 @@ struct PooledBuffer: BitwiseCopyable {
     @inline(__always)
     private var start: Int { Int(startAndSize & PooledBuffer.startMask) }
 
-    var room: Int { base == nil ? 0 : BufferPool.capacity(size) - start - Int(count) }
+    var freeSpace: Int { base == nil ? 0 : BufferPool.capacity(size) - start - Int(count) }
 
     @inline(__always)
     var isEmpty: Bool { count == 0 }
@@ -52,7 +52,7 @@ struct PooledBuffer: BitwiseCopyable {
         count -= UInt32(removed)
     }
 
-    var writable: UnsafeMutableRawBufferPointer {
+    var mutableBytes: UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(start: base.map { $0 + start }, count: Int(count))
     }
 
@@ -87,14 +87,14 @@ struct BufferPool: ~Copyable {
     private var tiny: FreeList
     private var small: FreeList
     private var large: FreeList
-    private let relaxedBytes: Int
-    private(set) var lentBytes = 0
+    private let softLimitBytes: Int
+    private(set) var bytesInUse = 0
 
     init(_ limits: MemoryLimits) {
         tiny = FreeList(limit: limits.spareTiny)
         small = FreeList(limit: limits.spareSmall)
         large = FreeList(limit: limits.spareLarge)
-        relaxedBytes = limits.relaxedBytes
+        softLimitBytes = limits.softLimitBytes
     }
 
     deinit {
@@ -103,36 +103,36 @@ struct BufferPool: ~Copyable {
         large.deallocate()
     }
 
-    var isShort: Bool { lentBytes > relaxedBytes }
+    var isUnderPressure: Bool { bytesInUse > softLimitBytes }
 
     /// Frees the buffers that stayed unused since the last call. Otherwise the memory of a load peak would never be
     /// returned.
-    mutating func tidy() {
-        tiny.tidy()
-        small.tidy()
-        large.tidy()
+    mutating func trim() {
+        tiny.trim()
+        small.trim()
+        large.trim()
     }
 
     /// Returns a buffer for a head of the maximum length, with equally large headroom into which the head can be
     /// rewritten.
-    mutating func takeLong() -> PooledBuffer {
-        PooledBuffer(base: take(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
+    mutating func acquireForLongHead() -> PooledBuffer {
+        PooledBuffer(base: acquire(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
     }
 
     /// Returns a buffer of `ScratchBuffer.total` bytes.
-    mutating func takeLarge() -> UnsafeMutableRawPointer { take(.large) }
+    mutating func acquireLarge() -> UnsafeMutableRawPointer { acquire(.large) }
 
     @inline(__always)
-    mutating func giveBack(_ held: inout PooledBuffer) {
-        guard let base = held.base else { return }
-        lentBytes -= BufferPool.capacity(held.size)
-        switch held.size {
+    mutating func release(_ buffer: inout PooledBuffer) {
+        guard let base = buffer.base else { return }
+        bytesInUse -= BufferPool.capacity(buffer.size)
+        switch buffer.size {
         case .tiny: tiny.push(base)
         case .small: small.push(base)
         case .large: large.push(base)
         case .huge: base.deallocate()
         }
-        held = .none
+        buffer = .none
     }
 
     @inline(__always)
@@ -146,9 +146,9 @@ struct BufferPool: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func take(_ size: PooledBuffer.SizeClass) -> UnsafeMutableRawPointer {
+    private mutating func acquire(_ size: PooledBuffer.SizeClass) -> UnsafeMutableRawPointer {
         let capacity = BufferPool.capacity(size)
-        lentBytes += capacity
+        bytesInUse += capacity
         let spare: UnsafeMutableRawPointer? =
             switch size {
             case .tiny: tiny.pop()
@@ -167,40 +167,40 @@ struct BufferPool: ~Copyable {
     }
 
     /// Copies `bytes` into a buffer of the smallest size class that fits.
-    mutating func hold(copyOf bytes: UnsafeRawBufferPointer) -> PooledBuffer {
+    mutating func acquire(copying bytes: UnsafeRawBufferPointer) -> PooledBuffer {
         let size = size(for: bytes.count)
-        let base = take(size)
+        let base = acquire(size)
         base.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         return PooledBuffer(base: base, count: bytes.count, size: size)
     }
 
     /// Appends `bytes` to `buffer`, moving it to a larger size class if necessary.
-    mutating func append(_ bytes: UnsafeRawBufferPointer, to held: inout PooledBuffer) {
+    mutating func append(_ bytes: UnsafeRawBufferPointer, to buffer: inout PooledBuffer) {
         guard !bytes.isEmpty, let source = bytes.baseAddress else { return }
-        reserve(bytes.count, behind: &held).copyMemory(from: source, byteCount: bytes.count)
-        held.grow(by: bytes.count)
+        reserve(bytes.count, after: &buffer).copyMemory(from: source, byteCount: bytes.count)
+        buffer.grow(by: bytes.count)
     }
 
     /// Returns space for `count` bytes at the end of `buffer`, moving it to a larger size class if necessary. Call
     /// `grow(by:)` after writing the bytes.
     @inline(__always)
-    mutating func reserve(_ count: Int, behind held: inout PooledBuffer) -> UnsafeMutableRawPointer {
-        if held.room < count { enlarge(&held, by: count) }
-        return held.end
+    mutating func reserve(_ count: Int, after buffer: inout PooledBuffer) -> UnsafeMutableRawPointer {
+        if buffer.freeSpace < count { enlarge(&buffer, by: count) }
+        return buffer.end
     }
 
-    private mutating func enlarge(_ held: inout PooledBuffer, by count: Int) {
-        let size = size(for: Int(held.count) + count)
-        var larger = PooledBuffer(base: take(size), size: size)
-        larger.write(held.bytes)
-        giveBack(&held)
-        held = larger
+    private mutating func enlarge(_ buffer: inout PooledBuffer, by count: Int) {
+        let size = size(for: Int(buffer.count) + count)
+        var larger = PooledBuffer(base: acquire(size), size: size)
+        larger.write(buffer.bytes)
+        release(&buffer)
+        buffer = larger
     }
 
     /// Discards the first `count` bytes of `buffer`, and releases the buffer if it becomes empty.
-    mutating func removeFirst(_ count: Int, of held: inout PooledBuffer) {
-        held.removeFirst(count)
-        if held.isEmpty { giveBack(&held) }
+    mutating func removeFirst(_ count: Int, of buffer: inout PooledBuffer) {
+        buffer.removeFirst(count)
+        if buffer.isEmpty { release(&buffer) }
     }
 }
 
@@ -209,7 +209,7 @@ private struct FreeList {
     private let limit: Int
     private var count = 0
     /// The smallest number of free buffers since the last `trim`.
-    private var unneeded = 0
+    private var lowWaterMark = 0
 
     init(limit: Int) {
         self.limit = limit
@@ -220,16 +220,16 @@ private struct FreeList {
     mutating func pop() -> UnsafeMutableRawPointer? {
         guard count > 0 else { return nil }
         count -= 1
-        if count < unneeded { unneeded = count }
+        if count < lowWaterMark { lowWaterMark = count }
         return entries[count]
     }
 
     /// Frees the buffers that stayed unused since the last call, which are those at the bottom of the stack.
-    mutating func tidy() {
-        for index in 0..<unneeded { entries[index].deallocate() }
-        count -= unneeded
-        entries.update(from: entries + unneeded, count: count)
-        unneeded = count
+    mutating func trim() {
+        for index in 0..<lowWaterMark { entries[index].deallocate() }
+        count -= lowWaterMark
+        entries.update(from: entries + lowWaterMark, count: count)
+        lowWaterMark = count
     }
 
     @inline(__always)

@@ -14,7 +14,7 @@ package enum EngineCompletion {
     /// Data was received. The bytes stay valid until the next call of `next()`. The receiver may overwrite
     /// `ScratchBuffer.headroom` bytes before them and `ScratchBuffer.tailroom` bytes after them.
     case received(ConnectionSlot, UnsafeMutableRawBufferPointer)
-    case receivedEnd(ConnectionSlot)
+    case receivedEOF(ConnectionSlot)
     case receiveFailed(ConnectionSlot, code: Int32)
     /// The kernel has now accepted all output that was pending.
     case sent(ConnectionSlot)
@@ -24,18 +24,18 @@ package enum EngineCompletion {
     /// The peer reset the connection while no receive was pending. Data that arrived earlier can still be read.
     case reset(ConnectionSlot)
     /// The peer's FIN arrived while no receive was pending. Data that precedes it can still be read. Reported once.
-    case ended(ConnectionSlot)
+    case peerClosed(ConnectionSlot)
     /// Unsolicited input arrived between `markReused` and the first send. Nothing has been or will be sent on the
     /// connection.
-    case notResumed(ConnectionSlot)
+    case reuseFailed(ConnectionSlot)
     /// The last completion of a slot, after which the slot may be reused.
     case closed(ConnectionSlot)
     /// The engine has no operation in flight for the slot's socket anymore. The caller must call `takeDetached` next.
     case detached(ConnectionSlot)
     /// A client opened a stream on this HTTP/2 connection. The caller must call `adoptStream` or `refuseStream` next.
-    case opened(on: ConnectionSlot)
+    case streamOpened(on: ConnectionSlot)
     /// The HTTP/2 connection serves no more streams, and the peer has been notified. The caller must close it.
-    case finished(ConnectionSlot)
+    case http2Finished(ConnectionSlot)
     /// The worker's mailbox was signaled.
     case woken
 }
@@ -91,13 +91,13 @@ package protocol Engine: ~Copyable {
     /// which there must be fewer than `ScratchBuffer.unreadCapacity`.
     mutating func receiveMore(_ slot: ConnectionSlot)
     /// Makes the engine report `peerClosed` and `reset` even while no receive is pending.
-    mutating func watch(_ slot: ConnectionSlot)
+    mutating func watchForPeerClose(_ slot: ConnectionSlot)
     /// Announces that an idle connection is about to carry another request. Input that arrives before the request is
     /// sent could be mistaken for the response, so the engine reports `reuseFailed` instead of delivering it. One
     /// system call checks all reused connections of a turn.
-    mutating func resume(_ slot: ConnectionSlot)
+    mutating func markReused(_ slot: ConnectionSlot)
     /// Whether unsolicited input arrived on a reused connection, so that `reuseFailed` has been or will be reported.
-    func isMute(_ slot: ConnectionSlot) -> Bool
+    func isTainted(_ slot: ConnectionSlot) -> Bool
     /// Puts back unconsumed bytes of the last `received` completion, to be delivered again by the next receive.
     mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer)
     /// Sends all of `bytes`. If an earlier send on the slot returned `.pending`, `sent` must have been reported since.
@@ -112,11 +112,11 @@ package protocol Engine: ~Copyable {
     /// the value stays available until `source` is closed.
     func unsplicedBytes(_ source: ConnectionSlot) -> UInt64
     /// Whether the splice from `source` is waiting for its target to become writable, rather than for input.
-    func isSpliceHeldUp(_ source: ConnectionSlot) -> Bool
+    func isSpliceBlockedOnTarget(_ source: ConnectionSlot) -> Bool
     /// Half-closes the connection: sends FIN after all pending output.
     mutating func finishSending(_ slot: ConnectionSlot)
     /// Closes the socket immediately. The only completion that follows is `closed`.
-    mutating func close(_ slot: ConnectionSlot, _ manner: CloseMode)
+    mutating func close(_ slot: ConnectionSlot, _ mode: CloseMode)
     /// Closes the socket gracefully once the kernel has accepted all output; `close` can still end it sooner. If
     /// possible, the FIN goes out with the last data, which saves a packet in each direction. Only `closed`, `reset` or
     /// `peerClosed` can follow.
@@ -128,14 +128,14 @@ package protocol Engine: ~Copyable {
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket
     /// Records that another process also holds a descriptor of the socket, so that closing the slot must shut the
     /// connection down explicitly.
-    mutating func share(_ slot: ConnectionSlot)
+    mutating func markShared(_ slot: ConnectionSlot)
     /// The socket's file descriptor, for queries only. Do not read, write or close it.
     func descriptor(_ slot: ConnectionSlot) -> Int32
     /// Whether all input that the engine has taken from the kernel has been reported by `next` or is buffered as
     /// unread.
     var isDrained: Bool { get }
     /// Hands the slot's batched sends to the kernel now, so that `unsentBytes` is exact.
-    mutating func settle(_ slot: ConnectionSlot)
+    mutating func flushSends(_ slot: ConnectionSlot)
     /// The number of bytes that the kernel is known not to have accepted yet. If there are any, `sent` will be
     /// reported.
     func unsentBytes(_ slot: ConnectionSlot) -> Int
@@ -144,7 +144,7 @@ package protocol Engine: ~Copyable {
     /// Whether data or an EOF may be waiting to be received.
     func mayHaveInput(_ slot: ConnectionSlot) -> Bool
     /// Frees pooled buffers that stayed unused since the last call.
-    mutating func tidy()
+    mutating func trim()
     /// Ends all kernel operations of the engine. This must be the last call, made on the thread that called `wait`.
     mutating func stop()
     func localAddress(_ slot: ConnectionSlot) -> SocketAddress?
@@ -154,7 +154,7 @@ package protocol Engine: ~Copyable {
 
 package enum CloseMode {
     /// An ordinary close(2), which normally sends FIN.
-    case orderly
+    case graceful
     /// Sends RST, which frees all kernel resources at once and leaves no TIME_WAIT entry.
     case reset
 }

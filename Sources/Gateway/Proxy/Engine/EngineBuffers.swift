@@ -5,7 +5,7 @@ struct EngineBuffers: ~Copyable {
 
     init(_ memory: MemoryLimits) {
         pool = BufferPool(memory)
-        scratch = pool.takeLarge()
+        scratch = pool.acquireLarge()
     }
 
     deinit { scratch.deallocate() }
@@ -16,23 +16,24 @@ struct EngineBuffers: ~Copyable {
 
     /// Moves all unread bytes of a channel to `target`, and returns their count.
     @inline(__always)
-    mutating func takeUnread(_ channel: UnsafeMutablePointer<SocketChannel>, to target: UnsafeMutableRawPointer) -> Int {
+    mutating func moveUnread(_ channel: UnsafeMutablePointer<SocketChannel>, to target: UnsafeMutableRawPointer) -> Int
+    {
         let count = Int(channel.pointee.unread.count)
         if count == 0 { return 0 }
         target.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: count)
-        pool.giveBack(&channel.pointee.unread)
+        pool.release(&channel.pointee.unread)
         return count
     }
 
     /// Preserves `bytes` beyond the current call. Short data is copied. Long data inside the scratch buffer takes over
     /// that buffer, and the engine gets a new one.
-    mutating func keep(_ rest: UnsafeRawBufferPointer) -> PooledBuffer {
-        let offset = rest.baseAddress! - UnsafeRawPointer(scratch)
-        if rest.count <= BufferPool.smallCapacity || offset < 0 || offset >= ScratchBuffer.total {
-            return pool.hold(copyOf: rest)
+    mutating func retain(_ bytes: UnsafeRawBufferPointer) -> PooledBuffer {
+        let offset = bytes.baseAddress! - UnsafeRawPointer(scratch)
+        if bytes.count <= BufferPool.smallCapacity || offset < 0 || offset >= ScratchBuffer.total {
+            return pool.acquire(copying: bytes)
         }
-        let held = PooledBuffer(base: scratch, start: offset, count: rest.count, size: .large)
-        scratch = pool.takeLarge()
-        return held
+        let buffer = PooledBuffer(base: scratch, start: offset, count: bytes.count, size: .large)
+        scratch = pool.acquireLarge()
+        return buffer
     }
 }

@@ -17,22 +17,24 @@ package enum EngineKind: String, CaseIterable, Sendable {
         switch self {
         case .epoll: return .epoll
         case .ioUring:
-            if let obstacle = IOUringEngine.obstacle() { throw obstacle }
+            if let error = IOUringEngine.setupError() { throw error }
             return .ioUring
         case .auto:
-            if let named = EngineKind.named, named != .auto { return try named.resolved() }
-            guard let obstacle = IOUringEngine.obstacle() else { return .ioUring }
-            Log.info("proxy: io_uring is unavailable, falling back to epoll: \(obstacle)")
+            if let fromEnvironment = EngineKind.fromEnvironment, fromEnvironment != .auto {
+                return try fromEnvironment.resolved()
+            }
+            guard let error = IOUringEngine.setupError() else { return .ioUring }
+            Log.info("proxy: io_uring is unavailable, falling back to epoll: \(error)")
             return .epoll
         }
     }
 
-    private static var named: EngineKind? {
+    private static var fromEnvironment: EngineKind? {
         guard let text = getenv(environmentVariable).map({ String(cString: $0) }) else { return nil }
-        guard let choice = EngineKind(rawValue: text) else {
+        guard let kind = EngineKind(rawValue: text) else {
             Log.warning("\(environmentVariable)=\(text) is not a valid engine; use auto, io_uring or epoll")
             return nil
         }
-        return choice
+        return kind
     }
 }

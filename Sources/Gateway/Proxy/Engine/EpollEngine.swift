@@ -7,9 +7,9 @@ import VirtualIP
 /// events.
 package struct EpollEngine: ~Copyable, Engine {
     /// Below this batch size, one send(2) per entry is cheaper than a single io_submit(2).
-    static let fewSends = 3
+    static let minSendsForAIO = 3
     private static let wakeIndex = UInt32.max - 1
-    private static let firstListener = wakeIndex - UInt32(ListenerID.maximum)
+    private static let firstListenerIndex = wakeIndex - UInt32(ListenerID.maximum)
 
     private let poller: Poller
     let channels: UnsafeMutablePointer<SocketChannel>
@@ -20,28 +20,29 @@ package struct EpollEngine: ~Copyable, Engine {
     var buffers: EngineBuffers
     var batch: SendBatch
     /// The Linux AIO context that submits a send batch in one system call, or nil if it is unavailable.
-    let sends: OpaquePointer?
+    let aioContext: OpaquePointer?
     private let wake: Int32
     private var isWoken = false
     private var budget = TurnBudget()
 
     package init(capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits) throws(SystemError) {
-        precondition(capacity > 0 && capacity < Int(EpollEngine.firstListener), "engine capacity out of range")
+        precondition(capacity > 0 && capacity < Int(EpollEngine.firstListenerIndex), "engine capacity out of range")
         let poller = try Poller(capacity: 512)
         try poller.add(wake, .read, token: UInt64(EpollEngine.wakeIndex))
         self.poller = poller
         self.wake = wake
         self.capacity = capacity
         // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
-        channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(to: SocketChannel.self, capacity: capacity)
-        sends = memory.hasSubmitRing ? clinux_sends_open() : nil
+        channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(
+            to: SocketChannel.self, capacity: capacity)
+        aioContext = memory.usesAIO ? clinux_sends_open() : nil
         listeners = ListenerTable()
         buffers = EngineBuffers(memory)
-        batch = SendBatch(firstBackend: UInt32(clients))
+        batch = SendBatch(firstBackendSlot: UInt32(clients))
     }
 
     deinit {
-        if let sends { clinux_sends_close(sends) }
+        if let aioContext { clinux_sends_close(aioContext) }
         for index in 0..<capacity where channels[index].flags.contains(.open) {
             _ = Glibc.close(channels[index].descriptor)
             channels[index].outbox.base?.deallocate()
@@ -52,27 +53,27 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     package mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
-        listeners.beginTurn(completions: budget.completed)
-        budget.begin()
-        sendBatch()
+        listeners.startTurn(completions: budget.completed)
+        budget.reset()
+        flushBatch()
         let timeout = ready.isEmpty && !listeners.hasFinishing ? milliseconds(from: now, to: deadline) : 0
         let count = try poller.wait(timeoutMilliseconds: timeout)
         for position in 0..<count {
             let event = poller.event(position)
-            note(EpollToken(raw: event.token), event.readiness)
+            handleEvent(EpollToken(raw: event.token), event.readiness)
         }
     }
 
-    private mutating func note(_ token: EpollToken, _ readiness: Readiness) {
+    private mutating func handleEvent(_ token: EpollToken, _ readiness: Readiness) {
         let index = token.slot.index
         if index == EpollEngine.wakeIndex {
             isWoken = true
-        } else if index >= EpollEngine.firstListener {
-            listeners.noteReadable(Int(index - EpollEngine.firstListener))
+        } else if index >= EpollEngine.firstListenerIndex {
+            listeners.markReadable(Int(index - EpollEngine.firstListenerIndex))
         } else {
             let channel = channels + Int(index)
             guard channel.pointee.generation == token.generation, channel.pointee.flags.contains(.open) else { return }
-            channel.pointee.note(readiness)
+            channel.pointee.recordReadiness(readiness)
             enqueue(index, channel)
         }
     }
@@ -82,15 +83,15 @@ package struct EpollEngine: ~Copyable, Engine {
             isWoken = false
             return .woken
         }
-        while budget.isLeft, let index = ready.popFirst(channels) {
-            budget.take()
-            if let completion = step(index) { return completion }
+        while budget.hasRemaining, let index = ready.popFirst(channels) {
+            budget.spend()
+            if let completion = processReadySlot(index) { return completion }
         }
         return listeners.next()
     }
 
     /// Performs the most urgent pending work of a slot from the ready list.
-    private mutating func step(_ index: UInt32) -> EngineCompletion? {
+    private mutating func processReadySlot(_ index: UInt32) -> EngineCompletion? {
         let channel = channels + Int(index)
         let slot = ConnectionSlot(index)
         if channel.pointee.flags.contains(.closing) {
@@ -98,9 +99,9 @@ package struct EpollEngine: ~Copyable, Engine {
             return .closed(slot)
         }
         if channel.pointee.flags.contains(.detaching) { return .detached(slot) }
-        if channel.pointee.flags.contains(.muteUntold) {
-            channel.pointee.flags.remove(.muteUntold)
-            return .notResumed(slot)
+        if channel.pointee.flags.contains(.taintUnreported) {
+            channel.pointee.flags.remove(.taintUnreported)
+            return .reuseFailed(slot)
         }
         if channel.pointee.flags.contains(.connecting) { return finishConnecting(slot, channel) }
         if channel.pointee.sendError != 0 {
@@ -109,21 +110,23 @@ package struct EpollEngine: ~Copyable, Engine {
             if channel.pointee.hasWork { enqueue(index, channel) }
             return .sendFailed(slot, code: code)
         }
-        if channel.pointee.splice != 0, let completion = move(Int(channel.pointee.splice)) { return completion }
+        if channel.pointee.spliceID != 0, let completion = advanceSplice(Int(channel.pointee.spliceID)) {
+            return completion
+        }
         if !channel.pointee.outbox.isEmpty && channel.pointee.flags.contains(.writable) {
-            if let completion = flush(slot, channel) { return completion }
+            if let completion = flushOutbox(slot, channel) { return completion }
         }
         if channel.pointee.canReceive {
-            if channel.pointee.flags.contains(.resumed) { return spokeFirst(slot, channel) }
-            return fill(slot, channel)
+            if channel.pointee.flags.contains(.reused) { return checkUnsolicitedInput(slot, channel) }
+            return performReceive(slot, channel)
         }
-        if channel.pointee.hasUntoldLoss {
-            channel.pointee.flags.formUnion([.errorReported, .endReported])
+        if channel.pointee.hasUnreportedReset {
+            channel.pointee.flags.formUnion([.errorReported, .peerCloseReported])
             return .reset(slot)
         }
-        if channel.pointee.hasUntoldEnd {
-            channel.pointee.flags.insert(.endReported)
-            return .ended(slot)
+        if channel.pointee.hasUnreportedPeerClose {
+            channel.pointee.flags.insert(.peerCloseReported)
+            return .peerClosed(slot)
         }
         return nil
     }
@@ -137,18 +140,18 @@ package struct EpollEngine: ~Copyable, Engine {
 
     private func milliseconds(from now: Instant, to deadline: Instant) -> Int32 {
         if deadline == .distantFuture { return -1 }
-        let (rest, _) = deadline.nanoseconds.subtractingReportingOverflow(now.nanoseconds)
+        let (remaining, _) = deadline.nanoseconds.subtractingReportingOverflow(now.nanoseconds)
         guard deadline.nanoseconds > now.nanoseconds else { return 0 }
-        return Int32(min((rest + 999_999) / 1_000_000, 60_000))
+        return Int32(min((remaining + 999_999) / 1_000_000, 60_000))
     }
 
     package mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError) {
-        try watch(listener, descriptor)
+        try watchListener(listener, descriptor)
         listeners.add(listener, descriptor: descriptor)
     }
 
-    private func watch(_ listener: ListenerID, _ descriptor: Int32) throws(SystemError) {
-        try poller.add(descriptor, .read, token: UInt64(EpollEngine.firstListener) + UInt64(listener.value))
+    private func watchListener(_ listener: ListenerID, _ descriptor: Int32) throws(SystemError) {
+        try poller.add(descriptor, .read, token: UInt64(EpollEngine.firstListenerIndex) + UInt64(listener.value))
     }
 
     package mutating func pauseAccepting(on listener: ListenerID) {
@@ -158,7 +161,7 @@ package struct EpollEngine: ~Copyable, Engine {
     package mutating func resumeAccepting(on listener: ListenerID) {
         guard let descriptor = listeners.resume(listener) else { return }
         do throws(SystemError) {
-            try watch(listener, descriptor)
+            try watchListener(listener, descriptor)
         } catch {
             _ = listeners.pause(listener)
             Log.error("proxy: cannot resume accepting connections: \(error)")
@@ -191,7 +194,9 @@ package struct EpollEngine: ~Copyable, Engine {
         channel.pointee.flags = flags
     }
 
-    private mutating func finishConnecting(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+    private mutating func finishConnecting(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
+        -> EngineCompletion?
+    {
         channel.pointee.flags.contains(.writable) ? channel.pointee.finishConnecting(slot) : nil
     }
 
@@ -199,7 +204,7 @@ package struct EpollEngine: ~Copyable, Engine {
     package mutating func receive(_ slot: ConnectionSlot, limit: Int) { wantReceive(slot, limit, []) }
 
     package mutating func receiveMore(_ slot: ConnectionSlot) {
-        wantReceive(slot, channels[Int(slot.index)].roomForMore, .wantsMore)
+        wantReceive(slot, channels[Int(slot.index)].receiveMoreLimit, .wantsMore)
     }
 
     private mutating func wantReceive(_ slot: ConnectionSlot, _ limit: Int, _ more: SocketChannel.Flags) {
@@ -212,43 +217,48 @@ package struct EpollEngine: ~Copyable, Engine {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.unread.isEmpty, "unread may be called only once per receive")
         if bytes.isEmpty { return }
-        channel.pointee.unread = buffers.pool.hold(copyOf: bytes)
+        channel.pointee.unread = buffers.pool.acquire(copying: bytes)
     }
 
     /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
     /// is input, since the readiness event may be stale.
-    private mutating func spokeFirst(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+    private mutating func checkUnsolicitedInput(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
+        -> EngineCompletion?
+    {
         guard channel.pointee.hasInput() else {
             channel.pointee.flags.remove(.readable)
             return nil
         }
-        channel.pointee.mute()
-        channel.pointee.flags.remove(.muteUntold)
-        return .notResumed(slot)
+        channel.pointee.markTainted()
+        channel.pointee.flags.remove(.taintUnreported)
+        return .reuseFailed(slot)
     }
 
     /// Completes a pending receive from the unread bytes, the socket, or both.
-    private mutating func fill(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+    private mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
+        -> EngineCompletion?
+    {
         let data = buffers.scratch + ScratchBuffer.headroom
         if !channel.pointee.unread.isEmpty && !channel.pointee.flags.contains(.wantsMore) {
-            let count = buffers.takeUnread(channel, to: data)
-            return received(slot, channel, UnsafeMutableRawBufferPointer(start: data, count: count))
+            let count = buffers.moveUnread(channel, to: data)
+            return completeReceive(slot, channel, UnsafeMutableRawBufferPointer(start: data, count: count))
         }
-        let held = Int(channel.pointee.unread.count)
+        let unreadCount = Int(channel.pointee.unread.count)
         var limit = Int(channel.pointee.receiveLimit)
-        if buffers.pool.isShort { limit = min(limit, ScratchBuffer.headCapacity) }
+        if buffers.pool.isUnderPressure { limit = min(limit, ScratchBuffer.headCapacity) }
         let count = clinux_receive(channel.pointee.descriptor, data, limit)
         if count > 0 {
-            budget.take(bytes: count)
-            if count < limit && !channel.pointee.flags.contains(.ended) { channel.pointee.flags.remove(.readable) }
-            let start = data - held
-            _ = buffers.takeUnread(channel, to: start)
-            return received(slot, channel, UnsafeMutableRawBufferPointer(start: start, count: held + count))
+            budget.spend(bytes: count)
+            if count < limit && !channel.pointee.flags.contains(.peerClosed) { channel.pointee.flags.remove(.readable) }
+            let start = data - unreadCount
+            _ = buffers.moveUnread(channel, to: start)
+            return completeReceive(
+                slot, channel, UnsafeMutableRawBufferPointer(start: start, count: unreadCount + count))
         }
         if count == 0 {
             channel.pointee.flags.subtract([.readable, .wantsReceive])
-            channel.pointee.flags.insert(.endReported)
-            return .receivedEnd(slot)
+            channel.pointee.flags.insert(.peerCloseReported)
+            return .receivedEOF(slot)
         }
         let code = errno
         if code == EINTR || code == EAGAIN {
@@ -261,34 +271,35 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    private mutating func received(
+    private mutating func completeReceive(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>, _ bytes: UnsafeMutableRawBufferPointer
     ) -> EngineCompletion {
         channel.pointee.flags.remove(.wantsReceive)
         // The FIN arrived with these bytes, and edge-triggered epoll will not report it again.
-        if channel.pointee.hasUntoldEnd { enqueue(slot.index, channel) }
+        if channel.pointee.hasUnreportedPeerClose { enqueue(slot.index, channel) }
         return .received(slot, bytes)
     }
 
     /// Does nothing, because every socket is permanently registered for EPOLLRDHUP.
     @inline(__always)
-    package mutating func watch(_ slot: ConnectionSlot) {}
+    package mutating func watchForPeerClose(_ slot: ConnectionSlot) {}
 
     @inline(__always)
-    package mutating func resume(_ slot: ConnectionSlot) {
+    package mutating func markReused(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
-        channel.pointee.flags.insert(.resumed)
+        channel.pointee.flags.insert(.reused)
     }
 
-    package func isMute(_ slot: ConnectionSlot) -> Bool { channels[Int(slot.index)].flags.contains(.mute) }
+    package func isTainted(_ slot: ConnectionSlot) -> Bool { channels[Int(slot.index)].flags.contains(.tainted) }
 
-    package mutating func tidy() { buffers.pool.tidy() }
+    package mutating func trim() { buffers.pool.trim() }
 
-    package mutating func stop() { sendBatch() }
+    package mutating func stop() { flushBatch() }
 
     package mutating func detach(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
-        precondition(channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
+        precondition(
+            channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
         poller.remove(channel.pointee.descriptor)
         channel.pointee.flags = channel.pointee.flags.intersection([.open, .queued]).union(.detaching)
         enqueue(slot.index, channel)
@@ -304,7 +315,7 @@ package struct EpollEngine: ~Copyable, Engine {
         channels[Int(slot.index)].flags.contains(.readable) || !channels[Int(slot.index)].unread.isEmpty
     }
 
-    package mutating func share(_ slot: ConnectionSlot) {
+    package mutating func markShared(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
         channel.pointee.flags.insert(.shared)
     }

@@ -22,21 +22,21 @@ extension IOUringEngine {
     }
 
     package mutating func finishSending(_ slot: ConnectionSlot) {
-        settle(slot)
+        flushSends(slot)
         let channel = channels + Int(slot.index)
         channel.pointee.finishSending()
     }
 
-    package mutating func close(_ slot: ConnectionSlot, _ manner: CloseMode) {
+    package mutating func close(_ slot: ConnectionSlot, _ mode: CloseMode) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags.contains(.open), "the slot is not open")
         channel.pointee.flags.remove(.closesWhenSent)
-        settle(slot)
+        flushSends(slot)
         if channel.pointee.flags.contains(.closing) { return }
-        if channel.pointee.splice != 0 { splices.end(Int(channel.pointee.splice), channels) }
-        reserve(IOUringEngine.closingEntries)
+        if channel.pointee.spliceID != 0 { splices.end(Int(channel.pointee.spliceID), channels) }
+        reserveEntries(IOUringEngine.maxEntriesPerClose)
         cancelAll(slot.index, channel)
-        channel.pointee.prepareToClose(manner)
+        channel.pointee.prepareToClose(mode)
         clinux_ring_close_descriptor(ring, channel.pointee.descriptor, IOUringTag.none.raw)
         channel.pointee.flags = channel.pointee.flags.intersection([.queued, .sending]).union(.closing)
         enqueue(slot.index, channel)
@@ -47,16 +47,16 @@ extension IOUringEngine {
         precondition(channel.pointee.flags.contains(.open), "the slot is not open")
         // The close that is linked to a batched send would not end a shared socket's connection, so flush the send
         // first.
-        if channel.pointee.flags.contains(.shared) { settle(slot) }
-        if channel.pointee.batch == batch.number || unsentBytes(slot) > 0 {
+        if channel.pointee.flags.contains(.shared) { flushSends(slot) }
+        if channel.pointee.batchNumber == batch.number || unsentBytes(slot) > 0 {
             channel.pointee.flags.insert(.closesWhenSent)
         } else {
-            close(slot, .orderly)
+            close(slot, .graceful)
         }
     }
 
     /// The maximum number of submission queue entries that `cancelAll` and a close need together.
-    static var closingEntries: UInt32 { 5 }
+    static var maxEntriesPerClose: UInt32 { 5 }
 
     /// Cancels all in-flight operations of a socket that is about to be closed. Each one is canceled by its tag, which
     /// the kernel finds directly; canceling by descriptor would scan all operations of the ring.
@@ -66,7 +66,7 @@ extension IOUringEngine {
         if flags.contains(.armed) && !flags.contains(.disarming) { cancel(.receive, index, channel) }
         if flags.contains(.pollsInput) { cancel(.pollInput, index, channel) }
         if flags.contains(.pollsOutput) { cancel(.pollOutput, index, channel) }
-        if flags.contains(.pollsEnd) { cancel(.pollEnd, index, channel) }
+        if flags.contains(.pollsPeerClose) { cancel(.pollPeerClose, index, channel) }
         if flags.contains(.sending) { cancel(.send, index, channel) }
     }
 
@@ -77,10 +77,12 @@ extension IOUringEngine {
 
     /// Frees the slot and reports `closed`, once no send is in flight and the kernel no longer reads the slot's
     /// buffers.
-    mutating func finishClosing(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+    mutating func finishClosing(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
+        -> EngineCompletion?
+    {
         if channel.pointee.flags.contains(.sending) { return nil }
-        settle(slot)
-        buffers.giveBackAll(channel)
+        flushSends(slot)
+        buffers.releaseAll(channel)
         channel.pointee.receiveError = 0
         channel.pointee.sendError = 0
         channel.pointee.flags = []
@@ -90,10 +92,11 @@ extension IOUringEngine {
 
     package mutating func detach(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
-        precondition(channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
+        precondition(
+            channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
         channel.pointee.flags.subtract([.wantsReceive, .wantsMore])
         channel.pointee.flags.insert(.detaching)
-        reserve(IOUringEngine.closingEntries)
+        reserveEntries(IOUringEngine.maxEntriesPerClose)
         cancelAll(slot.index, channel)
         enqueue(slot.index, channel)
     }
@@ -103,7 +106,7 @@ extension IOUringEngine {
         return channel.pointee.detach(&buffers.pool)
     }
 
-    package mutating func share(_ slot: ConnectionSlot) {
+    package mutating func markShared(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
         channel.pointee.flags.insert(.shared)
     }
@@ -119,33 +122,37 @@ extension IOUringEngine {
     }
 
     package mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
-        settle(target)
+        flushSends(target)
         let (from, to) = (channels + Int(source.index), channels + Int(target.index))
         // A multishot receive may already have delivered bytes that were not requested, and those must be forwarded
         // first.
         guard from.pointee.unread.isEmpty else { return false }
         if from.pointee.flags.contains(.armed) { disarm(source.index, from) }
         guard from.pointee.flags.isDisjoint(with: [.armed, .disarming]), to.pointee.outbox.isEmpty,
-            splices.begin(from: source.index, to: target.index, count: count, channels)
+            splices.start(from: source.index, to: target.index, count: count, channels)
         else { return false }
         from.pointee.flags.insert(.readable)
         enqueue(source.index, from)
         return true
     }
 
-    package func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 { splices.remaining(from: channels[Int(source.index)]) }
+    package func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 {
+        splices.remaining(from: channels[Int(source.index)])
+    }
 
-    package func isSpliceHeldUp(_ source: ConnectionSlot) -> Bool { splices.isHeldUp(channels[Int(source.index)]) }
+    package func isSpliceBlockedOnTarget(_ source: ConnectionSlot) -> Bool {
+        splices.isBlockedOnTarget(channels[Int(source.index)])
+    }
 
-    mutating func move(_ number: Int) -> EngineCompletion? {
-        let (source, target) = (splices[number].source, splices[number].target)
-        switch splices.advance(number, channels) {
+    mutating func advanceSplice(_ id: Int) -> EngineCompletion? {
+        let (source, target) = (splices[id].source, splices[id].target)
+        switch splices.advance(id, channels) {
         case .ended(let completion): return completion
-        case .moving: enqueue(source, channels + Int(source))
-        case .waiting:
+        case .yielded: enqueue(source, channels + Int(source))
+        case .blocked:
             let from = channels + Int(source)
-            if splices[number].awaitsSource, !from.pointee.flags.contains(.readable) { pollInput(source, from) }
-            if splices[number].awaitsTarget { pollOutput(target, channels + Int(target)) }
+            if splices[id].awaitsSource, !from.pointee.flags.contains(.readable) { pollInput(source, from) }
+            if splices[id].awaitsTarget { pollOutput(target, channels + Int(target)) }
         }
         return nil
     }
@@ -153,45 +160,47 @@ extension IOUringEngine {
     mutating func pollInput(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         if channel.pointee.flags.contains(.pollsInput) { return }
         channel.pointee.flags.insert(.pollsInput)
-        reserve(1)
+        reserveEntries(1)
         let events = EPOLLIN.rawValue | EPOLLRDHUP.rawValue
         clinux_ring_poll(ring, channel.pointee.descriptor, events, tag(.pollInput, index, channel))
     }
 
     /// Polls for the peer's FIN (EPOLLRDHUP), regardless of any unread data that precedes it.
-    mutating func pollEnd(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
-        if channel.pointee.flags.contains(.pollsEnd) { return }
-        channel.pointee.flags.insert(.pollsEnd)
-        reserve(1)
-        clinux_ring_poll(ring, channel.pointee.descriptor, EPOLLRDHUP.rawValue, tag(.pollEnd, index, channel))
+    mutating func pollPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+        if channel.pointee.flags.contains(.pollsPeerClose) { return }
+        channel.pointee.flags.insert(.pollsPeerClose)
+        reserveEntries(1)
+        clinux_ring_poll(ring, channel.pointee.descriptor, EPOLLRDHUP.rawValue, tag(.pollPeerClose, index, channel))
     }
 
     /// Handles the completion of `pollPeerClose`. If a receive is pending by now, that receive reports the EOF or the
     /// error instead.
-    mutating func endPolled(_ events: Int32, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
-        channel.pointee.flags.remove(.pollsEnd)
+    mutating func handlePeerClosePoll(
+        _ events: Int32, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>
+    ) -> EngineCompletion? {
+        channel.pointee.flags.remove(.pollsPeerClose)
         if channel.pointee.flags.contains(.detaching) { enqueue(slot.index, channel) }
         guard events > 0 else { return nil }
         if UInt32(events) & EPOLLERR.rawValue != 0 { channel.pointee.flags.insert(.errored) }
-        return ended(slot, channel)
+        return handlePeerClose(slot, channel)
     }
 
     /// Records that the peer has closed its side, and reports it immediately unless a receive is pending.
-    func ended(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
-        channel.pointee.flags.insert(.ended)
-        if channel.pointee.hasUntoldLoss {
-            channel.pointee.flags.formUnion([.errorReported, .endReported])
+    func handlePeerClose(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+        channel.pointee.flags.insert(.peerClosed)
+        if channel.pointee.hasUnreportedReset {
+            channel.pointee.flags.formUnion([.errorReported, .peerCloseReported])
             return .reset(slot)
         }
-        guard channel.pointee.hasUntoldEnd else { return nil }
-        channel.pointee.flags.insert(.endReported)
-        return .ended(slot)
+        guard channel.pointee.hasUnreportedPeerClose else { return nil }
+        channel.pointee.flags.insert(.peerCloseReported)
+        return .peerClosed(slot)
     }
 
     mutating func pollOutput(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         if channel.pointee.flags.contains(.pollsOutput) { return }
         channel.pointee.flags.insert(.pollsOutput)
-        reserve(1)
+        reserveEntries(1)
         clinux_ring_poll(ring, channel.pointee.descriptor, EPOLLOUT.rawValue, tag(.pollOutput, index, channel))
     }
 }

@@ -5,34 +5,34 @@ extension IOUringEngine {
     package mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
         let channel = channels + Int(slot.index)
         // A slot may have only one send per batch: if the first were short, a second one would overtake its remainder.
-        if channel.pointee.batch == batch.number {
+        if channel.pointee.batchNumber == batch.number {
             if batch.extend(bytes, channel) { return .done }
             submit()
         }
-        if channel.pointee.flags.contains(.mute) { return .done }
-        if let outcome = buffers.queue(bytes, channel) { return outcome }
-        if bytes.count > SendBatch.longest {
-            if channel.pointee.flags.contains(.resumed), spokeBefore(slot, channel) { return .done }
-            return sendAtOnce(slot, bytes, channel)
+        if channel.pointee.flags.contains(.tainted) { return .done }
+        if let outcome = buffers.queueBehindOutbox(bytes, channel) { return outcome }
+        if bytes.count > SendBatch.maxSendBytes {
+            if channel.pointee.flags.contains(.reused), rejectIfTainted(slot, channel) { return .done }
+            return sendDirectly(slot, bytes, channel)
         }
         if !batch.hasRoom { submit() }
         batch.add(bytes, slot.index, channel)
         // Make sure that the submission queue has space for the entries of the enlarged batch.
-        reserve(0)
+        reserveEntries(0)
         return .done
     }
 
     /// Writes the batch's sends into the submission queue, in which space for them is already reserved.
     mutating func writeBatch() {
         if batch.isWritten || batch.count == 0 { return }
-        if batch.resumed > 0 {
-            muteReceived()
-            batch.muteSpeakers(channels, isUnsure: clinux_ring_has_overflown(ring))
+        if batch.reusedCount > 0 {
+            taintReusedWithPendingInput()
+            batch.taintReusedWithInput(channels, taintAll: clinux_ring_has_overflown(ring))
         }
         for position in 0..<batch.count {
             let entry = batch[position]
             let channel = channels + Int(entry.index)
-            if channel.pointee.flags.contains(.mute) {
+            if channel.pointee.flags.contains(.tainted) {
                 enqueue(entry.index, channel)
                 continue
             }
@@ -40,7 +40,7 @@ extension IOUringEngine {
             if closes { cancelAll(entry.index, channel) }
             clinux_ring_send_now(
                 ring, channel.pointee.descriptor, entry.bytes.baseAddress!, UInt32(entry.bytes.count), closes,
-                IOUringTag(.sendNow, entry.index, batch.number).raw)
+                IOUringTag(.batchedSend, entry.index, batch.number).raw)
             if closes {
                 // This close is linked to the send, so the kernel performs it only if all bytes were sent.
                 clinux_ring_close_descriptor(ring, channel.pointee.descriptor, IOUringTag.none.raw)
@@ -53,18 +53,20 @@ extension IOUringEngine {
 
     /// Checks a reused connection for unsolicited input before a first send that is too long to be batched. Returns
     /// true if the connection is tainted and the send must be dropped.
-    private mutating func spokeBefore(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> Bool {
-        muteReceived()
-        if channel.pointee.flags.contains(.resumed) {
-            channel.pointee.flags.remove(.resumed)
+    private mutating func rejectIfTainted(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
+        -> Bool
+    {
+        taintReusedWithPendingInput()
+        if channel.pointee.flags.contains(.reused) {
+            channel.pointee.flags.remove(.reused)
             if !channel.pointee.hasInput() { return false }
-            channel.pointee.mute()
+            channel.pointee.markTainted()
         }
         enqueue(slot.index, channel)
         return true
     }
 
-    private mutating func sendAtOnce(
+    private mutating func sendDirectly(
         _ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>
     ) -> SendOutcome {
         var sent: Int
@@ -74,25 +76,25 @@ extension IOUringEngine {
             && errno == EINTR
         if sent == bytes.count { return .done }
         if sent < 0 && errno != EAGAIN { return .failed(code: errno) }
-        channel.pointee.outbox = buffers.keep(UnsafeRawBufferPointer(rebasing: bytes[max(sent, 0)...]))
+        channel.pointee.outbox = buffers.retain(UnsafeRawBufferPointer(rebasing: bytes[max(sent, 0)...]))
         startSending(slot.index, channel)
         return .pending
     }
 
     /// Handles a batched send that failed or that the kernel accepted only in part.
-    mutating func fellShort(_ tag: IOUringTag, _ result: Int32) {
+    mutating func handleShortBatchedSend(_ tag: IOUringTag, _ result: Int32) {
         let channel = channels + Int(tag.index)
-        guard channel.pointee.batch & IOUringTag.generationMask == tag.generation,
+        guard channel.pointee.batchNumber & IOUringTag.generationMask == tag.generation,
             channel.pointee.flags.contains(.open)
         else { return }
         // If the completion arrives after its batch was reset, the bytes are gone and cannot be resent.
-        let isLate = channel.pointee.batch != batch.number
+        let isLate = channel.pointee.batchNumber != batch.number
         let isFatal = isLate || (result < 0 && result != -EAGAIN && result != -EINTR)
         // A short send cancels the linked close, so the socket is still open.
         channel.pointee.flags.remove(.closing)
         if !isFatal {
             let rest = UnsafeRawBufferPointer(rebasing: batch.bytes(of: channel)[max(Int(result), 0)...])
-            channel.pointee.outbox = buffers.pool.hold(copyOf: rest)
+            channel.pointee.outbox = buffers.pool.acquire(copying: rest)
         } else if !channel.pointee.flags.contains(.closesWhenSent) {
             channel.pointee.sendError = isLate ? EPIPE : -result
         }
@@ -103,19 +105,19 @@ extension IOUringEngine {
     mutating func startSending(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         if channel.pointee.outbox.isEmpty || channel.pointee.flags.contains(.sending) { return }
         channel.pointee.flags.insert(.sending)
-        reserve(1)
+        reserveEntries(1)
         let bytes = channel.pointee.outbox.bytes
         clinux_ring_send(
             ring, channel.pointee.descriptor, bytes.baseAddress!, UInt32(bytes.count), tag(.send, index, channel))
     }
 
     /// Handles the completion of an asynchronous send, after which the kernel no longer reads the outbox.
-    mutating func sent(
+    mutating func handleSendCompletion(
         _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>
     ) -> EngineCompletion? {
         channel.pointee.flags.remove(.sending)
         guard channel.pointee.flags.contains(.open) else {
-            buffers.pool.giveBack(&channel.pointee.outbox)
+            buffers.pool.release(&channel.pointee.outbox)
             enqueue(tag.index, channel)
             return nil
         }
@@ -123,26 +125,26 @@ extension IOUringEngine {
         let closes = channel.pointee.flags.contains(.closesWhenSent)
         switch entry.result {
         case 0..., -EAGAIN, -EINTR:
-            if buffers.advance(channel, by: max(Int(entry.result), 0)) {
+            if buffers.consumeOutbox(channel, by: max(Int(entry.result), 0)) {
                 startSending(tag.index, channel)
                 return nil
             }
         default:
-            buffers.pool.giveBack(&channel.pointee.outbox)
-            buffers.pool.giveBack(&channel.pointee.backlog)
+            buffers.pool.release(&channel.pointee.outbox)
+            buffers.pool.release(&channel.pointee.backlog)
             if !closes { return .sendFailed(slot, code: -entry.result) }
         }
         if closes {
-            close(slot, .orderly)
+            close(slot, .graceful)
             return nil
         }
-        if channel.pointee.flags.contains(.finishing) { shutdown(channel.pointee.descriptor, Int32(SHUT_WR)) }
+        if channel.pointee.flags.contains(.finPending) { shutdown(channel.pointee.descriptor, Int32(SHUT_WR)) }
         return .sent(slot)
     }
 
     @inline(__always)
-    package mutating func settle(_ slot: ConnectionSlot) {
-        if channels[Int(slot.index)].batch == batch.number { submit() }
+    package mutating func flushSends(_ slot: ConnectionSlot) {
+        if channels[Int(slot.index)].batchNumber == batch.number { submit() }
     }
 
     @inline(__always)

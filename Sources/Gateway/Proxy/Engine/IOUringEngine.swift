@@ -10,16 +10,16 @@ import Synchronization
 /// faster than it is consumed, are handled as in `EpollEngine`: read into one large buffer, or spliced. A slow reader
 /// therefore still applies backpressure to the other side.
 package struct IOUringEngine: ~Copyable, Engine {
-    private static let entries: UInt32 = 1024
-    private static let completions: UInt32 = 4096
+    private static let submissionQueueSize: UInt32 = 1024
+    private static let completionQueueSize: UInt32 = 4096
     /// A slot on the ready list is processed after at most this many kernel completions.
-    private static let completionsPerReady = 8
+    private static let completionsPerReadySlot = 8
     /// Provided buffers that the kernel fills incrementally (Linux 6.12 and later), so that a few suffice and stay in
     /// the L2 cache. A receive exceeds its limit by less than one such buffer.
-    private static let sharedBuffers = clinux_buffers(count: wantsWholeBuffers ? 0 : 16, size: 16 << 10)
+    private static let incrementalBuffers = clinux_buffers(count: forcesWholeBuffers ? 0 : 16, size: 16 << 10)
     private static let wholeBuffers = clinux_buffers(count: 256, size: 8 << 10)
     /// Disables incremental buffers, so that the code path for kernels before 6.12 can be tested on a newer kernel.
-    private static let wantsWholeBuffers = getenv("GWNODE_WHOLE_BUFFERS") != nil
+    private static let forcesWholeBuffers = getenv("GWNODE_WHOLE_BUFFERS") != nil
 
     let ring: UnsafeMutablePointer<clinux_ring>
     let channels: UnsafeMutablePointer<SocketChannel>
@@ -35,18 +35,18 @@ package struct IOUringEngine: ~Copyable, Engine {
     private var isWakeWatched = false
     /// The next completion queue entry to process. Entries before `scannedTail` have already been checked for short
     /// batched sends.
-    private var position: UInt32 = 0
-    private var seen: UInt32 = 0
+    private var completionHead: UInt32 = 0
+    private var scannedTail: UInt32 = 0
     var budget = TurnBudget()
 
     /// Probes for io_uring support. Returns the error that prevents this process from using it, or nil if it is
     /// available.
-    package static func obstacle() -> SystemError? {
+    package static func setupError() -> SystemError? {
         // Tearing down a ring interrupts the thread that created it, so probe on a throwaway thread.
         let probe = IOUringProbe()
         do throws(SystemError) {
             try Thread(name: "ring-probe") { probe.run() }.join()
-            return probe.obstacle
+            return probe.setupError
         } catch {
             return error
         }
@@ -57,7 +57,8 @@ package struct IOUringEngine: ~Copyable, Engine {
         let ring = UnsafeMutablePointer<clinux_ring>.allocate(capacity: 1)
         ring.initialize(to: clinux_ring())
         let code = clinux_ring_open(
-            ring, IOUringEngine.entries, IOUringEngine.completions, IOUringEngine.sharedBuffers, IOUringEngine.wholeBuffers)
+            ring, IOUringEngine.submissionQueueSize, IOUringEngine.completionQueueSize,
+            IOUringEngine.incrementalBuffers, IOUringEngine.wholeBuffers)
         guard code == 0 else {
             ring.deallocate()
             throw SystemError("io_uring_setup", code: code)
@@ -66,9 +67,10 @@ package struct IOUringEngine: ~Copyable, Engine {
         self.wake = wake
         self.capacity = capacity
         // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
-        channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(to: SocketChannel.self, capacity: capacity)
+        channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(
+            to: SocketChannel.self, capacity: capacity)
         buffers = EngineBuffers(memory)
-        batch = SendBatch(firstBackend: UInt32(clients))
+        batch = SendBatch(firstBackendSlot: UInt32(clients))
     }
 
     deinit {
@@ -85,25 +87,25 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     package var isDrained: Bool {
-        position == clinux_ring_tail(ring) && !clinux_ring_has_overflown(ring)
+        completionHead == clinux_ring_tail(ring) && !clinux_ring_has_overflown(ring)
     }
 
-    package mutating func tidy() { buffers.pool.tidy() }
+    package mutating func trim() { buffers.pool.trim() }
 
     package mutating func stop() {
         // A socket stays open while an operation refers to it, and the kernel tears a ring down only after a delay.
-        reserve(1)
+        reserveEntries(1)
         clinux_ring_cancel_all(ring, IOUringTag.none.raw)
         submit()
     }
 
     package mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
-        listeners.beginTurn(completions: budget.completed)
-        budget.begin()
+        listeners.startTurn(completions: budget.completed)
+        budget.reset()
         watchWake()
         writeBatch()
-        clinux_ring_advance(ring, position)
-        let isIdle = ready.isEmpty && !listeners.hasFinishing && position == clinux_ring_tail(ring)
+        clinux_ring_advance(ring, completionHead)
+        let isIdle = ready.isEmpty && !listeners.hasFinishing && completionHead == clinux_ring_tail(ring)
         let timeout = deadline == .distantFuture ? -1 : Int64(min((deadline - now).count, 60_000_000_000))
         let code = clinux_ring_enter(ring, isIdle ? 1 : 0, isIdle ? timeout : 0)
         if code != 0 && code != EINTR && code != EAGAIN && code != EBUSY {
@@ -115,20 +117,22 @@ package struct IOUringEngine: ~Copyable, Engine {
     private mutating func watchWake() {
         if isWakeWatched { return }
         isWakeWatched = true
-        reserve(1)
+        reserveEntries(1)
         clinux_ring_poll(ring, wake, EPOLLIN.rawValue, IOUringTag(.wake, 0, 0).raw)
     }
 
     package mutating func next() -> EngineCompletion? {
-        while budget.isLeft {
-            budget.take()
+        while budget.hasRemaining {
+            budget.spend()
             // Prefer kernel completions, which are mostly short messages, over ready slots, which include long bodies.
-            if position != seen, ready.isEmpty || !budget.completed.isMultiple(of: IOUringEngine.completionsPerReady) {
-                let entry = clinux_ring_completion(ring, position)!.pointee
-                position &+= 1
-                if let completion = take(entry) { return completion }
+            if completionHead != scannedTail,
+                ready.isEmpty || !budget.completed.isMultiple(of: IOUringEngine.completionsPerReadySlot)
+            {
+                let entry = clinux_ring_completion(ring, completionHead)!.pointee
+                completionHead &+= 1
+                if let completion = handleCompletion(entry) { return completion }
             } else if let index = ready.popFirst(channels) {
-                if let completion = step(index) { return completion }
+                if let completion = processReadySlot(index) { return completion }
             } else {
                 break
             }
@@ -137,19 +141,20 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     /// Performs the most urgent pending work of a slot from the ready list.
-    private mutating func step(_ index: UInt32) -> EngineCompletion? {
+    private mutating func processReadySlot(_ index: UInt32) -> EngineCompletion? {
         let channel = channels + Int(index)
         let slot = ConnectionSlot(index)
         if channel.pointee.flags.contains(.closing) { return finishClosing(slot, channel) }
         if channel.pointee.flags.contains(.detaching) {
-            return channel.pointee.flags.isDisjoint(with: SocketChannel.Flags.underWay) ? .detached(slot) : nil
+            return channel.pointee.flags.isDisjoint(with: SocketChannel.Flags.operationsInFlight)
+                ? .detached(slot) : nil
         }
-        if channel.pointee.flags.contains(.muteUntold) {
-            channel.pointee.flags.remove(.muteUntold)
-            return .notResumed(slot)
+        if channel.pointee.flags.contains(.taintUnreported) {
+            channel.pointee.flags.remove(.taintUnreported)
+            return .reuseFailed(slot)
         }
         if channel.pointee.flags.contains(.closesWhenSent) && channel.pointee.outbox.isEmpty {
-            close(slot, .orderly)
+            close(slot, .graceful)
             return nil
         }
         if channel.pointee.sendError != 0 {
@@ -158,21 +163,23 @@ package struct IOUringEngine: ~Copyable, Engine {
             if channel.pointee.flags.contains(.wantsReceive) { enqueue(index, channel) }
             return .sendFailed(slot, code: code)
         }
-        if channel.pointee.splice != 0, let completion = move(Int(channel.pointee.splice)) { return completion }
+        if channel.pointee.spliceID != 0, let completion = advanceSplice(Int(channel.pointee.spliceID)) {
+            return completion
+        }
         startSending(index, channel)
-        if channel.pointee.flags.contains(.wantsReceive) { return fill(slot, channel) }
-        return channel.pointee.hasUntoldEnd ? ended(slot, channel) : nil
+        if channel.pointee.flags.contains(.wantsReceive) { return performReceive(slot, channel) }
+        return channel.pointee.hasUnreportedPeerClose ? handlePeerClose(slot, channel) : nil
     }
 
     /// Handles one completion queue entry, and returns the event to report to the worker, if any.
     @inline(__always)
-    private mutating func take(_ entry: clinux_completion) -> EngineCompletion? {
+    private mutating func handleCompletion(_ entry: clinux_completion) -> EngineCompletion? {
         let tag = IOUringTag(raw: entry.data)
         let channel = channels + Int(tag.index)
         switch tag.operation {
-        case .receive: return received(entry, tag, channel)
-        case .none, .sendNow: return nil
-        case .send: return sent(entry, tag, channel)
+        case .receive: return handleReceiveCompletion(entry, tag, channel)
+        case .none, .batchedSend: return nil
+        case .send: return handleSendCompletion(entry, tag, channel)
         case .pollInput:
             guard isCurrent(tag, channel) else { return nil }
             channel.pointee.flags.remove(.pollsInput)
@@ -183,19 +190,21 @@ package struct IOUringEngine: ~Copyable, Engine {
             guard isCurrent(tag, channel) else { return nil }
             channel.pointee.flags.remove(.pollsOutput)
             channel.pointee.flags.insert(.writable)
-            if channel.pointee.flags.contains(.connecting) { return channel.pointee.finishConnecting(ConnectionSlot(tag.index)) }
+            if channel.pointee.flags.contains(.connecting) {
+                return channel.pointee.finishConnecting(ConnectionSlot(tag.index))
+            }
             enqueue(tag.index, channel)
             return nil
-        case .pollEnd:
+        case .pollPeerClose:
             guard isCurrent(tag, channel) else { return nil }
-            return endPolled(entry.result, ConnectionSlot(tag.index), channel)
+            return handlePeerClosePoll(entry.result, ConnectionSlot(tag.index), channel)
         case .listener:
             let index = Int(tag.index)
             guard listenerGenerations[index] & IOUringTag.generationMask == tag.generation, listeners.isWatched(index)
             else { return nil }
-            listeners.noteReadable(index)
+            listeners.markReadable(index)
             // The new poll is submitted at the end of this turn, after the accepts.
-            poll(ListenerID(index), listeners.descriptor(index))
+            pollListener(ListenerID(index), listeners.descriptor(index))
             return nil
         case .wake:
             isWakeWatched = false
@@ -206,26 +215,28 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Consumes the next completion queue entry if it carries more data of the same multishot receive. The kernel often
     /// fills several buffers in a row.
     @inline(__always)
-    mutating func takeFollowing(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>) -> clinux_completion? {
-        guard position != seen else { return nil }
-        var entry = clinux_ring_completion(ring, position)!.pointee
+    mutating func takeNextReceiveCompletion(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>)
+        -> clinux_completion?
+    {
+        guard completionHead != scannedTail else { return nil }
+        var entry = clinux_ring_completion(ring, completionHead)!.pointee
         guard entry.data == tag.raw, entry.result > 0 else { return nil }
-        position &+= 1
+        completionHead &+= 1
         if !clinux_completion_has_more(&entry) { channel.pointee.flags.subtract([.armed, .disarming]) }
         return entry
     }
 
     /// Marks reused connections as tainted if the completion queue holds unprocessed input for them.
-    func muteReceived() {
+    func taintReusedWithPendingInput() {
         let tail = clinux_ring_tail(ring)
-        var place = position
-        while place != tail {
-            let entry = clinux_ring_completion(ring, place)!.pointee
+        var cursor = completionHead
+        while cursor != tail {
+            let entry = clinux_ring_completion(ring, cursor)!.pointee
             let tag = IOUringTag(raw: entry.data)
-            place &+= 1
+            cursor &+= 1
             guard tag.operation == .receive, entry.result >= 0 else { continue }
             let channel = channels + Int(tag.index)
-            if channel.pointee.flags.contains(.resumed), isCurrent(tag, channel) { channel.pointee.mute() }
+            if channel.pointee.flags.contains(.reused), isCurrent(tag, channel) { channel.pointee.markTainted() }
         }
     }
 
@@ -236,7 +247,9 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    func tag(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) -> UInt64 {
+    func tag(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>)
+        -> UInt64
+    {
         IOUringTag(operation, index, channel.pointee.generation).raw
     }
 
@@ -250,14 +263,16 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Ensures that the submission queue has space for `count` entries, in addition to a send and a possible close for
     /// each entry of the batch.
     @inline(__always)
-    mutating func reserve(_ count: UInt32) {
-        if !clinux_ring_has_room(ring, count + (1 + IOUringEngine.closingEntries) * UInt32(batch.count)) { submit() }
+    mutating func reserveEntries(_ count: UInt32) {
+        if !clinux_ring_has_room(ring, count + (1 + IOUringEngine.maxEntriesPerClose) * UInt32(batch.count)) {
+            submit()
+        }
     }
 
     /// Submits all queued entries to the kernel immediately.
     mutating func submit() {
         writeBatch()
-        clinux_ring_advance(ring, position)
+        clinux_ring_advance(ring, completionHead)
         repeat {
             let code = clinux_ring_enter(ring, 0, 0)
             precondition(code == 0 || code == EINTR || code == EAGAIN || code == EBUSY, "the ring is broken: \(code)")
@@ -268,32 +283,32 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Handles the batched sends that failed or were short, and then resets the batch.
     private mutating func finishBatch() {
         let tail = clinux_ring_tail(ring)
-        while seen != tail {
-            let entry = clinux_ring_completion(ring, seen)!.pointee
+        while scannedTail != tail {
+            let entry = clinux_ring_completion(ring, scannedTail)!.pointee
             let tag = IOUringTag(raw: entry.data)
-            if tag.operation == .sendNow { fellShort(tag, entry.result) }
-            seen &+= 1
+            if tag.operation == .batchedSend { handleShortBatchedSend(tag, entry.result) }
+            scannedTail &+= 1
         }
         if clinux_ring_is_submitted(ring) { batch.reset() }
     }
 
     package mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError) {
         listeners.add(listener, descriptor: descriptor)
-        watch(listener, descriptor)
+        watchListener(listener, descriptor)
     }
 
-    private mutating func watch(_ listener: ListenerID, _ descriptor: Int32) {
+    private mutating func watchListener(_ listener: ListenerID, _ descriptor: Int32) {
         listenerGenerations[listener.value] &+= 1
-        poll(listener, descriptor)
+        pollListener(listener, descriptor)
     }
 
-    private mutating func poll(_ listener: ListenerID, _ descriptor: Int32) {
-        reserve(1)
+    private mutating func pollListener(_ listener: ListenerID, _ descriptor: Int32) {
+        reserveEntries(1)
         clinux_ring_poll(ring, descriptor, EPOLLIN.rawValue, listenerTag(listener))
     }
 
-    private mutating func unwatch(_ listener: ListenerID) {
-        reserve(1)
+    private mutating func unwatchListener(_ listener: ListenerID) {
+        reserveEntries(1)
         clinux_ring_cancel(ring, listenerTag(listener), IOUringTag.none.raw)
         // Submit now, because the kernel keeps the listening socket open until its poll is canceled.
         submit()
@@ -304,24 +319,24 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     package mutating func pauseAccepting(on listener: ListenerID) {
-        if listeners.pause(listener) != nil { unwatch(listener) }
+        if listeners.pause(listener) != nil { unwatchListener(listener) }
     }
 
     package mutating func resumeAccepting(on listener: ListenerID) {
-        if let descriptor = listeners.resume(listener) { watch(listener, descriptor) }
+        if let descriptor = listeners.resume(listener) { watchListener(listener, descriptor) }
     }
 
     package mutating func finishAccepting(on listener: ListenerID) { listeners.finish(listener) }
 
     package mutating func removeListener(_ listener: ListenerID) {
-        if listeners.remove(listener) != nil { unwatch(listener) }
+        if listeners.remove(listener) != nil { unwatchListener(listener) }
     }
 }
 
 private final class IOUringProbe: Sendable {
-    private let found = Mutex<SystemError?>(nil)
+    private let result = Mutex<SystemError?>(nil)
 
-    var obstacle: SystemError? { found.withLock { $0 } }
+    var setupError: SystemError? { result.withLock { $0 } }
 
     func run() {
         var ring = clinux_ring()
@@ -330,7 +345,7 @@ private final class IOUringProbe: Sendable {
         if code == 0 {
             clinux_ring_close(&ring)
         } else {
-            found.withLock { $0 = SystemError("io_uring_setup", code: code) }
+            result.withLock { $0 = SystemError("io_uring_setup", code: code) }
         }
     }
 }

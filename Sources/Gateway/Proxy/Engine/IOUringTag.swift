@@ -6,7 +6,7 @@ struct IOUringTag {
     enum Operation: UInt64 {
         /// An operation whose completion is ignored.
         case none
-        case receive, sendNow, send, pollInput, pollOutput, pollEnd, listener, wake
+        case receive, batchedSend, send, pollInput, pollOutput, pollPeerClose, listener, wake
     }
 
     static let generationMask: UInt32 = 1 << 28 - 1

@@ -40,7 +40,7 @@ struct ListenerTable {
     /// too few connections.
     ///
     /// - Parameter completions: The number of completions in the previous turn.
-    mutating func beginTurn(completions: Int) { acceptsPerTurn = 1 + completions / ListenerTable.completionsPerAccept }
+    mutating func startTurn(completions: Int) { acceptsPerTurn = 1 + completions / ListenerTable.completionsPerAccept }
 
     /// Whether the listener is accepting connections and therefore has to be polled.
     func isWatched(_ index: Int) -> Bool {
@@ -53,7 +53,7 @@ struct ListenerTable {
 
     func descriptor(_ index: Int) -> Int32 { listeners[index].descriptor }
 
-    mutating func noteReadable(_ index: Int) {
+    mutating func markReadable(_ index: Int) {
         guard isWatched(index) else { return }
         listeners[index].acceptsLeft = max(listeners[index].acceptsLeft, acceptsPerTurn)
         position = min(position, index)

@@ -2,26 +2,26 @@
 package struct MemoryLimits: Sendable {
     /// The amount of buffered unsent and unread data above which each receive is limited to
     /// `ScratchBuffer.headCapacity`, so that many slow readers use little memory each.
-    package var relaxedBytes: Int
+    package var softLimitBytes: Int
     /// The maximum number of free buffers that each size class retains for reuse. Any excess is freed.
     package var spareTiny: Int
     package var spareSmall: Int
     package var spareLarge: Int
     /// The maximum number of responses that are compressed concurrently. Further responses are sent uncompressed.
-    package var compressors: Int
+    package var maxCompressors: Int
     /// Whether `EpollEngine` sets up an AIO ring for io_submit(2). When a process is killed, the kernel takes 25 ms to
     /// free such a ring before it closes the process's sockets, which delays failover.
-    var hasSubmitRing = true
+    var usesAIO = true
 
     package init(
-        relaxedBytes: Int = 64 << 20, spareTiny: Int = 1024, spareSmall: Int = 128, spareLarge: Int = 8,
-        compressors: Int = 128
+        softLimitBytes: Int = 64 << 20, spareTiny: Int = 1024, spareSmall: Int = 128, spareLarge: Int = 8,
+        maxCompressors: Int = 128
     ) {
-        self.relaxedBytes = relaxedBytes
+        self.softLimitBytes = softLimitBytes
         self.spareTiny = spareTiny
         self.spareSmall = spareSmall
         self.spareLarge = spareLarge
-        self.compressors = compressors
+        self.maxCompressors = maxCompressors
     }
 }
 

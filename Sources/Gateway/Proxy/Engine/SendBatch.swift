@@ -7,7 +7,7 @@ import Glibc
 /// backends go first, so that the backends can work while the sends to clients are made.
 struct SendBatch: ~Copyable {
     /// The largest send that is batched. Longer ones are made immediately, without a copy.
-    static let longest = 16 << 10
+    static let maxSendBytes = 16 << 10
     /// The maximum number of sends in one batch, so that the first sends of a turn do not wait for all the others.
     static let maximumCount = Int(CLINUX_SENDS)
     private static let capacity = 256 << 10
@@ -21,19 +21,19 @@ struct SendBatch: ~Copyable {
     private(set) var number: UInt32 = 1
     /// Whether the sends have already been written to an io_uring submission queue.
     private(set) var isWritten = false
-    private let firstBackend: UInt32
+    private let firstBackendSlot: UInt32
     private let storage = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 64)
     private var used = 0
     /// The batched sends. Those to backends fill the array from the front, and those to clients from the back.
     private let entries = UnsafeMutablePointer<Entry>.allocate(capacity: maximumCount)
-    private var toBackends = 0
-    private var toClients = 0
+    private var backendSends = 0
+    private var clientSends = 0
     /// The number of batched sends on reused backend connections.
-    private(set) var resumed = 0
+    private(set) var reusedCount = 0
     private let polls = UnsafeMutablePointer<pollfd>.allocate(capacity: maximumCount)
 
     /// - Parameter firstBackendSlot: The lowest slot index of a backend connection. Lower slots belong to clients.
-    init(firstBackend: UInt32) { self.firstBackend = firstBackend }
+    init(firstBackendSlot: UInt32) { self.firstBackendSlot = firstBackendSlot }
 
     deinit {
         storage.deallocate()
@@ -41,86 +41,87 @@ struct SendBatch: ~Copyable {
         polls.deallocate()
     }
 
-    var count: Int { toBackends + toClients }
+    var count: Int { backendSends + clientSends }
 
     /// Whether the batch can take one more send, even if that send is later extended to `maxSendBytes`.
     @inline(__always)
     var hasRoom: Bool {
-        SendBatch.longest <= SendBatch.capacity - used && count < SendBatch.maximumCount && !isWritten
+        SendBatch.maxSendBytes <= SendBatch.capacity - used && count < SendBatch.maximumCount && !isWritten
     }
 
     /// The entry at `position` in sending order, from 0 to `count` − 1.
     @inline(__always)
     subscript(position: Int) -> Entry {
-        entries[position < toBackends ? position : SendBatch.maximumCount - 1 - (position - toBackends)]
+        entries[position < backendSends ? position : SendBatch.maximumCount - 1 - (position - backendSends)]
     }
 
     /// Adds a send for a channel, copying its bytes. `hasRoom` must be true.
     @inline(__always)
-    mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>)
+    {
         let start = storage + used
         start.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         used += bytes.count
-        let place: Int
-        if index >= firstBackend {
-            place = toBackends
-            toBackends += 1
-            if channel.pointee.flags.contains(.resumed) { resumed += 1 }
+        let entryIndex: Int
+        if index >= firstBackendSlot {
+            entryIndex = backendSends
+            backendSends += 1
+            if channel.pointee.flags.contains(.reused) { reusedCount += 1 }
         } else {
-            toClients += 1
-            place = SendBatch.maximumCount - toClients
+            clientSends += 1
+            entryIndex = SendBatch.maximumCount - clientSends
         }
         let copy = UnsafeRawBufferPointer(start: start, count: bytes.count)
-        (entries + place).initialize(to: Entry(index: index, bytes: copy))
-        channel.pointee.batch = number
-        channel.pointee.batchPlace = UInt32(place)
+        (entries + entryIndex).initialize(to: Entry(index: index, bytes: copy))
+        channel.pointee.batchNumber = number
+        channel.pointee.batchIndex = UInt32(entryIndex)
     }
 
     /// Appends `bytes` to the channel's send in this batch. Returns false if another send was added after it, the
     /// result would be too long, or the batch is already written.
     @inline(__always)
     mutating func extend(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>) -> Bool {
-        let place = Int(channel.pointee.batchPlace)
-        let entry = entries[place]
+        let entryIndex = Int(channel.pointee.batchIndex)
+        let entry = entries[entryIndex]
         let end = entry.bytes.baseAddress! + entry.bytes.count
-        guard !isWritten, end == storage + used, bytes.count <= SendBatch.longest - entry.bytes.count else {
+        guard !isWritten, end == storage + used, bytes.count <= SendBatch.maxSendBytes - entry.bytes.count else {
             return false
         }
         UnsafeMutableRawPointer(mutating: end).copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         used += bytes.count
-        let all = UnsafeRawBufferPointer(start: entry.bytes.baseAddress!, count: entry.bytes.count + bytes.count)
-        entries[place] = Entry(index: entry.index, bytes: all)
+        let combined = UnsafeRawBufferPointer(start: entry.bytes.baseAddress!, count: entry.bytes.count + bytes.count)
+        entries[entryIndex] = Entry(index: entry.index, bytes: combined)
         return true
     }
 
     @inline(__always)
     func bytes(of channel: UnsafeMutablePointer<SocketChannel>) -> UnsafeRawBufferPointer {
-        entries[Int(channel.pointee.batchPlace)].bytes
+        entries[Int(channel.pointee.batchIndex)].bytes
     }
 
     /// Checks all reused connections in the batch with one poll(2), and marks those with unsolicited input as tainted.
     ///
     /// - Parameter taintAll: True if input may have gone unnoticed on any of the connections.
-    mutating func muteSpeakers(_ channels: UnsafeMutablePointer<SocketChannel>, isUnsure: Bool = false) {
+    mutating func taintReusedWithInput(_ channels: UnsafeMutablePointer<SocketChannel>, taintAll: Bool = false) {
         var count = 0
-        for position in 0..<toBackends {
+        for position in 0..<backendSends {
             let channel = channels + Int(entries[position].index)
-            guard channel.pointee.flags.contains(.resumed) else { continue }
+            guard channel.pointee.flags.contains(.reused) else { continue }
             (polls + count).initialize(
                 to: pollfd(
                     fd: channel.pointee.descriptor, events: Int16(POLLIN) | Int16(EPOLLRDHUP.rawValue), revents: 0))
             count += 1
         }
-        let hasSpeakers = poll(polls, nfds_t(count), 0) != 0
+        let anyHasInput = poll(polls, nfds_t(count), 0) != 0
         count = 0
-        for position in 0..<toBackends {
+        for position in 0..<backendSends {
             let channel = channels + Int(entries[position].index)
-            guard channel.pointee.flags.contains(.resumed) else { continue }
-            let speaks = isUnsure || hasSpeakers && polls[count].revents != 0 || !channel.pointee.unread.isEmpty
-            if speaks { channel.pointee.mute() } else { channel.pointee.flags.remove(.resumed) }
+            guard channel.pointee.flags.contains(.reused) else { continue }
+            let hasInput = taintAll || anyHasInput && polls[count].revents != 0 || !channel.pointee.unread.isEmpty
+            if hasInput { channel.pointee.markTainted() } else { channel.pointee.flags.remove(.reused) }
             count += 1
         }
-        resumed = 0
+        reusedCount = 0
     }
 
     mutating func markWritten() { isWritten = true }
@@ -129,9 +130,9 @@ struct SendBatch: ~Copyable {
     mutating func reset() {
         if count == 0 { return }
         used = 0
-        toBackends = 0
-        toClients = 0
-        resumed = 0
+        backendSends = 0
+        clientSends = 0
+        reusedCount = 0
         isWritten = false
         number = number == .max ? 1 : number + 1
     }
@@ -141,12 +142,12 @@ extension EngineBuffers {
     /// Queues `bytes` after the channel's pending output, or reports an earlier send error. Returns nil if neither
     /// applies and the caller can send now.
     @inline(__always)
-    mutating func queue(
+    mutating func queueBehindOutbox(
         _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>
     ) -> SendOutcome? {
         if !channel.pointee.outbox.isEmpty {
             precondition(channel.pointee.backlog.isEmpty, "one send at a time")
-            channel.pointee.backlog = keep(bytes)
+            channel.pointee.backlog = retain(bytes)
             return .pending
         }
         if channel.pointee.sendError != 0 {
@@ -158,18 +159,18 @@ extension EngineBuffers {
     }
 
     /// Removes `sent` bytes from the front of the outbox. Returns false if no output remains.
-    mutating func advance(_ channel: UnsafeMutablePointer<SocketChannel>, by sent: Int) -> Bool {
+    mutating func consumeOutbox(_ channel: UnsafeMutablePointer<SocketChannel>, by sent: Int) -> Bool {
         channel.pointee.outbox.removeFirst(sent)
         if channel.pointee.outbox.isEmpty {
-            pool.giveBack(&channel.pointee.outbox)
+            pool.release(&channel.pointee.outbox)
             swap(&channel.pointee.outbox, &channel.pointee.backlog)
         }
         return !channel.pointee.outbox.isEmpty
     }
 
-    mutating func giveBackAll(_ channel: UnsafeMutablePointer<SocketChannel>) {
-        pool.giveBack(&channel.pointee.outbox)
-        pool.giveBack(&channel.pointee.backlog)
-        pool.giveBack(&channel.pointee.unread)
+    mutating func releaseAll(_ channel: UnsafeMutablePointer<SocketChannel>) {
+        pool.release(&channel.pointee.outbox)
+        pool.release(&channel.pointee.backlog)
+        pool.release(&channel.pointee.unread)
     }
 }

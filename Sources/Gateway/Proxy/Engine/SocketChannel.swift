@@ -13,17 +13,17 @@ struct SocketChannel: BitwiseCopyable {
         static let readable = Flags(rawValue: 1 << 2)
         static let writable = Flags(rawValue: 1 << 3)
         /// The peer's FIN has arrived. Unread data may still precede it.
-        static let ended = Flags(rawValue: 1 << 4)
+        static let peerClosed = Flags(rawValue: 1 << 4)
         static let errored = Flags(rawValue: 1 << 5)
         static let errorReported = Flags(rawValue: 1 << 6)
         /// The peer's FIN has been reported, either as `peerClosed` or as the EOF of a receive.
-        static let endReported = Flags(rawValue: 1 << 21)
+        static let peerCloseReported = Flags(rawValue: 1 << 21)
         /// The connection was taken from the idle pool, and nothing has been sent on it since.
-        static let resumed = Flags(rawValue: 1 << 24)
+        static let reused = Flags(rawValue: 1 << 24)
         /// Unsolicited input arrived on a reused connection before its first send, so all sends are dropped.
         /// `taintUnreported` is also set until `reuseFailed` has been reported.
-        static let mute = Flags(rawValue: 1 << 25)
-        static let muteUntold = Flags(rawValue: 1 << 26)
+        static let tainted = Flags(rawValue: 1 << 25)
+        static let taintUnreported = Flags(rawValue: 1 << 26)
         static let wantsReceive = Flags(rawValue: 1 << 7)
         /// The pending receive must wait for new bytes; the unread bytes alone do not complete it.
         static let wantsMore = Flags(rawValue: 1 << 8)
@@ -32,7 +32,7 @@ struct SocketChannel: BitwiseCopyable {
         /// The socket is closed, but the `closed` completion has not been reported yet.
         static let closing = Flags(rawValue: 1 << 10)
         /// FIN is to be sent once `outbox` has drained.
-        static let finishing = Flags(rawValue: 1 << 17)
+        static let finPending = Flags(rawValue: 1 << 17)
         /// The socket is to be closed as soon as the kernel has accepted all output.
         static let closesWhenSent = Flags(rawValue: 1 << 18)
         /// The socket is to be detached as soon as no kernel operation is in flight for it.
@@ -49,20 +49,22 @@ struct SocketChannel: BitwiseCopyable {
         /// The multishot receive is being canceled.
         static let disarming = Flags(rawValue: 1 << 12)
         /// A large burst arrived, so the socket is read with direct system calls into one large buffer.
-        static let bulky = Flags(rawValue: 1 << 13)
+        static let bulkMode = Flags(rawValue: 1 << 13)
         static let pollsInput = Flags(rawValue: 1 << 14)
         static let pollsOutput = Flags(rawValue: 1 << 15)
         /// A send of `outbox` is in flight in the kernel.
         static let sending = Flags(rawValue: 1 << 16)
         /// The peer's FIN must be reported even though no receive is pending.
-        static let watched = Flags(rawValue: 1 << 22)
-        static let pollsEnd = Flags(rawValue: 1 << 23)
+        static let watchesPeerClose = Flags(rawValue: 1 << 22)
+        static let pollsPeerClose = Flags(rawValue: 1 << 23)
         /// The flags that each indicate an io_uring operation in flight for the socket.
-        static let underWay: Flags = [.armed, .disarming, .pollsInput, .pollsOutput, .pollsEnd, .sending]
+        static let operationsInFlight: Flags = [
+            .armed, .disarming, .pollsInput, .pollsOutput, .pollsPeerClose, .sending,
+        ]
 
         /// Whether the socket is being closed or detached. No new operation may start, because its descriptor may soon
         /// be reused.
-        var isLeaving: Bool { !isDisjoint(with: [.closing, .closesWhenSent, .detaching]) }
+        var isBeingReleased: Bool { !isDisjoint(with: [.closing, .closesWhenSent, .detaching]) }
     }
 
     var descriptor: Int32
@@ -72,15 +74,15 @@ struct SocketChannel: BitwiseCopyable {
     var flags: Flags
     var receiveLimit: UInt32
     /// The splice whose source or target this slot is, or 0 for none.
-    var splice: UInt32
+    var spliceID: UInt32
     /// Output that the kernel has not accepted yet. It is non-empty while a send is pending.
     var outbox: PooledBuffer
     var unread: PooledBuffer
     /// Output that is queued after `outbox`.
     var backlog: PooledBuffer
     /// The number of the last `SendBatch` that held a send for this slot. `batchIndex` locates the send in that batch.
-    var batch: UInt32
-    var batchPlace: UInt32
+    var batchNumber: UInt32
+    var batchIndex: UInt32
     /// The errno of a failed send that has not been reported yet, or 0.
     var sendError: Int32
 
@@ -92,7 +94,7 @@ struct SocketChannel: BitwiseCopyable {
     /// Frees the slot and returns its socket with any unread input. `outbox` and `backlog` must be empty.
     mutating func detach(_ pool: inout BufferPool) -> DetachedSocket {
         let detached = DetachedSocket(descriptor: descriptor, unread: Array(unread.bytes))
-        pool.giveBack(&unread)
+        pool.release(&unread)
         (sendError, receiveError) = (0, 0)
         flags = []
         generation &+= 1
@@ -110,36 +112,36 @@ struct SocketChannel: BitwiseCopyable {
 
     /// Sends FIN after the unsent bytes.
     mutating func finishSending() {
-        if unsentBytes > 0 { flags.insert(.finishing) } else { shutdown(descriptor, Int32(SHUT_WR)) }
+        if unsentBytes > 0 { flags.insert(.finPending) } else { shutdown(descriptor, Int32(SHUT_WR)) }
     }
 
     /// Sets up the socket for a graceful close or a reset. Call this before closing the descriptor.
     @inline(__always)
-    func prepareToClose(_ manner: CloseMode) {
-        switch manner {
-        case .orderly: break
-        case .reset: Socket.resetWhenClosed(descriptor)
+    func prepareToClose(_ mode: CloseMode) {
+        switch mode {
+        case .graceful: break
+        case .reset: Socket.resetOnClose(descriptor)
         }
         // close(2) alone does not end a connection while another process holds a descriptor of it.
         guard flags.contains(.shared) else { return }
-        switch manner {
-        case .orderly: shutdown(descriptor, Int32(SHUT_RDWR))
+        switch mode {
+        case .graceful: shutdown(descriptor, Int32(SHUT_RDWR))
         case .reset: Socket.abort(descriptor)
         }
     }
 
     @inline(__always)
-    mutating func note(_ readiness: Readiness) {
+    mutating func recordReadiness(_ readiness: Readiness) {
         // Test the raw bits, because the set operations of `Readiness` would be several cross-module calls per event.
         let events = readiness.rawValue
         if events & EPOLLIN.rawValue != 0 { flags.insert(.readable) }
         if events & EPOLLOUT.rawValue != 0 { flags.insert(.writable) }
-        if events & EPOLLRDHUP.rawValue != 0 { flags.formUnion([.readable, .ended]) }
-        if events & EPOLLHUP.rawValue != 0 { flags.formUnion([.readable, .writable, .ended]) }
+        if events & EPOLLRDHUP.rawValue != 0 { flags.formUnion([.readable, .peerClosed]) }
+        if events & EPOLLHUP.rawValue != 0 { flags.formUnion([.readable, .writable, .peerClosed]) }
         if events & EPOLLERR.rawValue != 0 { flags.formUnion([.readable, .writable, .errored]) }
     }
 
-    var roomForMore: Int {
+    var receiveMoreLimit: Int {
         precondition(unread.count < ScratchBuffer.unreadCapacity, "receiveMore with a full unread buffer")
         return min(ScratchBuffer.headCapacity, ScratchBuffer.unreadCapacity - Int(unread.count))
     }
@@ -150,7 +152,7 @@ struct SocketChannel: BitwiseCopyable {
     @inline(__always)
     mutating func wantReceive(limit: Int, _ more: Flags) {
         precondition(flags.contains(.open), "the slot is not open")
-        flags.subtract([.wantsMore, .watched])
+        flags.subtract([.wantsMore, .watchesPeerClose])
         flags.formUnion(more.union(.wantsReceive))
         receiveLimit = UInt32(limit)
     }
@@ -164,7 +166,7 @@ struct SocketChannel: BitwiseCopyable {
 
     /// Whether newly arrived bytes can complete the pending receive, with no earlier input to be delivered first.
     @inline(__always)
-    var takesNewBytes: Bool {
+    var acceptsNewBytes: Bool {
         flags.contains(.wantsReceive) && (unread.isEmpty || flags.contains(.wantsMore))
     }
 
@@ -172,14 +174,18 @@ struct SocketChannel: BitwiseCopyable {
     var hasWork: Bool {
         if canReceive { return true }
         if !outbox.isEmpty && flags.contains(.writable) { return true }
-        return hasUntoldLoss || hasUntoldEnd
+        return hasUnreportedReset || hasUnreportedPeerClose
     }
 
     @inline(__always)
-    var hasUntoldLoss: Bool { flags.contains(.errored) && flags.isDisjoint(with: [.errorReported, .wantsReceive]) }
+    var hasUnreportedReset: Bool {
+        flags.contains(.errored) && flags.isDisjoint(with: [.errorReported, .wantsReceive])
+    }
 
     @inline(__always)
-    var hasUntoldEnd: Bool { flags.contains(.ended) && flags.isDisjoint(with: [.endReported, .wantsReceive]) }
+    var hasUnreportedPeerClose: Bool {
+        flags.contains(.peerClosed) && flags.isDisjoint(with: [.peerCloseReported, .wantsReceive])
+    }
 
     /// Whether data, an EOF or an error is waiting to be received. Peeks at the socket if nothing is buffered.
     func hasInput() -> Bool {
@@ -189,8 +195,8 @@ struct SocketChannel: BitwiseCopyable {
     }
 
     @inline(__always)
-    mutating func mute() {
-        flags.subtract([.resumed, .wantsReceive])
-        flags.formUnion([.mute, .muteUntold])
+    mutating func markTainted() {
+        flags.subtract([.reused, .wantsReceive])
+        flags.formUnion([.tainted, .taintUnreported])
     }
 }

@@ -6,28 +6,28 @@ struct Splice {
     let source: UInt32
     let target: UInt32
     fileprivate(set) var pipe: KernelPipe
-    var unread: UInt64
-    var held = 0
+    var bytesToRead: UInt64
+    var bytesInPipe = 0
 
-    var remaining: UInt64 { unread + UInt64(held) }
+    var remaining: UInt64 { bytesToRead + UInt64(bytesInPipe) }
 
     /// Whether the splice needs more input from the source socket and has space for it in the pipe.
-    var awaitsSource: Bool { unread > 0 && held < pipe.capacity }
-    var awaitsTarget: Bool { held > 0 }
+    var awaitsSource: Bool { bytesToRead > 0 && bytesInPipe < pipe.capacity }
+    var awaitsTarget: Bool { bytesInPipe > 0 }
 
     /// Moves bytes from the source socket into the pipe. Returns a completion on EOF or error.
     fileprivate mutating func fill(_ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
         guard awaitsSource, channel.pointee.flags.contains(.readable) else { return nil }
-        let wanted = Int(min(unread, UInt64(pipe.capacity - held)))
+        let wanted = Int(min(bytesToRead, UInt64(pipe.capacity - bytesInPipe)))
         let count = clinux_splice(channel.pointee.descriptor, pipe.writeEnd, wanted)
         if count > 0 {
-            unread -= UInt64(count)
-            held += count
+            bytesToRead -= UInt64(count)
+            bytesInPipe += count
             return nil
         }
         // Deliver the bytes that are still in the pipe before reporting the EOF or error.
-        if held > 0 { return nil }
-        if count == 0 { return .receivedEnd(ConnectionSlot(source)) }
+        if bytesInPipe > 0 { return nil }
+        if count == 0 { return .receivedEOF(ConnectionSlot(source)) }
         switch errno {
         case EAGAIN:
             channel.pointee.flags.remove(.readable)
@@ -42,9 +42,9 @@ struct Splice {
     /// Moves bytes from the pipe into the target socket. Returns a completion on error.
     fileprivate mutating func drain(_ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
         guard awaitsTarget, channel.pointee.flags.contains(.writable) else { return nil }
-        let count = clinux_splice(pipe.readEnd, channel.pointee.descriptor, held)
+        let count = clinux_splice(pipe.readEnd, channel.pointee.descriptor, bytesInPipe)
         if count > 0 {
-            held -= count
+            bytesInPipe -= count
             return nil
         }
         switch errno {
@@ -61,9 +61,9 @@ enum SpliceProgress {
     /// The splice has completed or failed. A completed splice has already been removed from the table.
     case ended(EngineCompletion)
     /// The splice could continue, but has used up its byte budget for this turn.
-    case moving
+    case yielded
     /// The splice is waiting for its source to become readable or its target to become writable.
-    case waiting
+    case blocked
 }
 
 struct KernelPipe {
@@ -76,81 +76,81 @@ struct KernelPipe {
 struct SpliceTable: ~Copyable {
     /// The limit on concurrent splices. Their pipes then hold up to 64 MB of kernel memory, which is what Linux allows
     /// an unprivileged user.
-    private static let maximum = 128
-    private static let spareMaximum = 16
+    private static let maxSplices = 128
+    private static let maxSparePipes = 16
     private static let pipeCapacity = 512 << 10
     /// The number of bytes that one splice may move before it yields to other connections.
-    private static let share = 1 << 20
+    private static let bytesPerTurn = 1 << 20
 
-    private var splices = [Splice?](repeating: nil, count: maximum)
-    private var free = Array(1...maximum)
-    private var spare: [KernelPipe] = []
+    private var splices = [Splice?](repeating: nil, count: maxSplices)
+    private var freeIDs = Array(1...maxSplices)
+    private var sparePipes: [KernelPipe] = []
 
     deinit {
-        for pipe in spare { SpliceTable.close(pipe) }
+        for pipe in sparePipes { SpliceTable.close(pipe) }
         for case let splice? in splices { SpliceTable.close(splice.pipe) }
     }
 
     /// Starts a splice of `count` bytes. Returns false if too many are active or no pipe can be created.
-    mutating func begin(
+    mutating func start(
         from source: UInt32, to target: UInt32, count: UInt64, _ channels: UnsafeMutablePointer<SocketChannel>
     ) -> Bool {
-        guard !free.isEmpty, let pipe = spare.popLast() ?? SpliceTable.open() else { return false }
-        let number = free.removeLast()
-        splices[number - 1] = Splice(source: source, target: target, pipe: pipe, unread: count)
-        channels[Int(source)].splice = UInt32(number)
-        channels[Int(target)].splice = UInt32(number)
+        guard !freeIDs.isEmpty, let pipe = sparePipes.popLast() ?? SpliceTable.open() else { return false }
+        let id = freeIDs.removeLast()
+        splices[id - 1] = Splice(source: source, target: target, pipe: pipe, bytesToRead: count)
+        channels[Int(source)].spliceID = UInt32(id)
+        channels[Int(target)].spliceID = UInt32(id)
         return true
     }
 
     /// The number of bytes that the splice from `source` has yet to move, or 0 if there is no splice.
     func remaining(from source: SocketChannel) -> UInt64 {
-        source.splice == 0 ? 0 : splices[Int(source.splice) - 1]!.remaining
+        source.spliceID == 0 ? 0 : splices[Int(source.spliceID) - 1]!.remaining
     }
 
-    func isHeldUp(_ source: SocketChannel) -> Bool {
-        source.splice != 0 && splices[Int(source.splice) - 1]!.awaitsTarget
+    func isBlockedOnTarget(_ source: SocketChannel) -> Bool {
+        source.spliceID != 0 && splices[Int(source.spliceID) - 1]!.awaitsTarget
     }
 
     /// Moves as many bytes of the splice as possible without blocking.
-    mutating func advance(_ number: Int, _ channels: UnsafeMutablePointer<SocketChannel>) -> SpliceProgress {
-        var splice = self[number]
+    mutating func advance(_ id: Int, _ channels: UnsafeMutablePointer<SocketChannel>) -> SpliceProgress {
+        var splice = self[id]
         let (source, target) = (channels + Int(splice.source), channels + Int(splice.target))
-        var share = SpliceTable.share
+        var budget = SpliceTable.bytesPerTurn
         var completion: EngineCompletion?
-        var moves = true
-        while completion == nil, share > 0, moves {
-            let (before, heldBefore) = (splice.remaining, splice.held)
+        var madeProgress = true
+        while completion == nil, budget > 0, madeProgress {
+            let (before, bytesInPipeBefore) = (splice.remaining, splice.bytesInPipe)
             completion = splice.fill(source) ?? splice.drain(target)
             if completion == nil && splice.remaining == 0 { completion = .spliced(ConnectionSlot(splice.source)) }
-            moves = splice.remaining != before || splice.held != heldBefore
-            share -= Int(before - splice.remaining)
+            madeProgress = splice.remaining != before || splice.bytesInPipe != bytesInPipeBefore
+            budget -= Int(before - splice.remaining)
         }
-        self[number] = splice
+        self[id] = splice
         switch completion {
-        case nil: return moves ? .moving : .waiting
+        case nil: return madeProgress ? .yielded : .blocked
         case .spliced(let source):
-            end(number, channels)
+            end(id, channels)
             return .ended(.spliced(source))
         // A failed splice stays in the table until its source is closed, so that the worker can query how far it got.
         case .some(let failure): return .ended(failure)
         }
     }
 
-    subscript(number: Int) -> Splice {
-        get { splices[number - 1]! }
-        set { splices[number - 1] = newValue }
+    subscript(id: Int) -> Splice {
+        get { splices[id - 1]! }
+        set { splices[id - 1] = newValue }
     }
 
     /// Removes a splice from the table. Its pipe is reused only if it is empty.
-    mutating func end(_ number: Int, _ channels: UnsafeMutablePointer<SocketChannel>) {
-        let splice = self[number]
-        channels[Int(splice.source)].splice = 0
-        channels[Int(splice.target)].splice = 0
-        splices[number - 1] = nil
-        free.append(number)
-        if splice.held == 0 && spare.count < SpliceTable.spareMaximum {
-            spare.append(splice.pipe)
+    mutating func end(_ id: Int, _ channels: UnsafeMutablePointer<SocketChannel>) {
+        let splice = self[id]
+        channels[Int(splice.source)].spliceID = 0
+        channels[Int(splice.target)].spliceID = 0
+        splices[id - 1] = nil
+        freeIDs.append(id)
+        if splice.bytesInPipe == 0 && sparePipes.count < SpliceTable.maxSparePipes {
+            sparePipes.append(splice.pipe)
         } else {
             SpliceTable.close(splice.pipe)
         }

@@ -6,119 +6,123 @@ enum HTTP2BackendSession {
     /// The receive window of each backend stream. It bounds how much of a response is buffered for a slow client.
     static let streamWindow: Int32 = 128 << 10
     /// The limit for concurrent streams on one backend connection, even if the backend allows more.
-    static let maximumStreams = 256
+    static let maxStreams = 256
     /// The connection window covers the windows of all streams, so that slow clients never block the others.
-    private static let connectionWindow = streamWindow * Int32(maximumStreams)
+    private static let connectionWindow = streamWindow * Int32(maxStreams)
     /// A backend connection with this much unsent output gets no new streams.
-    private static let longestBacklog = 256 << 10
+    private static let maxBacklog = 256 << 10
 
     /// Sends the client connection preface, the gateway's SETTINGS and the initial WINDOW_UPDATE.
-    static func begin(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        carrier.pointee.isSpeaking = true
+    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        connection.pointee.isActive = true
         let preface = ConnectionPreface.text
         let bytes = UnsafeRawBufferPointer(start: preface.utf8Start, count: preface.utf8CodeUnitCount)
-        carrier.pointee.store.pointee.pool.append(bytes, to: &carrier.pointee.output)
+        connection.pointee.store.pointee.pool.append(bytes, to: &connection.pointee.output)
         // The settings are ENABLE_PUSH (2), INITIAL_WINDOW_SIZE (4) and MAX_HEADER_LIST_SIZE (6).
-        HTTP2FrameWriter.write([2: 0, 4: Int(streamWindow), 6: carrier.pointee.headBytes], to: carrier)
-        HTTP2FrameWriter.open(by: carrier.pointee.window.grow(to: connectionWindow), 0, carrier)
+        HTTP2FrameWriter.sendSettings([2: 0, 4: Int(streamWindow), 6: connection.pointee.maxHeadBytes], to: connection)
+        HTTP2FrameWriter.sendWindowUpdate(
+            increment: connection.pointee.receiveWindow.grow(to: connectionWindow), 0, connection)
     }
 
     /// Returns how many concurrent streams the connection may have, or 0 if it must not get new streams.
-    static func streamLimit(_ carrier: UnsafeMutablePointer<HTTP2Connection>) -> Int {
-        guard carrier.pointee.phase == .open, carrier.pointee.isSpeaking, carrier.pointee.nextStream < Int32.max - 1024,
-            carrier.pointee.output.count < longestBacklog
+    static func streamLimit(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Int {
+        guard connection.pointee.phase == .open, connection.pointee.isActive,
+            connection.pointee.nextStreamID < Int32.max - 1024,
+            connection.pointee.output.count < maxBacklog
         else { return 0 }
-        return Int(min(carrier.pointee.streamLimit, UInt32(maximumStreams)))
+        return Int(min(connection.pointee.peerMaxStreams, UInt32(maxStreams)))
     }
 
     @inline(__always)
-    static func take(
-        _ field: HTTP2Field, _ channel: UnsafeMutablePointer<HTTP2Stream>, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+    static func handleField(
+        _ field: HTTP2Field, _ stream: UnsafeMutablePointer<HTTP2Stream>,
+        _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) {
-        let store = carrier.pointee.store
-        if channel.pointee.answer.isBegun {
+        let store = connection.pointee.store
+        if stream.pointee.responseTranslator.hasFinalHead {
             // Buffer just over the limit of an oversized trailer section, so that the HTTP/1.1 parser rejects it.
-            let room = TrailerSection.maximumBytes + 1 - Int(channel.pointee.inputTrailer.count)
-            guard room > 0 else { return }
-            var part = field
-            part.name = UnsafeRawBufferPointer(rebasing: field.name.prefix(room))
-            part.value = UnsafeRawBufferPointer(rebasing: field.value.prefix(room - part.name.count))
-            return store.pointee.pool.append(part, to: &channel.pointee.inputTrailer)
+            let available = TrailerSection.maximumBytes + 1 - Int(stream.pointee.inputTrailer.count)
+            guard available > 0 else { return }
+            var truncated = field
+            truncated.name = UnsafeRawBufferPointer(rebasing: field.name.prefix(available))
+            truncated.value = UnsafeRawBufferPointer(rebasing: field.value.prefix(available - truncated.name.count))
+            return store.pointee.pool.append(truncated, to: &stream.pointee.inputTrailer)
         }
-        if channel.pointee.answer.take(field.name, field.value) {
+        if stream.pointee.responseTranslator.handleField(field.name, field.value) {
             // An oversized head is left unterminated, so that the HTTP/1.1 parser rejects it.
-            if hasRoomForHead(channel) { store.pointee.pool.append(field, to: &channel.pointee.text) }
+            if canBufferHead(stream) { store.pointee.pool.append(field, to: &stream.pointee.inputHead) }
         } else if field.role == .status {
             // Interim responses are not flow-controlled, so without a limit they would pile up while the client does
             // not read.
-            guard channel.pointee.text.count <= carrier.pointee.headBytes else {
-                carrier.pointee.openHead.isMalformed = true
+            guard stream.pointee.inputHead.count <= connection.pointee.maxHeadBytes else {
+                connection.pointee.incomingHead.isMalformed = true
                 return
             }
-            store.pointee.pool.append("HTTP/1.1 ", to: &channel.pointee.text)
-            store.pointee.pool.append(field.value, to: &channel.pointee.text)
-            store.pointee.pool.append(" \r\n", to: &channel.pointee.text)
+            store.pointee.pool.append("HTTP/1.1 ", to: &stream.pointee.inputHead)
+            store.pointee.pool.append(field.value, to: &stream.pointee.inputHead)
+            store.pointee.pool.append(" \r\n", to: &stream.pointee.inputHead)
         }
     }
 
     /// Returns whether more of a response head may be buffered. The limit allows one full head, plus as much again for
     /// interim responses that the worker has not read yet.
     @inline(__always)
-    private static func hasRoomForHead(_ channel: UnsafeMutablePointer<HTTP2Stream>) -> Bool {
-        channel.pointee.text.count <= 2 * channel.pointee.carrier.pointee.headBytes
+    private static func canBufferHead(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> Bool {
+        stream.pointee.inputHead.count <= 2 * stream.pointee.connection.pointee.maxHeadBytes
     }
 
     static func endHead(
-        _ head: HTTP2Connection.IncomingHeaderBlock, _ channel: UnsafeMutablePointer<HTTP2Stream>,
-        _ carrier: UnsafeMutablePointer<HTTP2Connection>
+        _ head: HTTP2Connection.IncomingHeaderBlock, _ stream: UnsafeMutablePointer<HTTP2Stream>,
+        _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) {
-        guard head.rules.section == .response else { return }
-        let store = carrier.pointee.store
-        let framing = channel.pointee.answer.endHead(isEnd: head.endsStream, toHead: channel.pointee.form.isHead)
-        if channel.pointee.answer.isBegun {
-            channel.pointee.restLength = head.rules.bodyLength(toHead: channel.pointee.form.isHead)
+        guard head.validator.section == .response else { return }
+        let store = connection.pointee.store
+        let framing = stream.pointee.responseTranslator.endHead(
+            endsStream: head.endsStream, forHeadRequest: stream.pointee.traits.isHead)
+        if stream.pointee.responseTranslator.hasFinalHead {
+            stream.pointee.remainingBodyLength = head.validator.bodyLength(forHeadRequest: stream.pointee.traits.isHead)
         }
-        channel.pointee.form.isChunked = framing == .chunked
-        if hasRoomForHead(channel) {
+        stream.pointee.traits.isChunked = framing == .chunked
+        if canBufferHead(stream) {
             withUnsafeTemporaryAllocation(byteCount: 64, alignment: 1) { buffer in
                 var output = HeadWriter(buffer)
                 HopFieldWriter.writeFraming(framing, to: &output)
                 output.write("\r\n")
                 store.pointee.pool.append(
-                    UnsafeRawBufferPointer(rebasing: buffer[..<output.end]), to: &channel.pointee.text)
+                    UnsafeRawBufferPointer(rebasing: buffer[..<output.end]), to: &stream.pointee.inputHead)
             }
         }
-        if channel.pointee.canReceive { store.pointee.enqueue(channel) }
+        if stream.pointee.canReceive { store.pointee.markReady(stream) }
     }
 
     /// Handles a backend stream that both sides have ended or that was reset, and queues the completion for the worker.
-    static func ended(_ channel: UnsafeMutablePointer<HTTP2Stream>, _ reason: HTTP2ErrorCode) {
-        if channel.pointee.flags.contains(.closing) {
-            channel.pointee.flags.insert(.closed)
-        } else if !channel.pointee.flags.contains(.inputEnded) {
-            channel.pointee.flags.insert(.lost)
+    static func handleStreamClosed(_ stream: UnsafeMutablePointer<HTTP2Stream>, _ reason: HTTP2ErrorCode) {
+        if stream.pointee.flags.contains(.closing) {
+            stream.pointee.flags.insert(.closedPending)
+        } else if !stream.pointee.flags.contains(.inputEnded) {
+            stream.pointee.flags.insert(.lost)
             // REFUSED_STREAM guarantees that the request was not processed. Stop using the connection, because the next
             // stream would be refused too.
             if reason == .refusedStream {
-                channel.pointee.flags.insert(.unseen)
-                let carrier = channel.pointee.carrier
-                if carrier.pointee.phase == .open { carrier.pointee.phase = .leaving }
+                stream.pointee.flags.insert(.unprocessed)
+                let connection = stream.pointee.connection
+                if connection.pointee.phase == .open { connection.pointee.phase = .draining }
             }
         } else {
             return
         }
-        channel.pointee.carrier.pointee.store.pointee.enqueue(channel)
+        stream.pointee.connection.pointee.store.pointee.markReady(stream)
     }
 
     /// Marks the requests that were never flushed to the socket as unprocessed, so that they can be retried. Call this
     /// before the connection is abandoned.
-    static func noteUnsent(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        guard carrier.pointee.isSpeaking else { return }
-        var next = carrier.pointee.firstStream
-        while let channel = next {
-            next = channel.pointee.next
-            let hasLeft = channel.pointee.id != 0 && channel.pointee.requestStart < carrier.pointee.passedBytes
-            if !hasLeft, !channel.pointee.flags.contains(.gone) { channel.pointee.flags.insert(.unseen) }
+    static func markUnsentRequests(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        guard connection.pointee.isActive else { return }
+        var next = connection.pointee.firstStream
+        while let stream = next {
+            next = stream.pointee.next
+            let wasFlushed = stream.pointee.id != 0 && stream.pointee.requestOffset < connection.pointee.flushedBytes
+            if !wasFlushed, !stream.pointee.flags.contains(.closedOnWire) { stream.pointee.flags.insert(.unprocessed) }
         }
     }
 }
@@ -126,9 +130,9 @@ enum HTTP2BackendSession {
 extension BufferPool {
     /// Appends the field to `buffer` as an HTTP/1.1 field line.
     @inline(__always)
-    fileprivate mutating func append(_ field: HTTP2Field, to held: inout PooledBuffer) {
+    fileprivate mutating func append(_ field: HTTP2Field, to buffer: inout PooledBuffer) {
         let count = field.name.count + field.value.count + 4
-        var target = reserve(count, behind: &held)
+        var target = reserve(count, after: &buffer)
         if let name = field.name.baseAddress { target.copyMemory(from: name, byteCount: field.name.count) }
         target += field.name.count
         target.storeBytes(of: 0x203a, as: UInt16.self)
@@ -136,11 +140,11 @@ extension BufferPool {
         if let value = field.value.baseAddress { target.copyMemory(from: value, byteCount: field.value.count) }
         target += field.value.count
         target.storeBytes(of: 0x0a0d, as: UInt16.self)
-        held.grow(by: count)
+        buffer.grow(by: count)
     }
 
     @inline(__always)
-    fileprivate mutating func append(_ text: StaticString, to held: inout PooledBuffer) {
-        append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount), to: &held)
+    fileprivate mutating func append(_ text: StaticString, to buffer: inout PooledBuffer) {
+        append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount), to: &buffer)
     }
 }

@@ -5,93 +5,98 @@ import Posix
 enum HTTP2FrameReader {
     private typealias Bytes = UnsafeRawBufferPointer
 
-    static func read(_ bytes: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<HTTP2Connection>) throws(HTTP2ErrorCode) {
-        var rest = bytes
-        if carrier.pointee.prefaceLeft > 0 { try readPreface(&rest, carrier) }
-        while !rest.isEmpty {
-            if carrier.pointee.openData.count + carrier.pointee.openData.padding > 0 {
-                try readData(&rest, carrier)
-            } else if carrier.pointee.partFrame.isEmpty {
-                let needed = try neededBytes(rest)
-                if rest.count < needed {
-                    carrier.pointee.partFrame = carrier.pointee.store.pointee.pool.hold(copyOf: rest)
+    static func read(_ bytes: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>)
+        throws(HTTP2ErrorCode)
+    {
+        var input = bytes
+        if connection.pointee.prefaceBytesRemaining > 0 { try readPreface(&input, connection) }
+        while !input.isEmpty {
+            if connection.pointee.incomingData.remaining + connection.pointee.incomingData.padding > 0 {
+                try readDataPayload(&input, connection)
+            } else if connection.pointee.partialFrame.isEmpty {
+                let requiredCount = try requiredBytes(input)
+                if input.count < requiredCount {
+                    connection.pointee.partialFrame = connection.pointee.store.pointee.pool.acquire(copying: input)
                     return
                 }
-                try take(Bytes(rebasing: rest[..<needed]), carrier)
-                rest = Bytes(rebasing: rest[needed...])
+                try handleFrame(Bytes(rebasing: input[..<requiredCount]), connection)
+                input = Bytes(rebasing: input[requiredCount...])
             } else {
-                try completeFrame(&rest, carrier)
+                try completeFrame(&input, connection)
             }
-            if let fault = carrier.pointee.fault { throw fault }
+            if let error = connection.pointee.pendingError { throw error }
         }
     }
 
     private static func readPreface(
-        _ rest: inout UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+        _ input: inout UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
         let preface = ConnectionPreface.text
-        let left = carrier.pointee.prefaceLeft
-        let count = min(left, rest.count)
-        let wanted = Bytes(start: preface.utf8Start + preface.utf8CodeUnitCount - left, count: count)
-        guard Bytes(rebasing: rest[..<count]).isExactly(wanted) else { throw .protocolError }
-        carrier.pointee.prefaceLeft -= count
-        rest = Bytes(rebasing: rest[count...])
+        let remaining = connection.pointee.prefaceBytesRemaining
+        let count = min(remaining, input.count)
+        let expected = Bytes(start: preface.utf8Start + preface.utf8CodeUnitCount - remaining, count: count)
+        guard Bytes(rebasing: input[..<count]).equalsExactly(expected) else { throw .protocolError }
+        connection.pointee.prefaceBytesRemaining -= count
+        input = Bytes(rebasing: input[count...])
     }
 
     /// Returns how many bytes of a frame must have arrived before it can be handled. That is the whole frame, except
     /// for DATA, whose payload is streamed.
     @inline(__always)
-    private static func neededBytes(_ bytes: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) -> Int {
+    private static func requiredBytes(_ bytes: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) -> Int {
         guard bytes.count >= HTTP2FrameHeader.byteCount else { return HTTP2FrameHeader.byteCount }
-        let head = HTTP2FrameHeader(bytes)
-        guard head.length <= HTTP2FrameHeader.longestPayload else { throw .frameSizeError }
-        guard head.kind == HTTP2FrameType.data.rawValue else { return HTTP2FrameHeader.byteCount + head.length }
-        return HTTP2FrameHeader.byteCount + (head.flags.contains(.padded) ? min(1, head.length) : 0)
+        let header = HTTP2FrameHeader(bytes)
+        guard header.length <= HTTP2FrameHeader.maxPayloadSize else { throw .frameSizeError }
+        guard header.type == HTTP2FrameType.data.rawValue else { return HTTP2FrameHeader.byteCount + header.length }
+        return HTTP2FrameHeader.byteCount + (header.flags.contains(.padded) ? min(1, header.length) : 0)
     }
 
     private static func completeFrame(
-        _ rest: inout UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+        _ input: inout UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
-        let store = carrier.pointee.store
-        let missing = try neededBytes(carrier.pointee.partFrame.bytes) - Int(carrier.pointee.partFrame.count)
-        let count = min(missing, rest.count)
-        store.pointee.pool.append(Bytes(rebasing: rest[..<count]), to: &carrier.pointee.partFrame)
-        rest = Bytes(rebasing: rest[count...])
-        guard try neededBytes(carrier.pointee.partFrame.bytes) == Int(carrier.pointee.partFrame.count) else { return }
-        var frame = carrier.pointee.partFrame
-        carrier.pointee.partFrame = .none
-        defer { store.pointee.pool.giveBack(&frame) }
-        try take(frame.bytes, carrier)
+        let store = connection.pointee.store
+        let missing =
+            try requiredBytes(connection.pointee.partialFrame.bytes) - Int(connection.pointee.partialFrame.count)
+        let count = min(missing, input.count)
+        store.pointee.pool.append(Bytes(rebasing: input[..<count]), to: &connection.pointee.partialFrame)
+        input = Bytes(rebasing: input[count...])
+        guard try requiredBytes(connection.pointee.partialFrame.bytes) == Int(connection.pointee.partialFrame.count)
+        else { return }
+        var frame = connection.pointee.partialFrame
+        connection.pointee.partialFrame = .none
+        defer { store.pointee.pool.release(&frame) }
+        try handleFrame(frame.bytes, connection)
     }
 
-    private static func take(
-        _ frame: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+    private static func handleFrame(
+        _ frame: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
-        let head = HTTP2FrameHeader(frame)
+        let header = HTTP2FrameHeader(frame)
         let payload = Bytes(rebasing: frame[HTTP2FrameHeader.byteCount...])
-        let kind = HTTP2FrameType(rawValue: head.kind)
-        if !carrier.pointee.hasSettings {
-            guard kind == .settings, !head.flags.contains(.acknowledgement) else { throw .protocolError }
-            carrier.pointee.hasSettings = true
+        let type = HTTP2FrameType(rawValue: header.type)
+        if !connection.pointee.hasPeerSettings {
+            guard type == .settings, !header.flags.contains(.ack) else { throw .protocolError }
+            connection.pointee.hasPeerSettings = true
         }
         // No other frame may be interleaved with a header block, and CONTINUATION is valid only inside one.
-        let isWithinHead = carrier.pointee.openHead.stream != 0
-        guard isWithinHead == (kind == .continuation), !isWithinHead || head.stream == carrier.pointee.openHead.stream
+        let isInHeaderBlock = connection.pointee.incomingHead.streamID != 0
+        guard isInHeaderBlock == (type == .continuation),
+            !isInHeaderBlock || header.streamID == connection.pointee.incomingHead.streamID
         else { throw .protocolError }
-        carrier.pointee.wasHeard = true
-        switch kind {
-        case .data: try beginData(head, payload, carrier)
-        case .headers: try readHead(head, payload, carrier)
-        case .continuation: try continueHead(head, payload, carrier)
-        case .settings: try readSettings(head, payload, carrier)
-        case .ping: try readPing(head, payload, carrier)
-        case .windowUpdate: try readWindow(head, payload, carrier)
-        case .reset: try readReset(head, payload, carrier)
-        case .goAway: try readFarewell(head, payload, carrier)
+        connection.pointee.hasReceivedFrame = true
+        switch type {
+        case .data: try handleData(header, payload, connection)
+        case .headers: try handleHeaders(header, payload, connection)
+        case .continuation: try handleContinuation(header, payload, connection)
+        case .settings: try handleSettings(header, payload, connection)
+        case .ping: try handlePing(header, payload, connection)
+        case .windowUpdate: try handleWindowUpdate(header, payload, connection)
+        case .rstStream: try handleRSTStream(header, payload, connection)
+        case .goAway: try handleGoAway(header, payload, connection)
         case .priority:
-            guard head.stream != 0 else { throw .protocolError }
+            guard header.streamID != 0 else { throw .protocolError }
             guard payload.count == 5 else { throw .frameSizeError }
-        case .priorityUpdate: try readPriority(head, payload, carrier)
+        case .priorityUpdate: try handlePriorityUpdate(header, payload, connection)
         case .pushPromise: throw .protocolError
         case nil: break
         }
@@ -99,83 +104,93 @@ enum HTTP2FrameReader {
 
     /// Returns whether the stream is idle, meaning that it has never been opened. Frames for a closed stream, in
     /// contrast, may still be in flight.
-    static func isIdle(_ stream: Int32, _ carrier: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
-        let isOwn = (stream & 1 == 1) != carrier.pointee.isServing
-        return isOwn ? stream >= carrier.pointee.nextStream : stream > carrier.pointee.lastStream
+    static func isIdle(_ streamID: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+        let isLocallyInitiated = (streamID & 1 == 1) != connection.pointee.isFrontend
+        return isLocallyInitiated
+            ? streamID >= connection.pointee.nextStreamID : streamID > connection.pointee.highestPeerStreamID
     }
 
     // MARK: DATA frames
 
-    private static func beginData(
-        _ head: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+    private static func handleData(
+        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
+        _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
-        carrier.pointee.hasSpoken = true
-        let padding = head.flags.contains(.padded) ? payload.first.map { Int($0) + 1 } : 0
-        guard let padding, padding <= head.length, head.stream != 0, !isIdle(head.stream, carrier) else {
+        connection.pointee.hasActivitySincePing = true
+        let padding = header.flags.contains(.padded) ? payload.first.map { Int($0) + 1 } : 0
+        guard let padding, padding <= header.length, header.streamID != 0, !isIdle(header.streamID, connection) else {
             throw .protocolError
         }
-        let endsStream = head.flags.contains(.endStream)
-        if head.length == 0, !endsStream, !HTTP2StreamLifecycle.note(.emptyFrames, carrier) { return }
-        guard carrier.pointee.window.receive(head.length) else { throw .flowControlError }
+        let endsStream = header.flags.contains(.endStream)
+        if header.length == 0, !endsStream, !HTTP2StreamLifecycle.checkFlood(.emptyFrames, connection) { return }
+        guard connection.pointee.receiveWindow.receive(header.length) else { throw .flowControlError }
         // Check whether a WINDOW_UPDATE is due, because this frame may have used up the connection window for a stream
         // that is stalled.
-        HTTP2StreamLifecycle.useConnection(0, carrier)
-        if let channel = carrier.pointee.store.pointee.stream(head.stream, on: carrier) {
-            if channel.pointee.flags.contains(.inputEnded) { throw .streamClosed }
-            if !channel.pointee.window.receive(head.length) { HTTP2StreamLifecycle.refuse(channel, .flowControlError) }
-            if padding > 0 { HTTP2StreamLifecycle.use(padding, of: channel) }
+        HTTP2StreamLifecycle.creditConnectionWindow(0, connection)
+        if let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) {
+            if stream.pointee.flags.contains(.inputEnded) { throw .streamClosed }
+            if !stream.pointee.receiveWindow.receive(header.length) {
+                HTTP2StreamLifecycle.resetForViolation(stream, .flowControlError)
+            }
+            if padding > 0 { HTTP2StreamLifecycle.creditWindows(padding, of: stream) }
         } else if padding > 0 {
-            HTTP2StreamLifecycle.useConnection(padding, carrier)
+            HTTP2StreamLifecycle.creditConnectionWindow(padding, connection)
         }
-        carrier.pointee.openData = HTTP2Connection.IncomingDataFrame(
-            stream: head.stream, count: head.length - padding, padding: max(0, padding - 1), endsStream: endsStream)
-        if head.length - padding == 0 { endData(carrier) }
+        connection.pointee.incomingData = HTTP2Connection.IncomingDataFrame(
+            streamID: header.streamID, remaining: header.length - padding, padding: max(0, padding - 1),
+            endsStream: endsStream)
+        if header.length - padding == 0 { endData(connection) }
     }
 
-    private static func readData(
-        _ rest: inout UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+    private static func readDataPayload(
+        _ input: inout UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
-        let left = carrier.pointee.openData.count
-        guard left > 0 else {
-            let count = min(carrier.pointee.openData.padding, rest.count)
-            carrier.pointee.openData.padding -= count
-            rest = Bytes(rebasing: rest[count...])
+        let remaining = connection.pointee.incomingData.remaining
+        guard remaining > 0 else {
+            let count = min(connection.pointee.incomingData.padding, input.count)
+            connection.pointee.incomingData.padding -= count
+            input = Bytes(rebasing: input[count...])
             return
         }
-        let count = min(left, rest.count)
-        takeData(Bytes(rebasing: rest[..<count]), carrier)
-        rest = Bytes(rebasing: rest[count...])
-        carrier.pointee.openData.count -= count
-        if count == left { endData(carrier) }
+        let count = min(remaining, input.count)
+        bufferData(Bytes(rebasing: input[..<count]), connection)
+        input = Bytes(rebasing: input[count...])
+        connection.pointee.incomingData.remaining -= count
+        if count == remaining { endData(connection) }
     }
 
-    private static func takeData(_ data: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        let store = carrier.pointee.store
-        guard let channel = store.pointee.stream(carrier.pointee.openData.stream, on: carrier) else {
+    private static func bufferData(_ data: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>)
+    {
+        let store = connection.pointee.store
+        guard let stream = store.pointee.findStream(connection.pointee.incomingData.streamID, on: connection) else {
             // The stream is closed, so discard its data and credit the connection window, which the other streams need.
-            return HTTP2StreamLifecycle.useConnection(data.count, carrier)
+            return HTTP2StreamLifecycle.creditConnectionWindow(data.count, connection)
         }
-        if !carrier.pointee.isServing {
-            if channel.pointee.flags.contains(.closing) { return HTTP2StreamLifecycle.use(data.count, of: channel) }
-            if !channel.pointee.answer.isBegun { return refuse(data, channel) }
+        if !connection.pointee.isFrontend {
+            if stream.pointee.flags.contains(.closing) {
+                return HTTP2StreamLifecycle.creditWindows(data.count, of: stream)
+            }
+            if !stream.pointee.responseTranslator.hasFinalHead { return resetForInvalidData(data, stream) }
         }
-        if let left = channel.pointee.restLength {
-            guard data.count <= left else { return refuse(data, channel) }
-            channel.pointee.restLength = left - UInt64(data.count)
+        if let remaining = stream.pointee.remainingBodyLength {
+            guard data.count <= remaining else { return resetForInvalidData(data, stream) }
+            stream.pointee.remainingBodyLength = remaining - UInt64(data.count)
         }
-        store.pointee.pool.append(data, to: &channel.pointee.data)
-        if channel.pointee.canReceive { store.pointee.enqueue(channel) }
+        store.pointee.pool.append(data, to: &stream.pointee.inputData)
+        if stream.pointee.canReceive { store.pointee.markReady(stream) }
     }
 
-    private static func refuse(_ data: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<HTTP2Stream>) {
-        HTTP2StreamLifecycle.useConnection(data.count, channel.pointee.carrier)
-        HTTP2StreamLifecycle.refuse(channel)
+    private static func resetForInvalidData(_ data: UnsafeRawBufferPointer, _ stream: UnsafeMutablePointer<HTTP2Stream>)
+    {
+        HTTP2StreamLifecycle.creditConnectionWindow(data.count, stream.pointee.connection)
+        HTTP2StreamLifecycle.resetForViolation(stream)
     }
 
-    private static func endData(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        guard carrier.pointee.openData.endsStream,
-            let channel = carrier.pointee.store.pointee.stream(carrier.pointee.openData.stream, on: carrier)
+    private static func endData(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        guard connection.pointee.incomingData.endsStream,
+            let stream = connection.pointee.store.pointee.findStream(
+                connection.pointee.incomingData.streamID, on: connection)
         else { return }
-        HTTP2StreamLifecycle.heardEnd(of: channel)
+        HTTP2StreamLifecycle.didReceiveEndStream(of: stream)
     }
 }

@@ -3,94 +3,106 @@
 enum HTTP2FrameWriter {
     /// DATA frames may fill the connection's output up to this size, and further data waits on its stream. HEADERS and
     /// control frames may exceed it.
-    private static let dataCapacity = 256 << 10
+    private static let maxBufferedData = 256 << 10
     /// The hard limit for a connection's unsent output. Exceeding it is a connection error.
-    private static let outputCapacity = BufferPool.hugeCapacity
+    private static let maxOutputBytes = BufferPool.hugeCapacity
     /// A DATA frame that flow control limits to fewer bytes than this counts as tiny for flood detection.
-    private static let smallestPiece = 256
+    private static let tinyFrameThreshold = 256
 
     /// Reserves space at the end of the connection's output. Returns nil if the connection is no longer active or its
     /// output limit would be exceeded.
     @inline(__always)
-    private static func reserve(_ count: Int, _ carrier: UnsafeMutablePointer<HTTP2Connection>) -> UnsafeMutableRawPointer? {
-        guard carrier.pointee.isSpeaking else { return nil }
-        guard Int(carrier.pointee.output.count) + count <= outputCapacity else {
-            carrier.pointee.fault = .enhanceYourCalm
+    private static func reserve(_ count: Int, _ connection: UnsafeMutablePointer<HTTP2Connection>)
+        -> UnsafeMutableRawPointer?
+    {
+        guard connection.pointee.isActive else { return nil }
+        guard Int(connection.pointee.output.count) + count <= maxOutputBytes else {
+            connection.pointee.pendingError = .enhanceYourCalm
             return nil
         }
-        return carrier.pointee.store.pointee.pool.reserve(count, behind: &carrier.pointee.output)
+        return connection.pointee.store.pointee.pool.reserve(count, after: &connection.pointee.output)
     }
 
     /// Queues a frame with a payload of at most eight bytes, which are the low-order `bytes` bytes of `content`.
-    static func write(
-        _ kind: HTTP2FrameType, _ flags: HTTP2FrameFlags = [], on stream: Int32 = 0, _ content: UInt64 = 0, bytes: Int = 0,
-        to carrier: UnsafeMutablePointer<HTTP2Connection>
+    static func sendFrame(
+        _ type: HTTP2FrameType, _ flags: HTTP2FrameFlags = [], on streamID: Int32 = 0, _ content: UInt64 = 0,
+        bytes: Int = 0,
+        to connection: UnsafeMutablePointer<HTTP2Connection>
     ) {
-        guard let target = reserve(HTTP2FrameHeader.byteCount + 8, carrier) else { return }
-        let payload = HTTP2FrameHeader(kind, flags, stream: stream, length: bytes).write(to: target)
+        guard let target = reserve(HTTP2FrameHeader.byteCount + 8, connection) else { return }
+        let payload = HTTP2FrameHeader(type, flags, streamID: streamID, length: bytes).write(to: target)
         payload.storeBytes(of: (content << UInt64(64 - 8 * max(bytes, 1))).bigEndian, as: UInt64.self)
-        carrier.pointee.output.grow(by: HTTP2FrameHeader.byteCount + bytes)
-        carrier.pointee.store.pointee.markDirty(carrier)
+        connection.pointee.output.grow(by: HTTP2FrameHeader.byteCount + bytes)
+        connection.pointee.store.pointee.markDirty(connection)
     }
 
-    static func write(_ settings: KeyValuePairs<UInt16, Int>, to carrier: UnsafeMutablePointer<HTTP2Connection>) {
+    static func sendSettings(
+        _ settings: KeyValuePairs<UInt16, Int>, to connection: UnsafeMutablePointer<HTTP2Connection>
+    ) {
         let count = 6 * settings.count
-        guard var target = reserve(HTTP2FrameHeader.byteCount + count, carrier) else { return }
+        guard var target = reserve(HTTP2FrameHeader.byteCount + count, connection) else { return }
         target = HTTP2FrameHeader(.settings, length: count).write(to: target)
         for (setting, value) in settings {
             target.storeBytes(of: setting.bigEndian, as: UInt16.self)
             target.storeBytes(of: UInt32(value).bigEndian, toByteOffset: 2, as: UInt32.self)
             target += 6
         }
-        carrier.pointee.output.grow(by: HTTP2FrameHeader.byteCount + count)
+        connection.pointee.output.grow(by: HTTP2FrameHeader.byteCount + count)
     }
 
     /// Queues a WINDOW_UPDATE for a stream, or for the connection if the stream ID is 0. It does nothing if the
     /// increment is zero.
-    static func open(by count: Int32, _ stream: Int32, _ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        if count > 0 { write(.windowUpdate, on: stream, UInt64(count), bytes: 4, to: carrier) }
+    static func sendWindowUpdate(
+        increment count: Int32, _ streamID: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>
+    ) {
+        if count > 0 { sendFrame(.windowUpdate, on: streamID, UInt64(count), bytes: 4, to: connection) }
     }
 
-    static func sayFarewell(_ last: Int32, _ reason: HTTP2ErrorCode, to carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        write(.goAway, [], UInt64(last) << 32 | UInt64(reason.rawValue), bytes: 8, to: carrier)
+    static func sendGoAway(
+        _ lastStreamID: Int32, _ reason: HTTP2ErrorCode, to connection: UnsafeMutablePointer<HTTP2Connection>
+    ) {
+        sendFrame(.goAway, [], UInt64(lastStreamID) << 32 | UInt64(reason.rawValue), bytes: 8, to: connection)
     }
 
     // MARK: HEADERS frames
 
     /// Encodes the store's `fields` and queues them as a HEADERS frame, with CONTINUATION frames if necessary. Header
     /// blocks are never deferred, because they must be sent in the order in which they update the HPACK dynamic table.
-    static func writeHead(on channel: UnsafeMutablePointer<HTTP2Stream>, isEnd: Bool) {
-        let carrier = channel.pointee.carrier
-        let store = carrier.pointee.store
-        let room = store.pointee.fields.roomForHead
-        let most = room / HTTP2FrameHeader.longestPayload + 1
-        guard let start = reserve(room + most * HTTP2FrameHeader.byteCount, carrier) else { return }
+    static func sendHeaders(on stream: UnsafeMutablePointer<HTTP2Stream>, endsStream: Bool) {
+        let connection = stream.pointee.connection
+        let store = connection.pointee.store
+        let maxLength = store.pointee.fields.maxEncodedSize
+        let maxFrames = maxLength / HTTP2FrameHeader.maxPayloadSize + 1
+        guard let start = reserve(maxLength + maxFrames * HTTP2FrameHeader.byteCount, connection) else { return }
         let payload = start + HTTP2FrameHeader.byteCount
-        let length = carrier.pointee.encoder.encode(store.pointee.fields, to: payload) - payload
-        var flags: HTTP2FrameFlags = isEnd ? .endStream : []
-        if length <= HTTP2FrameHeader.longestPayload {
+        let length = connection.pointee.encoder.encode(store.pointee.fields, to: payload) - payload
+        var flags: HTTP2FrameFlags = endsStream ? .endStream : []
+        if length <= HTTP2FrameHeader.maxPayloadSize {
             flags.insert(.endHeaders)
-            HTTP2FrameHeader(.headers, flags, stream: channel.pointee.id, length: length).write(to: start)
-            carrier.pointee.output.grow(by: HTTP2FrameHeader.byteCount + length)
+            HTTP2FrameHeader(.headers, flags, streamID: stream.pointee.id, length: length).write(to: start)
+            connection.pointee.output.grow(by: HTTP2FrameHeader.byteCount + length)
         } else {
-            let pieces = split(payload, length, channel.pointee.id)
-            HTTP2FrameHeader(.headers, flags, stream: channel.pointee.id, length: HTTP2FrameHeader.longestPayload).write(to: start)
-            carrier.pointee.output.grow(by: pieces * HTTP2FrameHeader.byteCount + length)
+            let frameCount = splitIntoContinuations(payload, length, stream.pointee.id)
+            HTTP2FrameHeader(.headers, flags, streamID: stream.pointee.id, length: HTTP2FrameHeader.maxPayloadSize)
+                .write(to: start)
+            connection.pointee.output.grow(by: frameCount * HTTP2FrameHeader.byteCount + length)
         }
-        store.pointee.markDirty(carrier)
-        if isEnd { HTTP2StreamLifecycle.sentEnd(of: channel) }
+        store.pointee.markDirty(connection)
+        if endsStream { HTTP2StreamLifecycle.didSendEndStream(of: stream) }
     }
 
     /// Splits a large header block in place by inserting CONTINUATION frame headers, and returns the total number of
     /// frames.
-    private static func split(_ payload: UnsafeMutableRawPointer, _ length: Int, _ stream: Int32) -> Int {
-        let longest = HTTP2FrameHeader.longestPayload
-        let last = (length - 1) / longest
-        for piece in stride(from: last, to: 0, by: -1) {
-            let (start, count) = (piece * longest, min(longest, length - piece * longest))
-            let target = payload + start + piece * HTTP2FrameHeader.byteCount
+    private static func splitIntoContinuations(_ payload: UnsafeMutableRawPointer, _ length: Int, _ streamID: Int32)
+        -> Int
+    {
+        let maxPayload = HTTP2FrameHeader.maxPayloadSize
+        let last = (length - 1) / maxPayload
+        for frameIndex in stride(from: last, to: 0, by: -1) {
+            let (start, count) = (frameIndex * maxPayload, min(maxPayload, length - frameIndex * maxPayload))
+            let target = payload + start + frameIndex * HTTP2FrameHeader.byteCount
             target.copyMemory(from: payload + start, byteCount: count)
-            HTTP2FrameHeader(.continuation, piece == last ? .endHeaders : [], stream: stream, length: count)
+            HTTP2FrameHeader(.continuation, frameIndex == last ? .endHeaders : [], streamID: streamID, length: count)
                 .write(to: target - HTTP2FrameHeader.byteCount)
         }
         return last + 1
@@ -99,120 +111,126 @@ enum HTTP2FrameWriter {
     // MARK: DATA frames
 
     /// Queues DATA frames for the streams in the send queue, as far as flow control and the output limit allow.
-    static func writeWaiting(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        let store = carrier.pointee.store
-        while hasRoom(carrier), let channel = firstInTurn(carrier) {
-            _ = writePiece(of: channel, carrier)
-            if !channel.pointee.hasOutput {
-                store.pointee.stopWaiting(channel)
-            } else if channel.pointee.priority.isIncremental {
-                store.pointee.stopWaiting(channel)
-                store.pointee.wait(channel)
+    static func sendQueuedData(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        let store = connection.pointee.store
+        while canBufferData(connection), let stream = nextStreamToSend(connection) {
+            _ = sendDataFrame(of: stream, connection)
+            if !stream.pointee.hasOutput {
+                store.pointee.removeFromSendQueue(stream)
+            } else if stream.pointee.priority.isIncremental {
+                store.pointee.removeFromSendQueue(stream)
+                store.pointee.addToSendQueue(stream)
             }
         }
     }
 
     @inline(__always)
-    private static func hasRoom(_ carrier: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
-        let needed = HTTP2FrameHeader.longestPayload + HTTP2FrameHeader.byteCount
-        return Int(carrier.pointee.output.count) + needed <= dataCapacity && carrier.pointee.fault == nil
+    private static func canBufferData(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+        let needed = HTTP2FrameHeader.maxPayloadSize + HTTP2FrameHeader.byteCount
+        return Int(connection.pointee.output.count) + needed <= maxBufferedData
+            && connection.pointee.pendingError == nil
     }
 
     /// Returns the most urgent stream that is not blocked by flow control. Among equally urgent streams, the one that
     /// has waited longest wins.
-    private static func firstInTurn(_ carrier: UnsafeMutablePointer<HTTP2Connection>) -> UnsafeMutablePointer<HTTP2Stream>? {
+    private static func nextStreamToSend(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> UnsafeMutablePointer<
+        HTTP2Stream
+    >? {
         var first: UnsafeMutablePointer<HTTP2Stream>?
-        var next = carrier.pointee.firstWaiting
-        while let channel = next {
-            next = channel.pointee.nextWaiting
-            let isOpen =
-                channel.pointee.outputCount == 0 || min(carrier.pointee.sendWindow, channel.pointee.sendWindow) > 0
-            guard isOpen, first.map({ channel.pointee.priority.urgency < $0.pointee.priority.urgency }) ?? true else {
+        var next = connection.pointee.sendQueueHead
+        while let stream = next {
+            next = stream.pointee.nextInSendQueue
+            let canSend =
+                stream.pointee.outputCount == 0 || min(connection.pointee.sendWindow, stream.pointee.sendWindow) > 0
+            guard canSend, first.map({ stream.pointee.priority.urgency < $0.pointee.priority.urgency }) ?? true else {
                 continue
             }
-            first = channel
+            first = stream
         }
         return first
     }
 
     /// Queues as much of one stream's data as flow control and the output limit allow.
-    static func writeData(of channel: UnsafeMutablePointer<HTTP2Stream>) {
-        let carrier = channel.pointee.carrier
-        while channel.pointee.hasOutput, hasRoom(carrier), writePiece(of: channel, carrier) {}
+    static func sendData(of stream: UnsafeMutablePointer<HTTP2Stream>) {
+        let connection = stream.pointee.connection
+        while stream.pointee.hasOutput, canBufferData(connection), sendDataFrame(of: stream, connection) {}
     }
 
     /// Queues the stream's next DATA frame, and ends the stream after the last one. Returns false if nothing can be
     /// sent, for example because a flow-control window is exhausted.
-    private static func writePiece(
-        of channel: UnsafeMutablePointer<HTTP2Stream>, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+    private static func sendDataFrame(
+        of stream: UnsafeMutablePointer<HTTP2Stream>, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) -> Bool {
-        let there = channel.pointee.outputCount
-        let window = Int(max(0, min(carrier.pointee.sendWindow, channel.pointee.sendWindow)))
-        let count = min(there, window, HTTP2FrameHeader.longestPayload)
-        guard count > 0 || there == 0, admit(count, of: there, carrier) else { return false }
-        let isLast = count == there && channel.pointee.flags.contains(.outputEnded)
-        let hasTrailer = isLast && !channel.pointee.outputTrailer.isEmpty
+        let pending = stream.pointee.outputCount
+        let window = Int(max(0, min(connection.pointee.sendWindow, stream.pointee.sendWindow)))
+        let count = min(pending, window, HTTP2FrameHeader.maxPayloadSize)
+        guard count > 0 || pending == 0, checkTinyWindows(count, of: pending, connection) else { return false }
+        let isLast = count == pending && stream.pointee.flags.contains(.outputEnded)
+        let hasTrailer = isLast && !stream.pointee.outputTrailer.isEmpty
         if count > 0 || !hasTrailer {
             // Reserve space for the following frames too, so that the buffer grows only once.
-            let ahead = max(count, min(there, dataCapacity - Int(carrier.pointee.output.count)))
-            let frames = ahead / HTTP2FrameHeader.longestPayload + 1
-            guard let target = reserve(ahead + frames * HTTP2FrameHeader.byteCount, carrier) else { return false }
+            let upcoming = max(count, min(pending, maxBufferedData - Int(connection.pointee.output.count)))
+            let frames = upcoming / HTTP2FrameHeader.maxPayloadSize + 1
+            guard let target = reserve(upcoming + frames * HTTP2FrameHeader.byteCount, connection) else { return false }
             let flags: HTTP2FrameFlags = isLast && !hasTrailer ? .endStream : []
-            let payload = HTTP2FrameHeader(.data, flags, stream: channel.pointee.id, length: count).write(to: target)
-            take(count, of: channel, to: payload)
-            carrier.pointee.output.grow(by: HTTP2FrameHeader.byteCount + count)
-            carrier.pointee.sendWindow -= Int32(count)
-            channel.pointee.sendWindow -= Int32(count)
+            let payload = HTTP2FrameHeader(.data, flags, streamID: stream.pointee.id, length: count).write(to: target)
+            copyOutput(count, of: stream, to: payload)
+            connection.pointee.output.grow(by: HTTP2FrameHeader.byteCount + count)
+            connection.pointee.sendWindow -= Int32(count)
+            stream.pointee.sendWindow -= Int32(count)
         }
         if hasTrailer {
-            writeTrailer(channel, carrier)
+            sendTrailer(stream, connection)
         } else if isLast {
-            HTTP2StreamLifecycle.sentEnd(of: channel)
-        } else if count == there {
-            HTTP2StreamLifecycle.sentAll(of: channel)
+            HTTP2StreamLifecycle.didSendEndStream(of: stream)
+        } else if count == pending {
+            HTTP2StreamLifecycle.didDrainOutput(of: stream)
         }
         return true
     }
 
     /// Returns false, and fails the connection, if the peer keeps opening its windows by only a few bytes. A single
     /// tiny frame is not counted, because it may just be the remainder of a window.
-    private static func admit(_ count: Int, of there: Int, _ carrier: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
-        let (isCut, wasCut) = (count < there && count < smallestPiece, carrier.pointee.wasCut)
-        carrier.pointee.wasCut = isCut
-        if !isCut || !wasCut || HTTP2StreamLifecycle.note(.windows, carrier) { return true }
-        carrier.pointee.fault = .enhanceYourCalm
+    private static func checkTinyWindows(
+        _ count: Int, of pending: Int, _ connection: UnsafeMutablePointer<HTTP2Connection>
+    ) -> Bool {
+        let (isTiny, wasTiny) = (count < pending && count < tinyFrameThreshold, connection.pointee.wasLastFrameTiny)
+        connection.pointee.wasLastFrameTiny = isTiny
+        if !isTiny || !wasTiny || HTTP2StreamLifecycle.checkFlood(.windows, connection) { return true }
+        connection.pointee.pendingError = .enhanceYourCalm
         return false
     }
 
     /// Moves the next `count` bytes of the stream's pending output to `target`.
-    private static func take(
-        _ count: Int, of channel: UnsafeMutablePointer<HTTP2Stream>, to target: UnsafeMutableRawPointer
+    private static func copyOutput(
+        _ count: Int, of stream: UnsafeMutablePointer<HTTP2Stream>, to target: UnsafeMutableRawPointer
     ) {
-        let store = channel.pointee.carrier.pointee.store
-        let held = min(count, Int(channel.pointee.output.count))
-        if held > 0, let source = channel.pointee.output.bytes.baseAddress {
-            target.copyMemory(from: source, byteCount: held)
-            store.pointee.pool.removeFirst(held, of: &channel.pointee.output)
+        let store = stream.pointee.connection.pointee.store
+        let buffered = min(count, Int(stream.pointee.output.count))
+        if buffered > 0, let source = stream.pointee.output.bytes.baseAddress {
+            target.copyMemory(from: source, byteCount: buffered)
+            store.pointee.pool.removeFirst(buffered, of: &stream.pointee.output)
         }
-        if count > held, let source = channel.pointee.direct.baseAddress {
-            (target + held).copyMemory(from: source, byteCount: count - held)
-            channel.pointee.direct = UnsafeRawBufferPointer(rebasing: channel.pointee.direct[(count - held)...])
+        if count > buffered, let source = stream.pointee.borrowedOutput.baseAddress {
+            (target + buffered).copyMemory(from: source, byteCount: count - buffered)
+            stream.pointee.borrowedOutput = UnsafeRawBufferPointer(
+                rebasing: stream.pointee.borrowedOutput[(count - buffered)...])
         }
-        if channel.pointee.outputCount == 0, channel.pointee.flags.contains(.awaitsSent) {
-            channel.pointee.flags.remove(.awaitsSent)
-            channel.pointee.flags.insert(.sent)
-            store.pointee.enqueue(channel)
+        if stream.pointee.outputCount == 0, stream.pointee.flags.contains(.awaitsSent) {
+            stream.pointee.flags.remove(.awaitsSent)
+            stream.pointee.flags.insert(.sentPending)
+            store.pointee.markReady(stream)
         }
     }
 
-    private static func writeTrailer(
-        _ channel: UnsafeMutablePointer<HTTP2Stream>, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+    private static func sendTrailer(
+        _ stream: UnsafeMutablePointer<HTTP2Stream>, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) {
-        let store = carrier.pointee.store
+        let store = connection.pointee.store
         store.pointee.fields.clear()
-        var lines = FieldLineIterator(channel.pointee.outputTrailer.bytes, from: 0)
+        var lines = FieldLineIterator(stream.pointee.outputTrailer.bytes, from: 0)
         while let (name, value) = lines.next() { store.pointee.fields.add(name, value) }
-        writeHead(on: channel, isEnd: true)
-        store.pointee.pool.giveBack(&channel.pointee.outputTrailer)
+        sendHeaders(on: stream, endsStream: true)
+        store.pointee.pool.release(&stream.pointee.outputTrailer)
     }
 }

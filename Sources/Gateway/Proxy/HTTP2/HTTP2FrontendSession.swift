@@ -5,67 +5,70 @@ import Posix
 enum HTTP2FrontendSession {
     /// The connection window is twice the largest stream window, so that an upload to a stalled backend does not block
     /// the other streams.
-    private static let connectionWindow = 2 * HTTP2Stream.longestWindow
+    private static let connectionWindow = 2 * HTTP2Stream.maxWindow
 
     /// Sends the gateway's SETTINGS and the initial WINDOW_UPDATE, and prepares to read the client's preface.
-    static func begin(_ carrier: UnsafeMutablePointer<HTTP2Connection>, streams: Int) {
-        carrier.pointee.isSpeaking = true
-        carrier.pointee.prefaceLeft = ConnectionPreface.text.utf8CodeUnitCount
-        carrier.pointee.allowedStreams = streams
+    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>, maxStreams: Int) {
+        connection.pointee.isActive = true
+        connection.pointee.prefaceBytesRemaining = ConnectionPreface.text.utf8CodeUnitCount
+        connection.pointee.maxClientStreams = maxStreams
         // The settings are MAX_CONCURRENT_STREAMS (3), MAX_HEADER_LIST_SIZE (6), ENABLE_CONNECT_PROTOCOL (8) for
         // WebSockets, and NO_RFC7540_PRIORITIES (9) from RFC 9218.
-        HTTP2FrameWriter.write([3: streams, 6: carrier.pointee.headBytes, 8: 1, 9: 1], to: carrier)
-        HTTP2FrameWriter.open(by: carrier.pointee.window.grow(to: connectionWindow), 0, carrier)
+        HTTP2FrameWriter.sendSettings([3: maxStreams, 6: connection.pointee.maxHeadBytes, 8: 1, 9: 1], to: connection)
+        HTTP2FrameWriter.sendWindowUpdate(
+            increment: connection.pointee.receiveWindow.grow(to: connectionWindow), 0, connection)
     }
 
-    static func beginHead(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        let head = carrier.pointee.head ?? carrier.pointee.store.pointee.takeHead(bytes: carrier.pointee.headBytes)
-        carrier.pointee.head = head
-        head.pointee.begin()
+    static func startHead(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        let translator =
+            connection.pointee.requestTranslator
+            ?? connection.pointee.store.pointee.acquireTranslator(maxHeadBytes: connection.pointee.maxHeadBytes)
+        connection.pointee.requestTranslator = translator
+        translator.pointee.reset()
     }
 
     @inline(__always)
-    static func take(_ field: HTTP2Field, _ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        guard let head = carrier.pointee.head else { return }
-        guard carrier.pointee.openHead.rules.section == .request else {
-            return head.pointee.addTrailer(field.name, field.value)
+    static func handleField(_ field: HTTP2Field, _ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        guard let translator = connection.pointee.requestTranslator else { return }
+        guard connection.pointee.incomingHead.validator.section == .request else {
+            return translator.pointee.addTrailer(field.name, field.value)
         }
         // Parse only the first Priority field, because HPACK lets a client repeat a field of any length with a single
         // byte.
-        if field.role == .priority, carrier.pointee.openHead.priority == nil {
-            carrier.pointee.openHead.priority = StreamPriority(field.value)
+        if field.role == .priority, connection.pointee.incomingHead.priority == nil {
+            connection.pointee.incomingHead.priority = StreamPriority(field.value)
         }
-        head.pointee.add(field.name, field.value)
+        translator.pointee.add(field.name, field.value)
     }
 
     static func endHead(
-        _ head: HTTP2Connection.IncomingHeaderBlock, _ request: UnsafeMutablePointer<HTTP2ToHTTP1Request>,
-        _ channel: UnsafeMutablePointer<HTTP2Stream>, _ carrier: UnsafeMutablePointer<HTTP2Connection>
+        _ head: HTTP2Connection.IncomingHeaderBlock, _ translator: UnsafeMutablePointer<HTTP2ToHTTP1Request>,
+        _ stream: UnsafeMutablePointer<HTTP2Stream>, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) {
-        let store = carrier.pointee.store
-        guard head.rules.section == .request else { return endTrailer(request, channel, store) }
-        let key = request.pointee.endFields().isTunnel ? store.pointee.makeKey() : nil
-        request.pointee.finish(isEnd: head.endsStream, key: key)
-        if request.pointee.isAmbiguous { return HTTP2StreamLifecycle.refuse(channel) }
-        channel.pointee.restLength = head.rules.bodyLength(toHead: false)
-        if let priority = head.priority { channel.pointee.priority = priority }
-        channel.pointee.form = request.pointee.form
-        channel.pointee.key = key
-        channel.pointee.text = store.pointee.pool.hold(copyOf: request.pointee.bytes)
-        store.pointee.enqueue(channel)
+        let store = connection.pointee.store
+        guard head.validator.section == .request else { return endTrailer(translator, stream, store) }
+        let key = translator.pointee.endFields().isTunnel ? store.pointee.makeWebSocketKey() : nil
+        translator.pointee.finish(endsStream: head.endsStream, key: key)
+        if translator.pointee.isAmbiguous { return HTTP2StreamLifecycle.resetForViolation(stream) }
+        stream.pointee.remainingBodyLength = head.validator.bodyLength(forHeadRequest: false)
+        if let priority = head.priority { stream.pointee.priority = priority }
+        stream.pointee.traits = translator.pointee.traits
+        stream.pointee.webSocketKey = key
+        stream.pointee.inputHead = store.pointee.pool.acquire(copying: translator.pointee.bytes)
+        store.pointee.markReady(stream)
     }
 
     /// Stores a request's trailer section for the worker. It is dropped if the request has a Content-Length, because
     /// HTTP/1.1 allows trailers only after a chunked body.
     private static func endTrailer(
-        _ request: UnsafeMutablePointer<HTTP2ToHTTP1Request>, _ channel: UnsafeMutablePointer<HTTP2Stream>,
+        _ translator: UnsafeMutablePointer<HTTP2ToHTTP1Request>, _ stream: UnsafeMutablePointer<HTTP2Stream>,
         _ store: UnsafeMutablePointer<HTTP2StreamStore>
     ) {
-        request.pointee.finishTrailer()
-        let section = request.pointee.bytes
-        guard channel.pointee.form.isChunked, !section.isEmpty else { return }
+        translator.pointee.finishTrailer()
+        let section = translator.pointee.bytes
+        guard stream.pointee.traits.isChunked, !section.isEmpty else { return }
         // An oversized trailer section can be truncated, because the HTTP/1.1 parser will still reject it.
-        let part = UnsafeRawBufferPointer(rebasing: section.prefix(2 * TrailerSection.maximumBytes))
-        store.pointee.pool.append(part, to: &channel.pointee.inputTrailer)
+        let truncated = UnsafeRawBufferPointer(rebasing: section.prefix(2 * TrailerSection.maximumBytes))
+        store.pointee.pool.append(truncated, to: &stream.pointee.inputTrailer)
     }
 }

@@ -11,13 +11,13 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     let store: UnsafeMutablePointer<HTTP2StreamStore>
     private let capacity: Int
     private let counters: UnsafeMutablePointer<WorkerCounters>
-    private var pace = LogThrottle()
+    private var logThrottle = LogThrottle()
     /// The number of HTTP/2 connections, to both clients and backends.
-    private(set) var carriers = 0
+    private(set) var connectionCount = 0
     /// The limits for a peer that does not read. Reading pauses above `maxBacklog` bytes of output, and the connection
     /// fails above `maxPendingAcks` unsent acknowledgements.
-    private static var longestBacklog: Int { 64 << 10 }
-    private static var mostReplies: Int { 1000 }
+    private static var maxBacklog: Int { 64 << 10 }
+    private static var maxPendingAcks: Int { 1000 }
 
     init(
         capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
@@ -32,28 +32,28 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
 
     deinit {
         for index in 0..<capacity {
-            guard carriers > 0, let carrier = store.pointee.carriers[index] else { continue }
-            while let channel = carrier.pointee.firstStream { store.pointee.remove(channel) }
-            deallocate(carrier)
+            guard connectionCount > 0, let connection = store.pointee.connections[index] else { continue }
+            while let stream = connection.pointee.firstStream { store.pointee.remove(stream) }
+            deallocate(connection)
         }
         store.deinitialize(count: 1)
         store.deallocate()
     }
 
     @inline(__always)
-    func stream(_ slot: ConnectionSlot) -> UnsafeMutablePointer<HTTP2Stream>? {
-        carriers == 0 ? nil : store.pointee.channels[Int(slot.index)]
+    func findStream(_ slot: ConnectionSlot) -> UnsafeMutablePointer<HTTP2Stream>? {
+        connectionCount == 0 ? nil : store.pointee.streams[Int(slot.index)]
     }
 
     @inline(__always)
-    func carrier(_ slot: ConnectionSlot) -> UnsafeMutablePointer<HTTP2Connection>? {
-        carriers == 0 ? nil : store.pointee.carriers[Int(slot.index)]
+    func findConnection(_ slot: ConnectionSlot) -> UnsafeMutablePointer<HTTP2Connection>? {
+        connectionCount == 0 ? nil : store.pointee.connections[Int(slot.index)]
     }
 
     // MARK: Event loop
 
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
-        guard carriers > 0 else { return try base.wait(until: deadline, now: now) }
+        guard connectionCount > 0 else { return try base.wait(until: deadline, now: now) }
         // Timers run after the last completion and may have produced output, so flush before blocking.
         _ = flush()
         let deadline = store.pointee.hasWork ? Instant.zero : deadline
@@ -62,27 +62,27 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         store.pointee.turn += 1
     }
 
-    mutating func tidy() {
-        base.tidy()
-        store.pointee.pool.tidy()
+    mutating func trim() {
+        base.trim()
+        store.pointee.pool.trim()
     }
 
     @inline(__always)
-    mutating func next() -> EngineCompletion? { carriers == 0 ? base.next() : nextOfAll() }
+    mutating func next() -> EngineCompletion? { connectionCount == 0 ? base.next() : nextWithStreams() }
 
-    private mutating func nextOfAll() -> EngineCompletion? {
+    private mutating func nextWithStreams() -> EngineCompletion? {
         while true {
-            while let channel = store.pointee.popReady() {
-                if let completion = tell(channel) { return completion }
+            while let stream = store.pointee.popReady() {
+                if let completion = nextCompletion(stream) { return completion }
             }
-            while let slot = store.pointee.popNews() {
-                guard let carrier = carrier(slot) else { continue }
-                if carrier.pointee.isClosed {
-                    if forget(carrier) { return .closed(slot) }
-                } else if carrier.pointee.phase == .over {
-                    return .finished(slot)
-                } else if carrier.pointee.phase == .greeted {
-                    carrier.pointee.phase = .open
+            while let slot = store.pointee.popChangedConnection() {
+                guard let connection = findConnection(slot) else { continue }
+                if connection.pointee.isClosed {
+                    if freeIfClosed(connection) { return .closed(slot) }
+                } else if connection.pointee.phase == .finished {
+                    return .http2Finished(slot)
+                } else if connection.pointee.phase == .settingsReceived {
+                    connection.pointee.phase = .open
                     return .connected(slot)
                 }
             }
@@ -99,24 +99,24 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     private mutating func translate(_ completion: EngineCompletion) -> EngineCompletion? {
         switch completion {
         case .received(let slot, let bytes):
-            guard let carrier = carrier(slot), carrier.pointee.isSpeaking else { return completion }
-            read(UnsafeRawBufferPointer(bytes), on: carrier)
+            guard let connection = findConnection(slot), connection.pointee.isActive else { return completion }
+            read(UnsafeRawBufferPointer(bytes), on: connection)
             return nil
-        case .receivedEnd(let slot), .receiveFailed(let slot, _), .reset(let slot), .sendFailed(let slot, _):
-            if let carrier = carrier(slot) { lose(carrier) }
+        case .receivedEOF(let slot), .receiveFailed(let slot, _), .reset(let slot), .sendFailed(let slot, _):
+            if let connection = findConnection(slot) { abortStreams(connection) }
             return completion
         case .sent(let slot):
-            if let carrier = carrier(slot) { pump(carrier) }
+            if let connection = findConnection(slot) { flushConnection(connection) }
             return completion
         case .closed(let slot):
-            guard let carrier = carrier(slot) else { return completion }
-            carrier.pointee.isClosed = true
-            return forget(carrier) ? completion : nil
+            guard let connection = findConnection(slot) else { return completion }
+            connection.pointee.isClosed = true
+            return freeIfClosed(connection) ? completion : nil
         case .connected(let slot):
-            guard let carrier = carrier(slot) else { return completion }
-            return greet(carrier)
-        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .ended, .notResumed, .spliced,
-            .detached, .woken, .opened, .finished:
+            guard let connection = findConnection(slot) else { return completion }
+            return sendPreface(connection)
+        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .peerClosed, .reuseFailed, .spliced,
+            .detached, .woken, .streamOpened, .http2Finished:
             return completion
         }
     }
@@ -125,108 +125,108 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Switches a client connection to HTTP/2. `bytes` are the first bytes received on it, starting with the connection
     /// preface.
-    mutating func carry(
-        _ slot: ConnectionSlot, from bytes: UnsafeRawBufferPointer, streams: Int, headBytes: Int, now: Instant
+    mutating func startHTTP2(
+        _ slot: ConnectionSlot, from bytes: UnsafeRawBufferPointer, maxStreams: Int, maxHeadBytes: Int, now: Instant
     ) {
         store.pointee.now = now
-        let carrier = UnsafeMutablePointer<HTTP2Connection>.allocate(capacity: 1)
-        carrier.initialize(to: HTTP2Connection(slot, isServing: true, headBytes: headBytes, store: store))
-        HTTP2FrontendSession.begin(carrier, streams: streams)
-        insert(carrier)
-        read(bytes, on: carrier)
+        let connection = UnsafeMutablePointer<HTTP2Connection>.allocate(capacity: 1)
+        connection.initialize(to: HTTP2Connection(slot, isFrontend: true, maxHeadBytes: maxHeadBytes, store: store))
+        HTTP2FrontendSession.start(connection, maxStreams: maxStreams)
+        insert(connection)
+        read(bytes, on: connection)
     }
 
-    mutating func insert(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        store.pointee.carriers[Int(carrier.pointee.slot.index)] = carrier
-        carriers += 1
-        if carrier.pointee.isServing { counters.pointee.http2Connections.change(by: 1) }
+    mutating func insert(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        store.pointee.connections[Int(connection.pointee.slot.index)] = connection
+        connectionCount += 1
+        if connection.pointee.isFrontend { counters.pointee.http2Connections.change(by: 1) }
     }
 
-    mutating func read(_ bytes: UnsafeRawBufferPointer, on carrier: UnsafeMutablePointer<HTTP2Connection>) {
+    mutating func read(_ bytes: UnsafeRawBufferPointer, on connection: UnsafeMutablePointer<HTTP2Connection>) {
         do throws(HTTP2ErrorCode) {
-            try HTTP2FrameReader.read(bytes, carrier)
-            if carrier.pointee.repliesHeld > Self.mostReplies, base.unsentBytes(carrier.pointee.slot) > 0 {
-                carrier.pointee.excess = carrier.pointee.flood.mostAsked
+            try HTTP2FrameReader.read(bytes, connection)
+            if connection.pointee.pendingAcks > Self.maxPendingAcks, base.unsentBytes(connection.pointee.slot) > 0 {
+                connection.pointee.floodKind = connection.pointee.floodGuard.dominantAckedKind
                 throw .enhanceYourCalm
             }
-        } catch { return fail(carrier, error) }
-        store.pointee.markDirty(carrier)
+        } catch { return failConnection(connection, error) }
+        store.pointee.markDirty(connection)
         // Backpressure: stop reading while the peer leaves more than `maxBacklog` bytes of output unread.
-        carrier.pointee.isHeldUp =
-            carrier.pointee.output.count > Self.longestBacklog && base.unsentBytes(carrier.pointee.slot) > 0
+        connection.pointee.isReadPaused =
+            connection.pointee.output.count > Self.maxBacklog && base.unsentBytes(connection.pointee.slot) > 0
         // Use a small limit after a small read, because an engine can keep one receive armed for all small messages.
         let limit = bytes.count < ScratchBuffer.headCapacity / 2 ? ScratchBuffer.headCapacity : ScratchBuffer.capacity
-        if !carrier.pointee.isHeldUp { base.receive(carrier.pointee.slot, limit: limit) }
+        if !connection.pointee.isReadPaused { base.receive(connection.pointee.slot, limit: limit) }
     }
 
     /// Handles a connection error: sends GOAWAY if the socket is not blocked, aborts all streams and has the worker
     /// close the connection.
-    mutating func fail(_ carrier: UnsafeMutablePointer<HTTP2Connection>, _ reason: HTTP2ErrorCode) {
-        if let excess = carrier.pointee.excess { report(excess, carrier.pointee.slot) }
-        carrier.pointee.fault = nil
-        if base.unsentBytes(carrier.pointee.slot) == 0 {
-            HTTP2FrameWriter.sayFarewell(carrier.pointee.lastTaken, reason, to: carrier)
-            _ = base.send(carrier.pointee.slot, carrier.pointee.output.bytes)
+    mutating func failConnection(_ connection: UnsafeMutablePointer<HTTP2Connection>, _ reason: HTTP2ErrorCode) {
+        if let floodKind = connection.pointee.floodKind { reportFlood(floodKind, connection.pointee.slot) }
+        connection.pointee.pendingError = nil
+        if base.unsentBytes(connection.pointee.slot) == 0 {
+            HTTP2FrameWriter.sendGoAway(connection.pointee.lastAcceptedStreamID, reason, to: connection)
+            _ = base.send(connection.pointee.slot, connection.pointee.output.bytes)
         }
-        lose(carrier)
-        store.pointee.finish(carrier)
+        abortStreams(connection)
+        store.pointee.finish(connection)
     }
 
-    private mutating func report(_ excess: FloodKind, _ slot: ConnectionSlot) {
-        counters.pointee.floods[excess].pointee.increase()
-        guard let others = pace.next(at: store.pointee.now) else { return }
+    private mutating func reportFlood(_ floodKind: FloodKind, _ slot: ConnectionSlot) {
+        counters.pointee.floods[floodKind].pointee.increase()
+        guard let suppressed = logThrottle.next(at: store.pointee.now) else { return }
         let peer = Socket.peerAddress(of: base.descriptor(slot)).map { " from \($0)" } ?? ""
-        Log.info("proxy: closed an HTTP/2 connection\(peer): too many \(excess.explanation)\(others)")
+        Log.info("proxy: closed an HTTP/2 connection\(peer): too many \(floodKind.explanation)\(suppressed)")
     }
 
     /// Aborts all streams of the connection, discards its unsent output and stops processing frames.
-    mutating func lose(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        if !carrier.pointee.isServing { HTTP2BackendSession.noteUnsent(carrier) }
-        var next = carrier.pointee.firstStream
-        while let channel = next {
-            next = channel.pointee.next
-            store.pointee.leave(channel)
-            channel.pointee.flags.insert(channel.pointee.flags.contains(.closing) ? .closed : .lost)
-            store.pointee.enqueue(channel)
+    mutating func abortStreams(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        if !connection.pointee.isFrontend { HTTP2BackendSession.markUnsentRequests(connection) }
+        var next = connection.pointee.firstStream
+        while let stream = next {
+            next = stream.pointee.next
+            store.pointee.closeOnWire(stream)
+            stream.pointee.flags.insert(stream.pointee.flags.contains(.closing) ? .closedPending : .lost)
+            store.pointee.markReady(stream)
         }
-        carrier.pointee.isSpeaking = false
-        store.pointee.pool.giveBack(&carrier.pointee.output)
+        connection.pointee.isActive = false
+        store.pointee.pool.release(&connection.pointee.output)
     }
 
     /// Sends a GOAWAY unless the connection has already finished, and aborts its streams. From then on, the worker
     /// handles the connection's raw bytes.
-    mutating func sayEnd(_ slot: ConnectionSlot) {
-        guard let carrier = carrier(slot), carrier.pointee.isSpeaking else { return }
-        if carrier.pointee.phase != .over {
-            HTTP2FrameWriter.sayFarewell(carrier.pointee.lastTaken, .none, to: carrier)
-            pump(carrier)
+    mutating func endHTTP2(_ slot: ConnectionSlot) {
+        guard let connection = findConnection(slot), connection.pointee.isActive else { return }
+        if connection.pointee.phase != .finished {
+            HTTP2FrameWriter.sendGoAway(connection.pointee.lastAcceptedStreamID, .noError, to: connection)
+            flushConnection(connection)
         }
-        carrier.pointee.phase = .over
-        lose(carrier)
+        connection.pointee.phase = .finished
+        abortStreams(connection)
     }
 
     /// Frees a closed connection once its last stream has been freed. Returns false if the connection cannot be freed
     /// yet.
-    mutating func forget(_ carrier: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
-        guard carrier.pointee.isClosed else { return false }
-        if carrier.pointee.firstStream != nil {
-            lose(carrier)
+    mutating func freeIfClosed(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+        guard connection.pointee.isClosed else { return false }
+        if connection.pointee.firstStream != nil {
+            abortStreams(connection)
             return false
         }
-        drop(carrier)
+        remove(connection)
         return true
     }
 
-    mutating func drop(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        if carrier.pointee.isServing { counters.pointee.http2Connections.change(by: -1) }
-        store.pointee.unlink(carrier)
-        store.pointee.carriers[Int(carrier.pointee.slot.index)] = nil
-        deallocate(carrier)
-        carriers -= 1
+    mutating func remove(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        if connection.pointee.isFrontend { counters.pointee.http2Connections.change(by: -1) }
+        store.pointee.removeFromDirtyList(connection)
+        store.pointee.connections[Int(connection.pointee.slot.index)] = nil
+        deallocate(connection)
+        connectionCount -= 1
     }
 
-    private func deallocate(_ carrier: UnsafeMutablePointer<HTTP2Connection>) {
-        store.pointee.forget(&carrier.pointee)
-        carrier.deallocate()
+    private func deallocate(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        store.pointee.releaseBuffers(&connection.pointee)
+        connection.deallocate()
     }
 }

@@ -3,123 +3,124 @@ struct HTTP2Stream {
     struct StreamFlags: OptionSet {
         let rawValue: UInt32
         /// The stream is linked into the queue of streams that may have a completion for the worker.
-        static let queued = StreamFlags(rawValue: 1 << 0)
+        static let inReadyQueue = StreamFlags(rawValue: 1 << 0)
         static let wantsReceive = StreamFlags(rawValue: 1 << 1)
         /// The pending receive completes only when new bytes arrive, not for bytes that the worker put back.
         static let wantsMore = StreamFlags(rawValue: 1 << 2)
         /// The peer has sent END_STREAM.
         static let inputEnded = StreamFlags(rawValue: 1 << 3)
         /// The end of the input has been delivered to the worker.
-        static let endTold = StreamFlags(rawValue: 1 << 4)
+        static let endReported = StreamFlags(rawValue: 1 << 4)
         /// The stream is closed at the protocol level, so no more frames are sent or accepted for it.
-        static let gone = StreamFlags(rawValue: 1 << 5)
+        static let closedOnWire = StreamFlags(rawValue: 1 << 5)
         /// The stream was reset, or its connection failed, before the worker had finished with it.
         static let lost = StreamFlags(rawValue: 1 << 6)
-        static let lossTold = StreamFlags(rawValue: 1 << 7)
+        static let lossReported = StreamFlags(rawValue: 1 << 7)
         /// The worker is waiting for a `sent` completion for the stream's buffered output.
         static let awaitsSent = StreamFlags(rawValue: 1 << 8)
         /// The worker has written the end of its message.
         static let outputEnded = StreamFlags(rawValue: 1 << 9)
         /// The stream is linked into its connection's queue of streams that have data to send.
-        static let waiting = StreamFlags(rawValue: 1 << 10)
+        static let inSendQueue = StreamFlags(rawValue: 1 << 10)
         /// The worker has finished with the stream and is waiting for it to close.
         static let closing = StreamFlags(rawValue: 1 << 11)
         /// A `closed` completion has yet to be reported to the worker.
-        static let closed = StreamFlags(rawValue: 1 << 12)
+        static let closedPending = StreamFlags(rawValue: 1 << 12)
         /// A frame with END_STREAM has been queued for the peer.
         static let endSent = StreamFlags(rawValue: 1 << 13)
         /// A `sent` completion has yet to be reported to the worker.
-        static let sent = StreamFlags(rawValue: 1 << 14)
+        static let sentPending = StreamFlags(rawValue: 1 << 14)
         /// A `connected` completion for this backend stream has yet to be reported to the worker.
-        static let opened = StreamFlags(rawValue: 1 << 15)
+        static let connectedPending = StreamFlags(rawValue: 1 << 15)
         /// The backend is known not to have processed the request, so a retry is safe.
-        static let unseen = StreamFlags(rawValue: 1 << 16)
+        static let unprocessed = StreamFlags(rawValue: 1 << 16)
     }
 
     /// The size up to which the receive window of a client's stream grows.
-    static let longestWindow: Int32 = 1 << 20
+    static let maxWindow: Int32 = 1 << 20
 
-    let carrier: UnsafeMutablePointer<HTTP2Connection>
+    let connection: UnsafeMutablePointer<HTTP2Connection>
     /// The stream identifier. For a backend stream it is 0 until the request head is sent.
     var id: Int32
     /// The stream's slot in the worker. It is `.none` until the worker adopts the stream.
     var slot = ConnectionSlot.none
     var flags: StreamFlags = []
-    var form = HTTP2ToHTTP1Request.StreamTraits()
+    var traits = HTTP2ToHTTP1Request.StreamTraits()
     /// The Sec-WebSocket-Key that the gateway generated, if the stream is a WebSocket.
-    var key: WebSocketKey?
+    var webSocketKey: WebSocketKey?
 
     // MARK: Input for the worker
 
     /// The received head, translated to HTTP/1.1, that has not been delivered to the worker yet.
-    var text = PooledBuffer.none
-    var data = PooledBuffer.none
+    var inputHead = PooledBuffer.none
+    var inputData = PooledBuffer.none
     var inputTrailer = PooledBuffer.none
     /// Delivered bytes that the worker has put back. The next receive returns them first.
     var unread = PooledBuffer.none
     /// The translation state of the response. Only backend streams use it.
-    var answer = HTTP2ToHTTP1Response()
+    var responseTranslator = HTTP2ToHTTP1Response()
     var receiveLimit = 0
     /// `receiveWindow` limits how much the peer may send before the worker asks for more. `consumedSinceGrowth` counts
     /// the bytes consumed since that window was last enlarged.
-    var window: ReceiveWindow
-    var used: Int32 = 0
+    var receiveWindow: ReceiveWindow
+    var consumedSinceGrowth: Int32 = 0
     /// The number of body bytes still expected according to Content-Length, or nil if the length is unknown.
-    var restLength: UInt64?
+    var remainingBodyLength: UInt64?
     /// The number of data bytes that were delivered to the worker but not yet credited to the flow-control windows.
-    var taken = 0
+    var uncreditedBytes = 0
 
     // MARK: Output for the peer
 
-    var reply = OutboundBodyState.unbegun
+    var outputState = OutboundBodyState.awaitingHead
     var output = PooledBuffer.none
     /// The tail of the pending output, which still points into the worker's buffer. It must be framed or copied before
     /// the send call returns.
-    var direct = UnsafeRawBufferPointer.empty
+    var borrowedOutput = UnsafeRawBufferPointer.empty
     var outputTrailer = PooledBuffer.none
     /// The peer's flow-control window for this stream. A change of SETTINGS_INITIAL_WINDOW_SIZE can make it negative.
     var sendWindow: Int32
     var priority = StreamPriority()
     /// The offset of this stream's request in the connection's output. It shows whether any of the request was flushed.
-    var requestStart: UInt64 = 0
+    var requestOffset: UInt64 = 0
     /// The turn in which the worker wrote the oldest bytes of the pending output.
-    var sentInTurn: UInt64 = 0
+    var outputTurn: UInt64 = 0
 
     // MARK: Intrusive list links
 
     var nextReady: UnsafeMutablePointer<HTTP2Stream>?
     var previous: UnsafeMutablePointer<HTTP2Stream>?
     var next: UnsafeMutablePointer<HTTP2Stream>?
-    var previousWaiting: UnsafeMutablePointer<HTTP2Stream>?
-    var nextWaiting: UnsafeMutablePointer<HTTP2Stream>?
-    var nextNeighbour: UnsafeMutablePointer<HTTP2Stream>?
+    var previousInSendQueue: UnsafeMutablePointer<HTTP2Stream>?
+    var nextInSendQueue: UnsafeMutablePointer<HTTP2Stream>?
+    var nextInBucket: UnsafeMutablePointer<HTTP2Stream>?
 
-    init(_ id: Int32, on carrier: UnsafeMutablePointer<HTTP2Connection>) {
+    init(_ id: Int32, on connection: UnsafeMutablePointer<HTTP2Connection>) {
         self.id = id
-        self.carrier = carrier
-        window = ReceiveWindow(carrier.pointee.isServing ? ReceiveWindow.standard : HTTP2BackendSession.streamWindow)
-        sendWindow = carrier.pointee.streamWindow
+        self.connection = connection
+        receiveWindow = ReceiveWindow(
+            connection.pointee.isFrontend ? ReceiveWindow.defaultSize : HTTP2BackendSession.streamWindow)
+        sendWindow = connection.pointee.initialStreamWindow
     }
 
     /// True if there is input, or an end of input, that has not been delivered to the worker yet.
     @inline(__always)
-    var hasNews: Bool {
-        if !text.isEmpty || !data.isEmpty { return true }
-        return flags.contains(.inputEnded) && !flags.contains(.endTold) && (form.isChunked || form.isTunnel)
+    var hasNewInput: Bool {
+        if !inputHead.isEmpty || !inputData.isEmpty { return true }
+        return flags.contains(.inputEnded) && !flags.contains(.endReported) && (traits.isChunked || traits.isTunnel)
     }
 
     @inline(__always)
     var canReceive: Bool {
         guard flags.contains(.wantsReceive) else { return false }
-        return hasNews || !flags.contains(.wantsMore) && !unread.isEmpty
+        return hasNewInput || !flags.contains(.wantsMore) && !unread.isEmpty
     }
 
     @inline(__always)
-    var outputCount: Int { Int(output.count) + direct.count }
+    var outputCount: Int { Int(output.count) + borrowedOutput.count }
 
     /// True if data or an END_STREAM is still waiting to be put into a frame.
     @inline(__always)
     var hasOutput: Bool {
-        flags.isDisjoint(with: [.gone, .endSent]) && (outputCount > 0 || flags.contains(.outputEnded))
+        flags.isDisjoint(with: [.closedOnWire, .endSent]) && (outputCount > 0 || flags.contains(.outputEnded))
     }
 }

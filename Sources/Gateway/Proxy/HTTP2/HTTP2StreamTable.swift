@@ -1,43 +1,44 @@
 /// A chained hash table of a worker's open HTTP/2 streams, keyed by connection and stream ID.
 struct HTTP2StreamTable {
-    private static let bits: UInt64 = 12
+    private static let bucketBits: UInt64 = 12
 
-    private let firsts = UnsafeMutablePointer<UnsafeMutablePointer<HTTP2Stream>?>.allocate(capacity: 1 << Int(bits))
+    private let buckets = UnsafeMutablePointer<UnsafeMutablePointer<HTTP2Stream>?>.allocate(
+        capacity: 1 << Int(bucketBits))
     /// The multiplier is random, so that clients, which choose their stream IDs, cannot force hash collisions.
-    private let factor = UInt64.random(in: 0 ... .max) | 1
+    private let hashMultiplier = UInt64.random(in: 0 ... .max) | 1
 
-    init() { firsts.initialize(repeating: nil, count: 1 << Int(Self.bits)) }
+    init() { buckets.initialize(repeating: nil, count: 1 << Int(Self.bucketBits)) }
 
-    func deallocate() { firsts.deallocate() }
+    func deallocate() { buckets.deallocate() }
 
     @inline(__always)
-    private func place(_ id: Int32, _ carrier: UnsafeMutablePointer<HTTP2Connection>) -> Int {
-        let key = UInt64(UInt32(bitPattern: id)) | UInt64(carrier.pointee.slot.index) << 32
-        return Int(truncatingIfNeeded: (key &* factor) >> (64 - Self.bits))
+    private func bucketIndex(_ id: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>) -> Int {
+        let key = UInt64(UInt32(bitPattern: id)) | UInt64(connection.pointee.slot.index) << 32
+        return Int(truncatingIfNeeded: (key &* hashMultiplier) >> (64 - Self.bucketBits))
     }
 
-    func insert(_ channel: UnsafeMutablePointer<HTTP2Stream>) {
-        let place = place(channel.pointee.id, channel.pointee.carrier)
-        channel.pointee.nextNeighbour = firsts[place]
-        firsts[place] = channel
+    func insert(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+        let bucket = bucketIndex(stream.pointee.id, stream.pointee.connection)
+        stream.pointee.nextInBucket = buckets[bucket]
+        buckets[bucket] = stream
     }
 
-    func remove(_ channel: UnsafeMutablePointer<HTTP2Stream>) {
-        let place = place(channel.pointee.id, channel.pointee.carrier)
-        if firsts[place] == channel {
-            firsts[place] = channel.pointee.nextNeighbour
+    func remove(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+        let bucket = bucketIndex(stream.pointee.id, stream.pointee.connection)
+        if buckets[bucket] == stream {
+            buckets[bucket] = stream.pointee.nextInBucket
             return
         }
-        var previous = firsts[place]
-        while let one = previous, one.pointee.nextNeighbour != channel { previous = one.pointee.nextNeighbour }
-        previous?.pointee.nextNeighbour = channel.pointee.nextNeighbour
+        var previous = buckets[bucket]
+        while let current = previous, current.pointee.nextInBucket != stream { previous = current.pointee.nextInBucket }
+        previous?.pointee.nextInBucket = stream.pointee.nextInBucket
     }
 
     @inline(__always)
-    func find(_ id: Int32, on carrier: UnsafeMutablePointer<HTTP2Connection>) -> UnsafeMutablePointer<HTTP2Stream>? {
-        var next = firsts[place(id, carrier)]
-        while let channel = next, channel.pointee.id != id || channel.pointee.carrier != carrier {
-            next = channel.pointee.nextNeighbour
+    func find(_ id: Int32, on connection: UnsafeMutablePointer<HTTP2Connection>) -> UnsafeMutablePointer<HTTP2Stream>? {
+        var next = buckets[bucketIndex(id, connection)]
+        while let stream = next, stream.pointee.id != id || stream.pointee.connection != connection {
+            next = stream.pointee.nextInBucket
         }
         return next
     }

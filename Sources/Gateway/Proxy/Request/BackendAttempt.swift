@@ -2,11 +2,11 @@ import Posix
 
 struct BackendAttempt {
     /// The backend connection that carries the request, or that is being opened for it.
-    var upstream = ConnectionSlot.none
+    var connection = ConnectionSlot.none
     /// The backend's index within the request's upstream, or -1 if no attempt is in progress.
     var backendIndex: Int32 = -1
     /// The start time of the attempt. The value remains valid after the attempt has ended.
     var startedAt = Instant.zero
     /// Whether the attempt counts against its upstream's concurrency limit in `UpstreamGate`.
-    var hasRoom = false
+    var holdsPermit = false
 }

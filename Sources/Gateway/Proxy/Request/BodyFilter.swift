@@ -4,52 +4,53 @@ struct BodyFilter {
     let coding: ContentCoding?
     let encoder: BodyCompressor?
     /// Whether the compressor has buffered input that the client has not received yet.
-    var holdsBack = false
-    var keepsBody = false
+    var hasUnflushedData = false
+    var fillsCache = false
 }
 
 /// A worker's pool of reusable body filters. The number of compressors is limited, because each needs up to 1.5 MB.
 struct BodyFilterPool: ~Copyable {
     private let limit: Int
     private var spare: [UnsafeMutablePointer<BodyFilter>] = []
-    private var lent = 0
-    private static let mostSpare = 16
+    private var compressorsInUse = 0
+    private static let maxSpare = 16
 
     init(limit: Int) { self.limit = limit }
 
-    deinit { for pipe in spare { BodyFilterPool.free(pipe) } }
+    deinit { for filter in spare { BodyFilterPool.free(filter) } }
 
     /// Returns a filter for a body, or nil if no compressor is available.
     ///
     /// - Parameter length: The length of the body, if known.
-    mutating func take(_ coding: ContentCoding?, level: Int32, length: UInt64?) -> UnsafeMutablePointer<BodyFilter>? {
-        if coding != nil, lent >= limit { return nil }
+    mutating func acquire(_ coding: ContentCoding?, level: Int32, length: UInt64?) -> UnsafeMutablePointer<BodyFilter>?
+    {
+        if coding != nil, compressorsInUse >= limit { return nil }
         if let index = spare.lastIndex(where: { $0.pointee.coding == coding }) {
-            let pipe = spare.remove(at: index)
-            if pipe.pointee.encoder?.renew(level: level, length: length) ?? true {
-                if coding != nil { lent += 1 }
-                (pipe.pointee.holdsBack, pipe.pointee.keepsBody) = (false, false)
-                return pipe
+            let filter = spare.remove(at: index)
+            if filter.pointee.encoder?.reset(level: level, length: length) ?? true {
+                if coding != nil { compressorsInUse += 1 }
+                (filter.pointee.hasUnflushedData, filter.pointee.fillsCache) = (false, false)
+                return filter
             }
-            BodyFilterPool.free(pipe)
+            BodyFilterPool.free(filter)
         }
         let encoder = coding.flatMap { BodyCompressor($0, level: level, length: length) }
         if coding != nil, encoder == nil { return nil }
-        let pipe = UnsafeMutablePointer<BodyFilter>.allocate(capacity: 1)
-        pipe.initialize(to: BodyFilter(coding: coding, encoder: encoder))
-        if coding != nil { lent += 1 }
-        return pipe
+        let filter = UnsafeMutablePointer<BodyFilter>.allocate(capacity: 1)
+        filter.initialize(to: BodyFilter(coding: coding, encoder: encoder))
+        if coding != nil { compressorsInUse += 1 }
+        return filter
     }
 
-    mutating func giveBack(_ pipe: UnsafeMutablePointer<BodyFilter>) {
-        if pipe.pointee.coding != nil { lent -= 1 }
+    mutating func release(_ filter: UnsafeMutablePointer<BodyFilter>) {
+        if filter.pointee.coding != nil { compressorsInUse -= 1 }
         // A Brotli compressor cannot be reset, so it is never reused.
-        if pipe.pointee.coding == .br || spare.count >= BodyFilterPool.mostSpare { return BodyFilterPool.free(pipe) }
-        spare.append(pipe)
+        if filter.pointee.coding == .br || spare.count >= BodyFilterPool.maxSpare { return BodyFilterPool.free(filter) }
+        spare.append(filter)
     }
 
-    static func free(_ pipe: UnsafeMutablePointer<BodyFilter>) {
-        pipe.pointee.encoder?.free()
-        pipe.deallocate()
+    static func free(_ filter: UnsafeMutablePointer<BodyFilter>) {
+        filter.pointee.encoder?.free()
+        filter.deallocate()
     }
 }

@@ -1,6 +1,6 @@
 /// Holds the latest output of a body filter, with space before it for a response head and after it for chunk framing.
 struct FilterOutputBuffer: ~Copyable {
-    private static let usualBytes = 96 << 10
+    private static let defaultCapacity = 96 << 10
 
     private var memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private(set) var data = 0..<0
@@ -8,15 +8,15 @@ struct FilterOutputBuffer: ~Copyable {
     deinit { memory.deallocate() }
 
     /// Empties the buffer, leaving space for a head of `headBytes` bytes before the next output.
-    mutating func begin(behind headBytes: Int) {
-        let start = headBytes + ChunkFraming.maximumSizeBytes
+    mutating func reset(headroom headBytes: Int) {
+        let start = headBytes + ChunkFraming.maxSizeLineBytes
         data = start..<start
     }
 
     /// Returns space for at least `count` bytes after the data, growing the buffer if necessary.
-    mutating func room(for count: Int) -> UnsafeMutableRawBufferPointer {
+    mutating func reserve(count: Int) -> UnsafeMutableRawBufferPointer {
         if memory.count < data.upperBound + count {
-            let size = max(data.upperBound + count, 2 * memory.count, Self.usualBytes)
+            let size = max(data.upperBound + count, 2 * memory.count, Self.defaultCapacity)
             let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 64)
             if !data.isEmpty { larger.copyMemory(from: UnsafeRawBufferPointer(rebasing: memory[..<data.upperBound])) }
             memory.deallocate()
@@ -38,16 +38,16 @@ struct FilterOutputBuffer: ~Copyable {
     mutating func framed(
         isChunked: Bool, isComplete: Bool, trailer: UnsafeRawBufferPointer = .empty
     ) -> UnsafeRawBufferPointer {
-        let room = room(for: trailer.count + InPlaceFraming.maximumGrowth)
-        if !trailer.isEmpty { room.copyMemory(from: trailer) }
+        let space = reserve(count: trailer.count + InPlaceFraming.maximumGrowth)
+        if !trailer.isEmpty { space.copyMemory(from: trailer) }
         var progress = BodyDecodeResult(consumed: 0, data: data, isComplete: isComplete)
         progress.trailer = data.upperBound..<data.upperBound + trailer.count
         return InPlaceFraming.frame(memory, progress, isChunked: isChunked)
     }
 
     /// Frees the buffer if it has grown beyond its default capacity.
-    mutating func tidy() {
-        if memory.count <= Self.usualBytes { return }
+    mutating func trim() {
+        if memory.count <= Self.defaultCapacity { return }
         memory.deallocate()
         memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
         data = 0..<0

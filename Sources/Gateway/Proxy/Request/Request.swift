@@ -15,7 +15,7 @@ package struct RequestSlot: SlabIndex {
 struct Request {
     /// The kind of timeout that is currently armed on a request.
     enum Timer {
-        case none, requestBody, backoff, queue, hedge, flush, cache, tunnel
+        case none, requestBody, backoff, queue, hedge, flush, cacheLock, tunnel
     }
 
     /// Whether the next attempt is charged to the upstream's retry budget.
@@ -29,21 +29,21 @@ struct Request {
     struct WaitState {
         /// The ticket of a request that is not in the queue, because it is suspended or probes a backend without having
         /// waited.
-        static let unplaced = UInt64.max
+        static let notQueued = UInt64.max
 
         /// The request's ticket in the upstream's `RequestQueue`. It is 0 if the request is neither waiting nor probing
         /// a backend on behalf of queued requests.
         var ticket: UInt64 = 0
         /// Whether the request was woken from the queue, and may therefore go ahead of those still queued.
-        var isCalled = false
+        var isWoken = false
         /// Whether the current attempt is an outage probe, which shows the queued requests whether a backend has
         /// recovered.
-        var isTrying = false
-        var isForRoom = false
+        var isProbing = false
+        var isForCapacity = false
         var isForBackend = false
-        var end = Instant.zero
+        var deadline = Instant.zero
         /// The ID of the current suspension (see `SuspendedRequest`), or 0 if the request is not suspended.
-        var pause: UInt64 = 0
+        var suspensionID: UInt64 = 0
     }
 
     var slot = RequestSlot.none
@@ -55,7 +55,7 @@ struct Request {
     // MARK: - Client and timing
 
     /// The client's IP address: that of the socket's peer or, behind a trusted proxy, the forwarded address.
-    var address: IPAddress
+    var clientAddress: IPAddress
     /// Whether this request counts against the connection limit of `clientAddress`.
     var isAddressCounted = false
     var startedAt = Instant.zero
@@ -75,7 +75,7 @@ struct Request {
     /// table.
     var planTable: UnsafeMutablePointer<WorkerRoutingTable>?
     /// The encoded `RequestVariables` that the route's templates use.
-    var facts = PooledBuffer.none
+    var variablesBuffer = PooledBuffer.none
     /// The authenticated consumer, if the route requires one. It is owned by `token` or by the table that routed the
     /// request.
     var consumer: UnsafePointer<CompiledConsumer>?
@@ -83,38 +83,38 @@ struct Request {
     var token: Unmanaged<VerifiedToken>?
     /// The result of the credential check for which the request was suspended.
     var credentialVerdict = CredentialVerdict.unknown
-    var forwardVerdict = ForwardAuthVerdict.unknown
+    var forwardAuthVerdict = ForwardAuthVerdict.unknown
     /// The number of the route's token issuers for which a key refresh has already been tried or is unnecessary.
-    var issuersPassed: UInt8 = 0
+    var issuersChecked: UInt8 = 0
     /// The index of the token issuer whose keys the request is waiting for.
-    var askedIssuer: UInt8?
+    var pendingIssuer: UInt8?
     /// Whether the keys of one of the route's token issuers could not be fetched.
     var hasIssuerFailed = false
     var limitsPassed: UInt8 = 0
     /// The decision of the next rate limit, if the request was suspended to wait for it.
     var limitDecision = RateLimitDecision.unknown
     /// The key under which a concurrency limit counts this request until it ends, or 0 for none.
-    var countedKey: UInt64 = 0
+    var concurrencyKey: UInt64 = 0
     /// Whether the request is a gRPC call, in which either side may send at any time.
-    var isCall = false
+    var isGRPC = false
     /// Whether the request is to be mirrored once its body is complete.
-    var isMirrorDue = false
+    var isMirrorPending = false
     /// The content coding that is negotiated with the client, used if the response turns out to be compressible.
     var coding: ContentCoding?
-    var cacheUse = CacheLookupStatus.none
+    var cacheStatus = CacheLookupStatus.none
     /// The index of the request's upstream in the `targets` of `table`, or -1 for none.
-    var target: Int32 = -1
+    var upstreamIndex: Int32 = -1
 
     // MARK: - Request bytes
 
     /// The request as it is sent to backends, retained while a retry is possible. For a local response, this buffer
     /// holds extra response header lines instead.
-    var kept = PooledBuffer.none
+    var replayBuffer = PooledBuffer.none
     var body = BodyDecoder(.none)
     /// Whether the entire request body has been consumed from the engine.
     var isBodyRead = true
     /// Whether the backend has sent 100 Continue, or the client has started to send the body without waiting for that.
-    var isBodyDue = false
+    var isBodyExpected = false
     /// The decoded length of the request body so far. It is only counted for chunked bodies.
     var bodyBytes: UInt64 = 0
     /// The number of request body bytes since the body timer was armed. For a gRPC call, response bytes count too.
@@ -127,8 +127,8 @@ struct Request {
     var attempt = BackendAttempt()
     /// The hedged attempt at a second backend. It exists only before `status` is set, and never shares a connection
     /// with `attempt`.
-    var second = BackendAttempt()
-    var race = HedgeStateMachine()
+    var hedgeAttempt = BackendAttempt()
+    var hedge = HedgeStateMachine()
     var attempts = 0
     var tried = TriedBackends()
     /// The index of the backend that the sticky session cookie names, or -1 for none.
@@ -141,58 +141,60 @@ struct Request {
     // MARK: - Response
 
     /// The format of error responses to this client. If nil, it is derived from the head in `replayBuffer`.
-    var answerForm: LocalResponseFormat?
+    var errorFormat: LocalResponseFormat?
     /// The status code of the final response, or 0 before there is one.
     var status: UInt16 = 0
-    var replyFraming = BodyFraming.none
+    var responseFraming = BodyFraming.none
     /// Whether the end of the response has been handed to the engine. This is never true before `status` is set.
-    var isReplyEnded = false
+    var isResponseEnded = false
     var compression = CompressionEffect.none
     /// The filter that compresses or caches the response body. Most responses have none.
-    var pipe: UnsafeMutablePointer<BodyFilter>?
+    var bodyFilter: UnsafeMutablePointer<BodyFilter>?
 
-    init(_ exchange: Exchange, of address: IPAddress, on client: ConnectionSlot) {
+    init(_ exchange: Exchange, of clientAddress: IPAddress, on client: ConnectionSlot) {
         self.exchange = exchange
-        self.address = address
+        self.clientAddress = clientAddress
         self.client = client
     }
 
     /// A description of the first invariant that the request violates, or nil. Debug builds and tests assert on this
     /// before each exchange event.
-    var brokenInvariant: StaticString? {
+    var violatedInvariant: StaticString? {
         if client == .none { return "the request has ended" }
-        if table == nil, plan != nil || target >= 0 { return "routed without a table" }
-        if let table, target >= table.pointee.targets.count { return "upstream index out of range" }
-        if let route, attempt.backendIndex >= route.pointee.backends.count { return "bad backend index" }
+        if table == nil, plan != nil || upstreamIndex >= 0 { return "routed without a table" }
+        if let table, upstreamIndex >= table.pointee.targets.count { return "upstream index out of range" }
+        if let upstream, attempt.backendIndex >= upstream.pointee.backends.count { return "bad backend index" }
         if token != nil, consumer == nil { return "token without a consumer" }
-        if second.upstream != .none, status != 0 || second.upstream == attempt.upstream { return "stale hedge attempt" }
-        if status == 0, isReplyEnded || pipe != nil { return "response body before its head" }
+        if hedgeAttempt.connection != .none, status != 0 || hedgeAttempt.connection == attempt.connection {
+            return "stale hedge attempt"
+        }
+        if status == 0, isResponseEnded || bodyFilter != nil { return "response body before its head" }
         return nil
     }
 
     /// Whether the client is withholding the body until the backend sends 100 Continue (RFC 9110 section 10.1.1). The
     /// backend's timeout applies during that time.
     @inline(__always)
-    var awaitsContinue: Bool { !isBodyRead && !isBodyDue && exchange.request.expectsContinue }
+    var awaitsContinue: Bool { !isBodyRead && !isBodyExpected && exchange.request.expectsContinue }
 
     /// The values that templates can refer to, or nil if the route did not record any.
-    var knownFacts: RequestVariables? {
-        if facts.base == nil { return nil }
-        var known = RequestVariables(facts.bytes)
-        if let consumer { known.consumer = consumer.pointee.name }
-        return known
+    var variables: RequestVariables? {
+        if variablesBuffer.base == nil { return nil }
+        var result = RequestVariables(variablesBuffer.bytes)
+        if let consumer { result.consumer = consumer.pointee.name }
+        return result
     }
 
     @inline(__always)
-    var route: UnsafePointer<UpstreamTable>? {
-        guard let table, target >= 0 else { return nil }
-        return table.pointee.targets.baseAddress! + Int(target)
+    var upstream: UnsafePointer<UpstreamTable>? {
+        guard let table, upstreamIndex >= 0 else { return nil }
+        return table.pointee.targets.baseAddress! + Int(upstreamIndex)
     }
 
     /// The backend of the current attempt, or nil if no attempt is in progress.
     @inline(__always)
     var backend: UnsafePointer<BackendSlot>? {
-        guard let route, attempt.backendIndex >= 0 else { return nil }
-        return route.pointee.backends.baseAddress! + Int(attempt.backendIndex)
+        guard let upstream, attempt.backendIndex >= 0 else { return nil }
+        return upstream.pointee.backends.baseAddress! + Int(attempt.backendIndex)
     }
 }

@@ -4,20 +4,20 @@ package struct SuspendedRequest: Hashable, Sendable {
     package var request: RequestSlot
     /// Identifies this suspension within its worker, and is never 0. It guards against resuming another request that
     /// has since reused the slot.
-    package var number: UInt64
+    package var suspensionID: UInt64
 
-    package init(worker: Int, request: RequestSlot, number: UInt64) {
+    package init(worker: Int, request: RequestSlot, suspensionID: UInt64) {
         self.worker = worker
         self.request = request
-        self.number = number
+        self.suspensionID = suspensionID
     }
 }
 
 /// The result that a suspended request was waiting for, delivered when it is resumed.
 package enum SuspensionResult: Sendable {
-    case limit(RateLimitDecision)
+    case rateLimit(RateLimitDecision)
     case credential(CredentialVerdict)
-    case forward(ForwardAuthVerdict)
+    case forwardAuth(ForwardAuthVerdict)
 }
 
 /// The reason why a forward-auth server did not admit a request.
@@ -31,7 +31,7 @@ package enum ForwardAuthVerdict: Sendable {
 package enum CredentialVerdict: Sendable {
     /// The credential has not been checked yet.
     case unknown
-    case right, wrong
+    case valid, invalid
     /// The verifier is unreachable or overloaded.
     case unverifiable
 }

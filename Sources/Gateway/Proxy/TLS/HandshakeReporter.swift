@@ -7,21 +7,21 @@ struct HandshakeCounters: ~Copyable {
     let full = Atomic<UInt64>(0)
     let resumed = Atomic<UInt64>(0)
     /// The number of full handshakes with backends. `backendResumed` and `backendFailed` count the other outcomes.
-    let dialled = Atomic<UInt64>(0)
-    let dialledResumed = Atomic<UInt64>(0)
-    let dialledFailed = Atomic<UInt64>(0)
+    let backendFull = Atomic<UInt64>(0)
+    let backendResumed = Atomic<UInt64>(0)
+    let backendFailed = Atomic<UInt64>(0)
     let failed = EnumCounters<InboundTLSFailure>()
 }
 
 /// Counts a worker's TLS handshakes and logs the failed ones, with rate limiting.
 struct HandshakeReporter {
     private let counters: UnsafeMutablePointer<WorkerCounters>
-    private var clients = LogThrottle()
-    private var backends = LogThrottle()
+    private var clientLogThrottle = LogThrottle()
+    private var backendLogThrottle = LogThrottle()
 
     init(_ counters: UnsafeMutablePointer<WorkerCounters>) { self.counters = counters }
 
-    func count(isResumed: Bool) {
+    func recordClientHandshake(isResumed: Bool) {
         if isResumed {
             counters.pointee.handshakes.resumed.increase()
         } else {
@@ -31,26 +31,26 @@ struct HandshakeReporter {
 
     /// Counts and logs a failed handshake with a client. `explanation` is evaluated only if the rate limit lets the
     /// message through.
-    mutating func note(
-        _ fault: InboundTLSFailure, from peer: SocketAddress, _ explanation: @autoclosure () -> String? = nil
+    mutating func recordFailure(
+        _ error: InboundTLSFailure, from peer: SocketAddress, _ explanation: @autoclosure () -> String? = nil
     ) {
-        counters.pointee.handshakes.failed[fault].pointee.increase()
-        guard let others = clients.next(at: .now()) else { return }
-        Log.info("tls: handshake with \(peer) failed: \(explanation() ?? fault.explanation)\(others)")
+        counters.pointee.handshakes.failed[error].pointee.increase()
+        guard let suppressed = clientLogThrottle.next(at: .now()) else { return }
+        Log.info("tls: handshake with \(peer) failed: \(explanation() ?? error.explanation)\(suppressed)")
     }
 
-    func countDialled(isResumed: Bool) {
+    func recordBackendHandshake(isResumed: Bool) {
         if isResumed {
-            counters.pointee.handshakes.dialledResumed.increase()
+            counters.pointee.handshakes.backendResumed.increase()
         } else {
-            counters.pointee.handshakes.dialled.increase()
+            counters.pointee.handshakes.backendFull.increase()
         }
     }
 
     /// Counts and logs a failed handshake with a backend, whichever side rejected the other.
-    mutating func note(_ fault: OutboundTLSFailure, of backend: SocketAddress, upstream: String) {
-        counters.pointee.handshakes.dialledFailed.increase()
-        guard let others = backends.next(at: .now()) else { return }
-        Log.warning("tls: upstream \(upstream): handshake with \(backend) failed: \(fault)\(others)")
+    mutating func recordFailure(_ error: OutboundTLSFailure, of backend: SocketAddress, upstream: String) {
+        counters.pointee.handshakes.backendFailed.increase()
+        guard let suppressed = backendLogThrottle.next(at: .now()) else { return }
+        Log.warning("tls: upstream \(upstream): handshake with \(backend) failed: \(error)\(suppressed)")
     }
 }

@@ -5,33 +5,33 @@
 /// each turn, plus one for every `completionsPerHandshake` other completions in that turn. Under full load both kinds
 /// of work get a share.
 package struct TLSHandshakeQueue {
-    package static let completionsPerAnswer = 64
+    package static let completionsPerHandshake = 64
 
     private var slots: [ConnectionSlot] = []
     private var first = 0
     private var completions = 0
-    private var answers = 0
+    private var handshakes = 0
 
     package init() {}
 
     package var isEmpty: Bool { first == slots.count }
 
-    package mutating func beginTurn() {
+    package mutating func startTurn() {
         completions = 0
-        answers = 0
+        handshakes = 0
     }
 
     /// Counts one completion in this turn, which adds to the turn's handshake budget.
     @inline(__always)
-    package mutating func noteCompletion() { completions += 1 }
+    package mutating func recordCompletion() { completions += 1 }
 
     package mutating func append(_ slot: ConnectionSlot) { slots.append(slot) }
 
     /// Returns the next client whose handshake may start, or nil if the queue is empty or this turn's budget is used
     /// up.
     package mutating func next() -> ConnectionSlot? {
-        guard !isEmpty, answers <= completions / Self.completionsPerAnswer else { return nil }
-        answers += 1
+        guard !isEmpty, handshakes <= completions / Self.completionsPerHandshake else { return nil }
+        handshakes += 1
         let slot = slots[first]
         first += 1
         if first == slots.count || first > 1024 {

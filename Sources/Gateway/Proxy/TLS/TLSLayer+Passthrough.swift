@@ -12,7 +12,9 @@ extension TLSLayer where Base: ~Copyable {
     mutating func finishAccepting(on listener: ListenerID) { base.finishAccepting(on: listener) }
     mutating func removeListener(_ listener: ListenerID) { base.removeListener(listener) }
 
-    mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError) { try base.adopt(descriptor, as: slot) }
+    mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError) {
+        try base.adopt(descriptor, as: slot)
+    }
 
     mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError) {
         try base.connect(slot, to: address)
@@ -21,24 +23,24 @@ extension TLSLayer where Base: ~Copyable {
     /// Starts a splice, or returns false if either connection uses TLS, whose data must pass through user space.
     @inline(__always)
     mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
-        guard secured(source) == nil, secured(target) == nil else { return false }
+        guard findChannel(source) == nil, findChannel(target) == nil else { return false }
         return base.splice(source, to: target, count: count)
     }
 
     @inline(__always)
     func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 { base.unsplicedBytes(source) }
 
-    func isSpliceHeldUp(_ source: ConnectionSlot) -> Bool { base.isSpliceHeldUp(source) }
+    func isSpliceBlockedOnTarget(_ source: ConnectionSlot) -> Bool { base.isSpliceBlockedOnTarget(source) }
 
     @inline(__always)
-    mutating func settle(_ slot: ConnectionSlot) { base.settle(slot) }
+    mutating func flushSends(_ slot: ConnectionSlot) { base.flushSends(slot) }
 
     @inline(__always)
     func unsentBytes(_ slot: ConnectionSlot) -> Int { base.unsentBytes(slot) }
 
     @inline(__always)
     func mayHaveInput(_ slot: ConnectionSlot) -> Bool {
-        guard let channel = secured(slot) else { return base.mayHaveInput(slot) }
+        guard let channel = findChannel(slot) else { return base.mayHaveInput(slot) }
         return !channel.pointee.unread.isEmpty || !channel.pointee.preamble.isEmpty || base.mayHaveInput(slot)
     }
 
@@ -46,7 +48,7 @@ extension TLSLayer where Base: ~Copyable {
     mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
 
-    mutating func share(_ slot: ConnectionSlot) { base.share(slot) }
+    mutating func markShared(_ slot: ConnectionSlot) { base.markShared(slot) }
     func descriptor(_ slot: ConnectionSlot) -> Int32 { base.descriptor(slot) }
     var isDrained: Bool { base.isDrained }
 

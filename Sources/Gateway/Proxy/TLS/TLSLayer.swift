@@ -9,37 +9,37 @@ import TLS
 /// per-thread buffer, and output is encrypted into another, so an idle TLS connection holds only OpenSSL's own state.
 struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// The most ciphertext that is requested from the engine in one receive.
-    private static var wireLimit: Int { ScratchBuffer.capacity - (32 << 10) }
+    private static var maxCiphertextRead: Int { ScratchBuffer.capacity - (32 << 10) }
     /// The most plaintext that one receive can yield. It covers the engine's ciphertext, which may exceed the request
     /// by one buffer on top of what the engine held, a partial record inside OpenSSL, and bytes that were put back.
-    private static var plainCapacity: Int { ScratchBuffer.capacity + (96 << 10) }
-    private static var plainTotal: Int { ScratchBuffer.headroom + plainCapacity + ScratchBuffer.tailroom }
+    private static var plaintextCapacity: Int { ScratchBuffer.capacity + (96 << 10) }
+    private static var plaintextBufferSize: Int { ScratchBuffer.headroom + plaintextCapacity + ScratchBuffer.tailroom }
     /// The size of the encryption buffer. It holds the largest possible send plus the largest head, since a 16 KB
     /// record grows by less than 64 bytes.
-    private static var wireCapacity: Int {
-        let sent = plainTotal + HeadLimits.maximumBytes
-        return sent + sent / 256 + (4 << 10)
+    private static var ciphertextCapacity: Int {
+        let maxSend = plaintextBufferSize + HeadLimits.maximumBytes
+        return maxSend + maxSend / 256 + (4 << 10)
     }
 
     var base: Base
     /// The TLS channels, indexed by slot. The entry is nil for a plain connection.
     let channels: UnsafeMutablePointer<UnsafeMutablePointer<TLSChannel>?>
     private let capacity: Int
-    var count = 0
+    var channelCount = 0
     let wire: SharedBIO
     var pool: BufferPool
     /// The buffer that receives decrypted data. The data starts after `ScratchBuffer.headroom`.
-    let plain: UnsafeMutableRawPointer
+    let plaintextBuffer: UnsafeMutableRawPointer
     /// The TLS slots that can complete a receive without an I/O event.
     private var ready: [ConnectionSlot] = []
-    var greetings = TLSHandshakeQueue()
+    var handshakeQueue = TLSHandshakeQueue()
     var handshakes: HandshakeReporter
 
     init(
         capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
     ) throws(SystemError) {
         let wire: SharedBIO
-        do throws(TLSError) { wire = try SharedBIO(capacity: Self.wireCapacity) } catch {
+        do throws(TLSError) { wire = try SharedBIO(capacity: Self.ciphertextCapacity) } catch {
             throw SystemError("set up", "TLS", code: ENOMEM)
         }
         base = try Base(capacity: capacity, clients: clients, wake: wake, memory: memory)
@@ -49,13 +49,13 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
             .bindMemory(to: UnsafeMutablePointer<TLSChannel>?.self, capacity: capacity)
         self.capacity = capacity
         pool = BufferPool(memory)
-        plain = .allocate(byteCount: Self.plainTotal, alignment: 64)
+        plaintextBuffer = .allocate(byteCount: Self.plaintextBufferSize, alignment: 64)
         handshakes = HandshakeReporter(counters)
     }
 
     deinit {
         for index in 0..<capacity {
-            guard count > 0, let channel = channels[index] else { continue }
+            guard channelCount > 0, let channel = channels[index] else { continue }
             channel.pointee.unread.base?.deallocate()
             channel.pointee.subject.base?.deallocate()
             channel.pointee.preamble.base?.deallocate()
@@ -64,58 +64,58 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
             channel.deallocate()
         }
         free(channels)
-        plain.deallocate()
+        plaintextBuffer.deallocate()
     }
 
     /// Returns the slot's TLS channel, or nil for a plain connection.
     @inline(__always)
-    func secured(_ slot: ConnectionSlot) -> UnsafeMutablePointer<TLSChannel>? {
-        count == 0 ? nil : channels[Int(slot.index)]
+    func findChannel(_ slot: ConnectionSlot) -> UnsafeMutablePointer<TLSChannel>? {
+        channelCount == 0 ? nil : channels[Int(slot.index)]
     }
 
     /// Sets up TLS on a client connection that was just adopted. Call this before any other operation on the slot.
-    mutating func secure(_ slot: ConnectionSlot, with server: TLSServerContext, peer: SocketAddress) {
-        insert(TLSChannel(serving: server, peer: peer), slot)
+    mutating func startTLS(_ slot: ConnectionSlot, with server: TLSServerContext, peer: SocketAddress) {
+        insert(TLSChannel(asServer: server, peer: peer), slot)
     }
 
-    mutating func insert(_ secured: TLSChannel, _ slot: ConnectionSlot) {
+    mutating func insert(_ newChannel: TLSChannel, _ slot: ConnectionSlot) {
         let channel = UnsafeMutablePointer<TLSChannel>.allocate(capacity: 1)
-        channel.initialize(to: secured)
+        channel.initialize(to: newChannel)
         channels[Int(slot.index)] = channel
-        count += 1
+        channelCount += 1
     }
 
-    private mutating func forget(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
-        pool.giveBack(&channel.pointee.unread)
-        pool.giveBack(&channel.pointee.subject)
-        pool.giveBack(&channel.pointee.preamble)
+    private mutating func remove(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+        pool.release(&channel.pointee.unread)
+        pool.release(&channel.pointee.subject)
+        pool.release(&channel.pointee.preamble)
         channel.pointee.free()
         if channel.pointee.isQueued { ready.removeAll { $0 == slot } }
         channel.deinitialize(count: 1)
         channel.deallocate()
         channels[Int(slot.index)] = nil
-        count -= 1
+        channelCount -= 1
     }
 
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
-        greetings.beginTurn()
-        try base.wait(until: ready.isEmpty && greetings.isEmpty ? deadline : .zero, now: now)
+        handshakeQueue.startTurn()
+        try base.wait(until: ready.isEmpty && handshakeQueue.isEmpty ? deadline : .zero, now: now)
     }
 
-    mutating func tidy() {
-        base.tidy()
-        pool.tidy()
+    mutating func trim() {
+        base.trim()
+        pool.trim()
     }
 
     @inline(__always)
     mutating func next() -> EngineCompletion? {
         if !ready.isEmpty, let completion = nextReady() { return completion }
         while let completion = base.next() {
-            if count == 0 { return completion }
-            greetings.noteCompletion()
+            if channelCount == 0 { return completion }
+            handshakeQueue.recordCompletion()
             if let translated = translate(completion) { return translated }
         }
-        return greetings.isEmpty ? nil : answerGreeting()
+        return handshakeQueue.isEmpty ? nil : startQueuedHandshakes()
     }
 
     /// Returns the next completion that a TLS slot can produce without I/O: buffered plaintext, an EOF or an error.
@@ -126,17 +126,18 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
             guard channel.pointee.wantsReceive else { continue }
             channel.pointee.wantsReceive = false
             if !channel.pointee.unread.isEmpty, !channel.pointee.wantsMore {
-                let target = UnsafeMutableRawBufferPointer(start: plain, count: Self.plainTotal)
-                let held = channel.pointee.unread.bytes
-                let bytes = UnsafeMutableRawBufferPointer(rebasing: target[ScratchBuffer.headroom...].prefix(held.count))
-                bytes.copyMemory(from: held)
-                pool.giveBack(&channel.pointee.unread)
+                let target = UnsafeMutableRawBufferPointer(start: plaintextBuffer, count: Self.plaintextBufferSize)
+                let buffered = channel.pointee.unread.bytes
+                let bytes = UnsafeMutableRawBufferPointer(
+                    rebasing: target[ScratchBuffer.headroom...].prefix(buffered.count))
+                bytes.copyMemory(from: buffered)
+                pool.release(&channel.pointee.unread)
                 return .received(slot, bytes)
             }
             switch channel.pointee.state {
-            case .ended: return .receivedEnd(slot)
-            case .broken: return .receiveFailed(slot, code: EPROTO)
-            case .silent, .handshake, .open: receiveOn(slot, channel)
+            case .peerClosed: return .receivedEOF(slot)
+            case .failed: return .receiveFailed(slot, code: EPROTO)
+            case .initial, .handshake, .open: receiveCiphertext(slot, channel)
             }
         }
         return nil
@@ -148,55 +149,57 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         switch completion {
         case .received(let slot, let bytes):
             guard let channel = channels[Int(slot.index)] else { return completion }
-            if channel.pointee.state == .silent {
-                keepGreeting(slot, channel, UnsafeRawBufferPointer(bytes))
+            if channel.pointee.state == .initial {
+                queueClientHello(slot, channel, UnsafeRawBufferPointer(bytes))
                 return nil
             }
             return decrypt(slot, channel, UnsafeRawBufferPointer(bytes))
-        case .receivedEnd(let slot), .receiveFailed(let slot, _):
+        case .receivedEOF(let slot), .receiveFailed(let slot, _):
             guard let channel = channels[Int(slot.index)] else { return completion }
-            if channel.pointee.isDialled, channel.pointee.state == .handshake { return giveUp(.closed, slot, channel) }
-            channel.pointee.isCutOff = channel.pointee.state == .open
+            if channel.pointee.isBackend, channel.pointee.state == .handshake {
+                return failConnect(.closed, slot, channel)
+            }
+            channel.pointee.wasTruncated = channel.pointee.state == .open
             endReceiving(channel)
             return completion
         case .reset(let slot):
             guard let channel = channels[Int(slot.index)] else { return completion }
             // Keep a backend's channel readable, so that data sent before the reset is delivered before the failure.
-            if !channel.pointee.isDialled { endReceiving(channel) }
+            if !channel.pointee.isBackend { endReceiving(channel) }
             return completion
         case .connected(let slot):
             guard let channel = channels[Int(slot.index)] else { return completion }
-            return greet(slot, channel)
+            return sendClientHello(slot, channel)
         case .closed(let slot):
-            if let channel = channels[Int(slot.index)] { forget(slot, channel) }
+            if let channel = channels[Int(slot.index)] { remove(slot, channel) }
             return completion
-        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .ended, .notResumed, .sent, .sendFailed,
-            .spliced, .detached, .opened, .finished, .woken:
+        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .peerClosed, .reuseFailed, .sent, .sendFailed,
+            .spliced, .detached, .streamOpened, .http2Finished, .woken:
             return completion
         }
     }
 
     private mutating func endReceiving(_ channel: UnsafeMutablePointer<TLSChannel>) {
         channel.pointee.wantsReceive = false
-        if channel.pointee.isClientUnfinished { handshakes.note(.aborted, from: channel.pointee.peer) }
-        channel.pointee.state = .broken
+        if channel.pointee.isClientHandshakePending { handshakes.recordFailure(.aborted, from: channel.pointee.peer) }
+        channel.pointee.state = .failed
     }
 
     // MARK: Receiving
 
     @inline(__always)
     mutating func receive(_ slot: ConnectionSlot, limit: Int) {
-        guard let channel = secured(slot) else { return base.receive(slot, limit: limit) }
-        wantReceive(slot, channel, limit, more: false)
+        guard let channel = findChannel(slot) else { return base.receive(slot, limit: limit) }
+        requestReceive(slot, channel, limit, more: false)
     }
 
     @inline(__always)
     mutating func receiveMore(_ slot: ConnectionSlot) {
-        guard let channel = secured(slot) else { return base.receiveMore(slot) }
-        wantReceive(slot, channel, ScratchBuffer.headCapacity, more: true)
+        guard let channel = findChannel(slot) else { return base.receiveMore(slot) }
+        requestReceive(slot, channel, ScratchBuffer.headCapacity, more: true)
     }
 
-    private mutating func wantReceive(
+    private mutating func requestReceive(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ limit: Int, more: Bool
     ) {
         channel.pointee.wantsReceive = true
@@ -204,9 +207,9 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         channel.pointee.receiveLimit = limit
         let hasBytes = !channel.pointee.unread.isEmpty && !more
         switch channel.pointee.state {
-        case .silent, .handshake, .open:
-            if hasBytes { enqueue(slot, channel) } else { receiveOn(slot, channel) }
-        case .ended, .broken: enqueue(slot, channel)
+        case .initial, .handshake, .open:
+            if hasBytes { enqueue(slot, channel) } else { receiveCiphertext(slot, channel) }
+        case .peerClosed, .failed: enqueue(slot, channel)
         }
     }
 
@@ -216,52 +219,52 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         ready.append(slot)
     }
 
-    mutating func receiveOn(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+    mutating func receiveCiphertext(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
         channel.pointee.wantsReceive = true
-        base.receive(slot, limit: min(channel.pointee.receiveLimit, Self.wireLimit))
+        base.receive(slot, limit: min(channel.pointee.receiveLimit, Self.maxCiphertextRead))
     }
 
     mutating func decrypt(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
     ) -> EngineCompletion? {
-        wire.clear()
-        wire.offer(bytes)
+        wire.clearOutput()
+        wire.setInput(bytes)
         if channel.pointee.state != .open {
-            if channel.pointee.isDialled { return continueDialling(slot, channel) }
-            switch shakeHands(slot, channel, bytes) {
+            if channel.pointee.isBackend { return continueBackendHandshake(slot, channel) }
+            switch continueClientHandshake(slot, channel, bytes) {
             case .done: break
-            case .waits:
-                receiveOn(slot, channel)
+            case .needsInput:
+                receiveCiphertext(slot, channel)
                 return nil
-            case .failed: return .receivedEnd(slot)
+            case .failed: return .receivedEOF(slot)
             }
         }
         guard let link = channel.pointee.link else { return nil }
-        return deliver(slot, channel, readPlain(channel, link))
+        return deliver(slot, channel, readPlaintext(channel, link))
     }
 
     /// Decrypts the bytes that were offered to `wire` into `plaintextBuffer` and returns the plaintext length.
-    mutating func readPlain(_ channel: UnsafeMutablePointer<TLSChannel>, _ link: SSLHandle) -> Int {
-        let data = plain + ScratchBuffer.headroom
+    mutating func readPlaintext(_ channel: UnsafeMutablePointer<TLSChannel>, _ link: SSLHandle) -> Int {
+        let data = plaintextBuffer + ScratchBuffer.headroom
         var total = 0
-        reading: while total < Self.plainCapacity {
-            let room = UnsafeMutableRawBufferPointer(start: data + total, count: Self.plainCapacity - total)
-            switch link.read(into: room) {
+        reading: while total < Self.plaintextCapacity {
+            let destination = UnsafeMutableRawBufferPointer(start: data + total, count: Self.plaintextCapacity - total)
+            switch link.read(into: destination) {
             case .bytes(let count):
                 total += count
-                if wire.isRead, !link.hasPending { break reading }
-            case .nothing: break reading
-            case .end:
-                channel.pointee.state = .ended
+                if wire.isInputConsumed, !link.hasPendingPlaintext { break reading }
+            case .wantRead: break reading
+            case .closed:
+                channel.pointee.state = .peerClosed
                 break reading
             case .failed:
-                if channel.pointee.isDialled { channel.pointee.fault = link.serverFault }
-                channel.pointee.state = .broken
+                if channel.pointee.isBackend { channel.pointee.backendError = link.outboundFailure }
+                channel.pointee.state = .failed
                 break reading
             }
         }
         // Leftover ciphertext would be lost silently, so treat it as a failure of the connection.
-        if channel.pointee.state == .open, !wire.isRead { channel.pointee.state = .broken }
+        if channel.pointee.state == .open, !wire.isInputConsumed { channel.pointee.state = .failed }
         return total
     }
 
@@ -269,25 +272,25 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ total: Int
     ) -> EngineCompletion? {
         // Reading can produce output, such as alerts or a response to a KeyUpdate.
-        if !wire.output.isEmpty, !sendControl(slot, channel) { channel.pointee.state = .broken }
+        if !wire.output.isEmpty, !sendControlRecords(slot, channel) { channel.pointee.state = .failed }
         if total > 0 {
             channel.pointee.wantsReceive = false
-            let held = Int(channel.pointee.unread.count)
-            let start = plain + ScratchBuffer.headroom - held
-            if held > 0 {
-                start.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: held)
-                pool.giveBack(&channel.pointee.unread)
+            let buffered = Int(channel.pointee.unread.count)
+            let start = plaintextBuffer + ScratchBuffer.headroom - buffered
+            if buffered > 0 {
+                start.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: buffered)
+                pool.release(&channel.pointee.unread)
             }
-            return .received(slot, UnsafeMutableRawBufferPointer(start: start, count: held + total))
+            return .received(slot, UnsafeMutableRawBufferPointer(start: start, count: buffered + total))
         }
         switch channel.pointee.state {
-        case .silent, .handshake, .open:
-            receiveOn(slot, channel)
+        case .initial, .handshake, .open:
+            receiveCiphertext(slot, channel)
             return nil
-        case .ended:
+        case .peerClosed:
             channel.pointee.wantsReceive = false
-            return .receivedEnd(slot)
-        case .broken:
+            return .receivedEOF(slot)
+        case .failed:
             channel.pointee.wantsReceive = false
             return .receiveFailed(slot, code: EPROTO)
         }
@@ -295,16 +298,16 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     @inline(__always)
     mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
-        guard let channel = secured(slot) else { return base.unread(slot, bytes) }
+        guard let channel = findChannel(slot) else { return base.unread(slot, bytes) }
         precondition(channel.pointee.unread.isEmpty, "bytes can be put back only once per receive")
-        if !bytes.isEmpty { channel.pointee.unread = pool.hold(copyOf: bytes) }
+        if !bytes.isEmpty { channel.pointee.unread = pool.acquire(copying: bytes) }
     }
 
     // MARK: Sending
 
     @inline(__always)
     mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
-        guard let channel = secured(slot) else { return base.send(slot, bytes) }
+        guard let channel = findChannel(slot) else { return base.send(slot, bytes) }
         return encrypt(slot, channel, bytes)
     }
 
@@ -312,32 +315,33 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
     ) -> SendOutcome {
         switch channel.pointee.state {
-        case .open, .ended: break
+        case .open, .peerClosed: break
         // Application data cannot be sent before the handshake is complete, so discard it.
-        case .silent, .handshake: return .done
-        case .broken: return .failed(code: EPROTO)
+        case .initial, .handshake: return .done
+        case .failed: return .failed(code: EPROTO)
         }
-        wire.clear()
+        wire.clearOutput()
         // A peer that provokes TLS control messages without reading them may have used up the engine's send buffer.
-        guard !channel.pointee.hasSaidEnd, base.hasRoomToSend(slot), let link = channel.pointee.link, link.write(bytes)
+        guard !channel.pointee.hasSentCloseNotify, base.hasRoomToSend(slot), let link = channel.pointee.link,
+            link.write(bytes)
         else {
             return .failed(code: EPROTO)
         }
-        channel.pointee.sentWire += UInt64(wire.output.count)
+        channel.pointee.ciphertextBytesSent += UInt64(wire.output.count)
         return base.send(slot, wire.output)
     }
 
     /// Sends the records that OpenSSL generated itself, such as handshake messages and alerts. Returns false if the
     /// send fails or the peer has not read the earlier output.
-    mutating func sendControl(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) -> Bool {
-        base.settle(slot)
+    mutating func sendControlRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) -> Bool {
+        base.flushSends(slot)
         guard base.unsentBytes(slot) == 0 else { return false }
-        channel.pointee.sentWire += UInt64(wire.output.count)
+        channel.pointee.ciphertextBytesSent += UInt64(wire.output.count)
         switch base.send(slot, wire.output) {
         case .done, .pending: break
         case .failed: return false
         }
-        wire.clear()
+        wire.clearOutput()
         return true
     }
 }

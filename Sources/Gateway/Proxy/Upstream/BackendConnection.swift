@@ -5,33 +5,33 @@ struct BackendConnection {
     enum State {
         case connecting, serving, idle
         /// The exchange has ended, but the connection is not pooled yet because the backend may still be sending.
-        case resting
+        case quarantined
         /// The connection belongs to a hedged attempt, which races with the request's primary connection until one of
         /// them responds.
-        case connectingSecond, racing
+        case connectingHedge, hedging
         /// The connection speaks HTTP/2. Requests use streams on it, each of which has a slot of its own.
-        case carrying
+        case http2
         /// The connection carries a mirrored copy of a request, and its response is discarded.
         case mirroring
         /// The connection carries a forward-auth subrequest, for which the client's request is suspended.
-        case asking
+        case forwardAuth
         /// The connection leads to another node, from which a response is being fetched for the cache.
-        case nodeFetch
+        case peerFetch
         /// The connection is closed, but the engine has not released its slot yet.
         case closed
     }
 
     /// The kind of timeout that is currently armed on a backend connection.
     enum Timer {
-        case none, connect, tryHead, responseHead, responseBody, splice, rest, idle, silence
+        case none, connect, perTry, responseHead, responseBody, splice, quarantine, idle, ping
     }
 
     let address: SocketAddress
     /// The backend's `BackendSlot.runtimeID`, which is stable across routing tables.
     let backendID: UInt32
     /// An unretained pointer to the connection's `TLSClientContext`, or nil for plaintext.
-    let security: UnsafeMutableRawPointer?
-    var hasGivenSession = false
+    let tlsClient: UnsafeMutableRawPointer?
+    var hasSavedTLSSession = false
     var state = State.connecting
     var timer = Timer.none
     /// Whether the connection came from the idle pool for its current exchange, and so may have died unnoticed.
@@ -39,15 +39,15 @@ struct BackendConnection {
     /// Whether a send has failed. Data that the backend sent before the failure can still be read.
     var isSendBroken = false
     /// Whether any byte of a response has arrived in the current exchange.
-    var hasReplied = false
+    var hasResponded = false
     /// The request that the connection serves or is being opened for.
     var request = RequestSlot.none
     var body = BodyDecoder(.none)
-    var parse = ParseProgress()
+    var parseProgress = ParseProgress()
     /// For a forward-auth subrequest, the `SuspendedRequest.suspensionID` of the request that waits for it.
-    var question: UInt64 = 0
+    var suspensionID: UInt64 = 0
     /// The peer fetch in progress on this connection, which holds a retained reference to it.
-    var nodeFetch: Unmanaged<PeerFetch>?
+    var peerFetch: Unmanaged<PeerFetch>?
     /// The part received so far of a response head that is too long for the engine to buffer. For a subrequest, this
     /// holds the request until the connection is established.
     var longHead = PooledBuffer.none
@@ -61,7 +61,7 @@ struct BackendConnection {
     var wireBytesBefore: UInt64 = 0
     /// The number of body bytes that the current splice was started with. `unsplicedAtCheck` is how many remained when
     /// its timer was armed.
-    var spliced: UInt64 = 0
+    var spliceLength: UInt64 = 0
     var unsplicedAtCheck: UInt64 = 0
     /// Whether the last response had no body by definition (HEAD, 204 or 304), whatever its header fields say.
     var isBodiless = false
@@ -77,42 +77,42 @@ struct BackendConnection {
 
     /// Whether this is an HTTP/2 stream. If so, `parent` is its connection, or `.none` while it waits for one.
     let isStream: Bool
-    var carrier = ConnectionSlot.none
+    var parent = ConnectionSlot.none
     /// Whether this stream is queued until an HTTP/2 connection is ready.
     var isQueued = false
 
     // The following fields apply only to HTTP/2 connections.
 
-    var streams = 0
+    var openStreams = 0
     /// Whether ALPN also offers HTTP/1.1, so that the backend may decline HTTP/2.
-    var isChoice = false
-    var connectTime = Nanoseconds.zero
-    var isAsked = false
+    var allowsHTTP1 = false
+    var connectTimeout = Nanoseconds.zero
+    var isPingPending = false
 
     init(to backend: BackendSlot, isStream: Bool = false) {
         address = backend.address
         backendID = backend.runtimeID
-        security = backend.security?.toOpaque()
+        tlsClient = backend.security?.toOpaque()
         self.isStream = isStream
     }
 
     /// Creates an HTTP/2 connection to the same backend as `stream`.
-    init(carrying stream: BackendConnection) {
+    init(parentOf stream: BackendConnection) {
         address = stream.address
         backendID = stream.backendID
-        security = stream.security
+        tlsClient = stream.tlsClient
         isStream = false
-        state = .carrying
+        state = .http2
     }
 
     /// Resets the per-exchange state before a request is sent on the connection.
     @inline(__always)
-    mutating func beginExchange(_ next: State) {
+    mutating func startExchange(_ next: State) {
         state = next
         timer = .none
-        hasReplied = false
+        hasResponded = false
         awaitsHead = true
         sentBytesBefore = sentBytes
-        parse = ParseProgress()
+        parseProgress = ParseProgress()
     }
 }

@@ -7,62 +7,63 @@ struct HTTP2ConnectionPool {
         /// idle timeout.
         var connections: [ConnectionSlot] = []
         /// The connection that is currently being opened, or `.none`.
-        var dialled = ConnectionSlot.none
+        var connecting = ConnectionSlot.none
         /// The head of the queue of streams that wait for a connection, linked through their `BackendConnection`s.
         var first = ConnectionSlot.none
         var last = ConnectionSlot.none
-        var waiting = 0
+        var queuedStreams = 0
         /// HTTP/2 is not offered to this backend until this time, because it chose HTTP/1.1 through ALPN.
         var speaksHTTP1Until = Instant.zero
     }
 
     /// The state of each backend, indexed by `BackendSlot.runtimeID`.
-    private var places: [BackendEntry] = []
-    private static let choiceTime = Nanoseconds.seconds(600)
+    private var entries: [BackendEntry] = []
+    private static let http1FallbackDuration = Nanoseconds.seconds(600)
 
     mutating func grow(to bound: Int) {
-        if bound > places.count { places += Array(repeating: BackendEntry(), count: bound - places.count) }
+        if bound > entries.count { entries += Array(repeating: BackendEntry(), count: bound - entries.count) }
     }
 
     /// Whether to offer HTTP/2 through ALPN to a backend whose HTTP version is `auto`.
     @inline(__always)
-    func offersHTTP2(_ backend: UInt32, at now: Instant) -> Bool { places[Int(backend)].speaksHTTP1Until <= now }
+    func offersHTTP2(_ backend: UInt32, at now: Instant) -> Bool { entries[Int(backend)].speaksHTTP1Until <= now }
 
-    mutating func noteHTTP1(_ backend: UInt32, at now: Instant) {
-        places[Int(backend)].speaksHTTP1Until = now + HTTP2ConnectionPool.choiceTime
+    mutating func recordHTTP1Fallback(_ backend: UInt32, at now: Instant) {
+        entries[Int(backend)].speaksHTTP1Until = now + HTTP2ConnectionPool.http1FallbackDuration
     }
 
     /// Returns the backend's connection at `index`, in the order in which they are filled, or nil past the last one.
     @inline(__always)
     func connection(_ index: Int, to backend: UInt32) -> ConnectionSlot? {
-        let count = places[Int(backend)].connections.count
-        return index < count ? places[Int(backend)].connections[index] : nil
+        let count = entries[Int(backend)].connections.count
+        return index < count ? entries[Int(backend)].connections[index] : nil
     }
 
-    func dialled(_ backend: UInt32) -> ConnectionSlot { places[Int(backend)].dialled }
+    func connecting(_ backend: UInt32) -> ConnectionSlot { entries[Int(backend)].connecting }
 
-    mutating func dial(_ slot: ConnectionSlot, to backend: UInt32) { places[Int(backend)].dialled = slot }
+    mutating func markConnecting(_ slot: ConnectionSlot, to backend: UInt32) { entries[Int(backend)].connecting = slot }
 
     /// Registers an established connection as available for new streams.
     mutating func add(_ slot: ConnectionSlot, to backend: UInt32) {
         remove(slot, of: backend)
-        places[Int(backend)].connections.append(slot)
+        entries[Int(backend)].connections.append(slot)
     }
 
     /// Stops assigning new streams to the connection.
     mutating func remove(_ slot: ConnectionSlot, of backend: UInt32) {
-        if places[Int(backend)].dialled == slot { places[Int(backend)].dialled = .none }
-        places[Int(backend)].connections.removeAll { $0 == slot }
+        if entries[Int(backend)].connecting == slot { entries[Int(backend)].connecting = .none }
+        entries[Int(backend)].connections.removeAll { $0 == slot }
     }
 
     /// Removes and returns one connection whose backend is no longer in the current routing table, or nil if there is
     /// none.
-    mutating func takeForeign(
-        from slab: borrowing Slab<BackendConnection, ConnectionSlot>, unlike pool: borrowing IdleConnectionPool
+    mutating func takeObsolete(
+        from slab: borrowing Slab<BackendConnection, ConnectionSlot>, accordingTo pool: borrowing IdleConnectionPool
     ) -> ConnectionSlot? {
-        for index in places.indices {
-            for (place, slot) in places[index].connections.enumerated() where !pool.carries(slab[slot]) {
-                places[index].connections.remove(at: place)
+        for index in entries.indices {
+            for (position, slot) in entries[index].connections.enumerated()
+            where !pool.isCurrentHTTP2Backend(slab[slot]) {
+                entries[index].connections.remove(at: position)
                 return slot
             }
         }
@@ -71,49 +72,52 @@ struct HTTP2ConnectionPool {
 
     // MARK: - Queued streams
 
-    mutating func wait(_ slot: ConnectionSlot, in slab: borrowing Slab<BackendConnection, ConnectionSlot>) {
+    mutating func enqueueStream(_ slot: ConnectionSlot, in slab: borrowing Slab<BackendConnection, ConnectionSlot>) {
         let stream = slab[slot]
         let index = Int(stream.pointee.backendID)
         stream.pointee.isQueued = true
-        stream.pointee.older = places[index].last
+        stream.pointee.older = entries[index].last
         stream.pointee.newer = .none
-        if places[index].last == .none {
-            places[index].first = slot
+        if entries[index].last == .none {
+            entries[index].first = slot
         } else {
-            let last = slab[places[index].last]
+            let last = slab[entries[index].last]
             last.pointee.newer = slot
         }
-        places[index].last = slot
-        places[index].waiting += 1
+        entries[index].last = slot
+        entries[index].queuedStreams += 1
     }
 
-    func waiting(_ backend: UInt32) -> Int { places[Int(backend)].waiting }
+    func queuedStreams(_ backend: UInt32) -> Int { entries[Int(backend)].queuedStreams }
 
-    mutating func callNext(_ backend: UInt32, in slab: borrowing Slab<BackendConnection, ConnectionSlot>) -> ConnectionSlot? {
-        let first = places[Int(backend)].first
+    mutating func dequeueStream(_ backend: UInt32, in slab: borrowing Slab<BackendConnection, ConnectionSlot>)
+        -> ConnectionSlot?
+    {
+        let first = entries[Int(backend)].first
         if first == .none { return nil }
-        leave(first, in: slab)
+        removeQueuedStream(first, in: slab)
         return first
     }
 
-    mutating func leave(_ slot: ConnectionSlot, in slab: borrowing Slab<BackendConnection, ConnectionSlot>) {
+    mutating func removeQueuedStream(_ slot: ConnectionSlot, in slab: borrowing Slab<BackendConnection, ConnectionSlot>)
+    {
         let stream = slab[slot]
         guard stream.pointee.isQueued else { return }
         stream.pointee.isQueued = false
         let (older, newer) = (stream.pointee.older, stream.pointee.newer)
         let index = Int(stream.pointee.backendID)
-        places[index].waiting -= 1
+        entries[index].queuedStreams -= 1
         if older == .none {
-            places[index].first = newer
+            entries[index].first = newer
         } else {
-            let neighbour = slab[older]
-            neighbour.pointee.newer = newer
+            let neighbor = slab[older]
+            neighbor.pointee.newer = newer
         }
         if newer == .none {
-            places[index].last = older
+            entries[index].last = older
         } else {
-            let neighbour = slab[newer]
-            neighbour.pointee.older = older
+            let neighbor = slab[newer]
+            neighbor.pointee.older = older
         }
     }
 }

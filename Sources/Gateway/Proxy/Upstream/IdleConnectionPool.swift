@@ -8,32 +8,32 @@ struct IdleConnectionPool: ~Copyable {
         var newest = ConnectionSlot.none
         var count = 0
         /// Connections are not reused until this time, because the backend has sent data beyond the end of a response.
-        var distrustedUntil = Instant.zero
+        var reuseDisabledUntil = Instant.zero
         /// The backend's address, or nil if the current routing table has no backend with this ID.
         var address: SocketAddress?
         /// An unretained pointer to the backend's `TLSClientContext`, or nil for plaintext.
-        var security: UnsafeMutableRawPointer?
+        var tlsClient: UnsafeMutableRawPointer?
         var version = BackendHTTPVersion.http1
         /// Whether a connection to this backend may serve different clients in turn.
-        var isShared = true
+        var isReusable = true
 
-        func leads(to address: SocketAddress, _ security: UnsafeMutableRawPointer?) -> Bool {
-            self.address == address && self.security == security
+        func matches(address: SocketAddress, _ tlsClient: UnsafeMutableRawPointer?) -> Bool {
+            self.address == address && self.tlsClient == tlsClient
         }
 
-        func keeps(_ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
-            isShared && leads(to: connection.pointee.address, connection.pointee.security)
+        func canPool(_ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
+            isReusable && matches(address: connection.pointee.address, connection.pointee.tlsClient)
         }
     }
 
     private var lists: UnsafeMutableBufferPointer<IdleList>
     /// The latest resumable TLS session of each backend, indexed by runtime ID.
-    private var sessions: [TLSClientSession?] = []
-    private let limit: Int
-    static let distrustTime = Nanoseconds.seconds(600)
+    private var tlsSessions: [TLSClientSession?] = []
+    private let maxIdlePerBackend: Int
+    static let reusePenalty = Nanoseconds.seconds(600)
 
-    init(limit: Int) {
-        self.limit = limit
+    init(maxIdlePerBackend: Int) {
+        self.maxIdlePerBackend = maxIdlePerBackend
         lists = .allocate(capacity: 0)
     }
 
@@ -43,44 +43,44 @@ struct IdleConnectionPool: ~Copyable {
     /// are neither handed out nor pooled. The caller collects the idle ones with `takeObsolete`.
     mutating func adopt(_ table: borrowing RoutingTable) {
         let bound = max(table.runtimeIDBound, lists.count)
-        let before = lists
-        let larger = UnsafeMutableBufferPointer<IdleList>.allocate(capacity: bound)
+        let oldLists = lists
+        let newLists = UnsafeMutableBufferPointer<IdleList>.allocate(capacity: bound)
         for index in 0..<bound {
-            larger.initializeElement(at: index, to: index < lists.count ? lists[index] : IdleList())
-            larger[index].address = nil
-            larger[index].security = nil
+            newLists.initializeElement(at: index, to: index < lists.count ? lists[index] : IdleList())
+            newLists[index].address = nil
+            newLists[index].tlsClient = nil
         }
-        lists = larger
+        lists = newLists
         for upstream in table.upstreams {
             for backend in upstream.backends {
                 lists[Int(backend.runtimeID)].address = backend.address
-                lists[Int(backend.runtimeID)].security = backend.security?.toOpaque()
+                lists[Int(backend.runtimeID)].tlsClient = backend.security?.toOpaque()
                 lists[Int(backend.runtimeID)].version = backend.version
                 // A connection that started with a PROXY header belongs to one client and cannot be reused.
-                lists[Int(backend.runtimeID)].isShared = upstream.introduces == nil
+                lists[Int(backend.runtimeID)].isReusable = upstream.proxyProtocol == nil
             }
         }
-        for node in table.owners.nodes {
+        for node in table.cacheOwners.nodes {
             lists[Int(node.backend.runtimeID)].address = node.backend.address
-            lists[Int(node.backend.runtimeID)].security = node.backend.security?.toOpaque()
+            lists[Int(node.backend.runtimeID)].tlsClient = node.backend.security?.toOpaque()
             lists[Int(node.backend.runtimeID)].version = node.backend.version
-            lists[Int(node.backend.runtimeID)].isShared = true
+            lists[Int(node.backend.runtimeID)].isReusable = true
         }
-        sessions += Array(repeating: nil, count: bound - sessions.count)
-        for (index, list) in before.enumerated()
-        where lists[index].address != list.address || lists[index].security != list.security {
-            sessions[index] = nil
-            lists[index].distrustedUntil = .zero
+        tlsSessions += Array(repeating: nil, count: bound - tlsSessions.count)
+        for (index, list) in oldLists.enumerated()
+        where lists[index].address != list.address || lists[index].tlsClient != list.tlsClient {
+            tlsSessions[index] = nil
+            lists[index].reuseDisabledUntil = .zero
         }
-        before.deallocate()
+        oldLists.deallocate()
     }
 
     /// Removes and returns one idle connection that the current routing table no longer allows, or nil if there is
     /// none.
-    mutating func takeForeign(from slab: borrowing Slab<BackendConnection, ConnectionSlot>) -> ConnectionSlot? {
+    mutating func takeObsolete(from slab: borrowing Slab<BackendConnection, ConnectionSlot>) -> ConnectionSlot? {
         for list in lists where list.newest != .none {
             let slot = list.newest
-            if list.keeps(slab[slot]) { continue }
+            if list.canPool(slab[slot]) { continue }
             remove(slot, from: slab)
             return slot
         }
@@ -88,20 +88,20 @@ struct IdleConnectionPool: ~Copyable {
     }
 
     /// Whether an HTTP/2 connection leads to a backend that is in the current routing table and may still use HTTP/2.
-    func carries(_ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
+    func isCurrentHTTP2Backend(_ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
         let list = lists[Int(connection.pointee.backendID)]
-        return list.leads(to: connection.pointee.address, connection.pointee.security) && list.version != .http1
+        return list.matches(address: connection.pointee.address, connection.pointee.tlsClient) && list.version != .http1
     }
 
-    func session(of connection: BackendConnection) -> TLSClientSession? {
+    func tlsSession(for connection: BackendConnection) -> TLSClientSession? {
         let index = Int(connection.backendID)
-        return lists[index].leads(to: connection.address, connection.security) ? sessions[index] : nil
+        return lists[index].matches(address: connection.address, connection.tlsClient) ? tlsSessions[index] : nil
     }
 
-    mutating func keep(_ session: TLSClientSession, of connection: UnsafeMutablePointer<BackendConnection>) {
+    mutating func saveTLSSession(_ session: TLSClientSession, for connection: UnsafeMutablePointer<BackendConnection>) {
         let index = Int(connection.pointee.backendID)
-        guard lists[index].leads(to: connection.pointee.address, connection.pointee.security) else { return }
-        sessions[index] = session
+        guard lists[index].matches(address: connection.pointee.address, connection.pointee.tlsClient) else { return }
+        tlsSessions[index] = session
     }
 
     /// Removes and returns the most recently used idle connection to a backend, or nil if none is available.
@@ -109,8 +109,9 @@ struct IdleConnectionPool: ~Copyable {
         _ backend: BackendSlot, from slab: borrowing Slab<BackendConnection, ConnectionSlot>, at now: Instant
     ) -> ConnectionSlot? {
         let index = Int(backend.runtimeID)
-        guard lists[index].newest != .none, lists[index].leads(to: backend.address, backend.security?.toOpaque()),
-            lists[index].distrustedUntil <= now
+        guard lists[index].newest != .none,
+            lists[index].matches(address: backend.address, backend.security?.toOpaque()),
+            lists[index].reuseDisabledUntil <= now
         else { return nil }
         let slot = lists[index].newest
         remove(slot, from: slab)
@@ -119,19 +120,23 @@ struct IdleConnectionPool: ~Copyable {
 
     /// Disables connection reuse for the connection's backend for `reusePenalty`. Returns false if it was already
     /// disabled.
-    mutating func distrust(_ connection: UnsafeMutablePointer<BackendConnection>, at now: Instant) -> Bool {
+    mutating func disableReuse(_ connection: UnsafeMutablePointer<BackendConnection>, at now: Instant) -> Bool {
         let index = Int(connection.pointee.backendID)
-        let isNews = lists[index].distrustedUntil <= now
-        lists[index].distrustedUntil = now + IdleConnectionPool.distrustTime
-        return isNews
+        let wasEnabled = lists[index].reuseDisabledUntil <= now
+        lists[index].reuseDisabledUntil = now + IdleConnectionPool.reusePenalty
+        return wasEnabled
     }
 
     /// Adds an idle connection to the pool. Returns false if its backend is gone, does not allow reuse, or already has
     /// the maximum of idle connections.
-    mutating func put(_ slot: ConnectionSlot, into slab: borrowing Slab<BackendConnection, ConnectionSlot>, at now: Instant) -> Bool {
+    mutating func put(
+        _ slot: ConnectionSlot, into slab: borrowing Slab<BackendConnection, ConnectionSlot>, at now: Instant
+    ) -> Bool {
         let connection = slab[slot]
         let index = Int(connection.pointee.backendID)
-        guard lists[index].count < limit, lists[index].keeps(connection), lists[index].distrustedUntil <= now else {
+        guard lists[index].count < maxIdlePerBackend, lists[index].canPool(connection),
+            lists[index].reuseDisabledUntil <= now
+        else {
             return false
         }
         connection.pointee.newer = .none
@@ -152,12 +157,12 @@ struct IdleConnectionPool: ~Copyable {
         if newer == .none {
             lists[index].newest = older
         } else {
-            let neighbour = slab[newer]
-            neighbour.pointee.older = older
+            let neighbor = slab[newer]
+            neighbor.pointee.older = older
         }
         if older != .none {
-            let neighbour = slab[older]
-            neighbour.pointee.newer = newer
+            let neighbor = slab[older]
+            neighbor.pointee.newer = newer
         }
         lists[index].count -= 1
     }

@@ -5,11 +5,11 @@ enum KeepAliveField {
     /// Returns how long the connection may stay idle, or nil if the backend announces no timeout. A request that races
     /// with the backend's close may be lost, so the announced time is reduced by one second, or by half if that is
     /// less.
-    static func time(
+    static func idleTimeout(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int
     ) -> Nanoseconds? {
         for index in 0..<count where fields[index].known == .keepAlive {
-            if let seconds = timeout(source.bytes, fields[index].value) {
+            if let seconds = timeoutSeconds(source.bytes, fields[index].value) {
                 let announced = Nanoseconds.seconds(seconds)
                 return announced - min(.seconds(1), announced / 2)
             }
@@ -17,10 +17,11 @@ enum KeepAliveField {
         return nil
     }
 
-    private static func timeout(_ bytes: RawSpan, _ value: ByteSlice) -> UInt64? {
+    private static func timeoutSeconds(_ bytes: RawSpan, _ value: ByteSlice) -> UInt64? {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
-            let name = ByteSlice(from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
+            let name = ByteSlice(
+                from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
             guard ByteScanner.matches(bytes, name, "timeout"), name.end < element.end else { continue }
             var seconds: UInt64 = 0
             for index in (name.end + 1)..<element.end {

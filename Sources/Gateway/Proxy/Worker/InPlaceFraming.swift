@@ -4,7 +4,7 @@ import Glibc
 enum InPlaceFraming {
     /// The maximum number of bytes that framing adds: a chunk size line, the CRLF after the data, and the last chunk
     /// with its final CRLF.
-    static let maximumGrowth = ChunkFraming.maximumSizeBytes + 2 + 5
+    static let maximumGrowth = ChunkFraming.maxSizeLineBytes + 2 + 5
 
     /// Returns the data of `progress` ready to send: unchanged, or as one chunk, followed by the last chunk and the
     /// trailer fields if the body is complete.
@@ -26,10 +26,11 @@ enum InPlaceFraming {
                 memmove(end + dataEnd + framing, base + progress.trailer.lowerBound, progress.trailer.count)
             }
             if !progress.data.isEmpty {
-                let room = UnsafeMutableRawBufferPointer(
-                    start: start - ChunkFraming.maximumSizeBytes, count: ChunkFraming.maximumSizeBytes)
+                let sizeLine = UnsafeMutableRawBufferPointer(
+                    start: start - ChunkFraming.maxSizeLineBytes, count: ChunkFraming.maxSizeLineBytes)
                 let count = progress.data.count
-                start = room.baseAddress! + ChunkFraming.writeSize(count, endingAt: room.count, of: room)
+                start =
+                    sizeLine.baseAddress! + ChunkFraming.writeSizeLine(count, endingAt: sizeLine.count, of: sizeLine)
                 append(ChunkFraming.dataEnd, &end)
             }
             if progress.isComplete {

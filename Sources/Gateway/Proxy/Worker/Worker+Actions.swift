@@ -3,8 +3,9 @@ import Posix
 extension Worker where E: ~Copyable {
     /// Feeds an event into the request's `Exchange` state machine, and performs the resulting actions.
     @inline(__always)
-    mutating func report(_ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>) {
-        assertInvariant(request.pointee.brokenInvariant == nil, "\(request.pointee.brokenInvariant ?? "") at \(event)")
+    mutating func handleEvent(_ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>) {
+        assertInvariant(
+            request.pointee.violatedInvariant == nil, "\(request.pointee.violatedInvariant ?? "") at \(event)")
         let actions = request.pointee.exchange.handle(event)
         perform(actions, request)
     }
@@ -13,72 +14,72 @@ extension Worker where E: ~Copyable {
     /// `forwardRequestBody`, `forwardInterim`, `forwardResponse` and `forwardResponseBody`.
     mutating func perform(_ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>) {
         if actions.isEmpty { return }
-        if actions.contains(.keepUpstream) { keepUpstream(of: request) }
-        if actions.contains(.discardUpstream) {
-            if !actions.contains(.retry) { endRace(request) }
-            discardUpstream(of: request)
+        if actions.contains(.poolBackend) { poolBackendConnection(of: request) }
+        if actions.contains(.discardBackend) {
+            if !actions.contains(.retry) { endHedging(request) }
+            discardBackendConnection(of: request)
         }
-        if actions.contains(.connect) { return connect(request) }
+        if actions.contains(.connect) { return connectToBackend(request) }
         if actions.contains(.retry) { return retry(request) }
         if actions.contains(.forwardRequest) { forwardRequest(request) }
-        if actions.contains(.halfCloseUpstream) { engine.finishSending(request.pointee.attempt.upstream) }
+        if actions.contains(.halfCloseBackend) { engine.finishSending(request.pointee.attempt.connection) }
         if actions.contains(.halfCloseClient) { engine.finishSending(request.pointee.client) }
         if actions.contains(.endResponse) { endResponse(request) }
         if actions.contains(.respond) {
-            if request.pointee.cacheUse == .stale, answersInstead(request) { return }
-            respond(request)
+            if request.pointee.cacheStatus == .stale, serveStaleOnError(request) { return }
+            sendLocalResponse(request)
         }
-        if !actions.isDisjoint(with: .endings) { end(request, with: actions) }
+        if !actions.isDisjoint(with: .terminalActions) { finishExchange(request, with: actions) }
     }
 
     /// Ends the request, and then keeps the client connection alive, closes it or resets it.
-    private mutating func end(_ request: UnsafeMutablePointer<Request>, with actions: ExchangeActions) {
+    private mutating func finishExchange(_ request: UnsafeMutablePointer<Request>, with actions: ExchangeActions) {
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
-        let next = client.pointee.session.next(after: actions, request.pointee.replyFraming)
-        if next != .request { countIfCutShort(request) }
-        if actions.contains(.cutShort), request.pointee.isCall { cutCallShort(request) }
-        end(request)
+        let next = client.pointee.session.disposition(after: actions, request.pointee.responseFraming)
+        if next != .keepAlive { countIfTruncated(request) }
+        if actions.contains(.truncate), request.pointee.isGRPC { abortGRPCResponse(request) }
+        releaseRequest(request)
         switch next {
-        case .request: nextRequest(slot, client)
-        case .close: finishClient(slot, client)
+        case .keepAlive: awaitNextRequest(slot, client)
+        case .close: closeClientGracefully(slot, client)
         case .reset: closeClient(slot, .reset)
         }
     }
 
     /// Counts a response whose connection ends before the response is complete. Tunnels are excluded, since they always
     /// end that way.
-    private func countIfCutShort(_ request: UnsafeMutablePointer<Request>) {
+    private func countIfTruncated(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.table != nil, request.pointee.status >= 200,
-            !request.pointee.isReplyEnded
+            !request.pointee.isResponseEnded
         {
-            counters.pointee.cutShort.increase()
+            counters.pointee.truncatedResponses.increase()
         }
     }
 
     /// Releases a request and everything that it holds. Its slot is not reused before the next engine completion.
     @inline(__always)
-    private mutating func end(_ request: UnsafeMutablePointer<Request>) {
+    private mutating func releaseRequest(_ request: UnsafeMutablePointer<Request>) {
         assertInvariant(
-            request.pointee.attempt.upstream == .none && request.pointee.second.upstream == .none,
+            request.pointee.attempt.connection == .none && request.pointee.hedgeAttempt.connection == .none,
             "backend connections must be released before their request")
-        dropKeptRequest(request)
-        giveUpWaiting(request)
-        if let pipe = request.pointee.pipe {
-            request.pointee.pipe = nil
-            pipes.giveBack(pipe)
+        releaseReplayBuffer(request)
+        cancelWaiting(request)
+        if let filter = request.pointee.bodyFilter {
+            request.pointee.bodyFilter = nil
+            bodyFilters.release(filter)
         }
         if let entry = request.pointee.logEntry {
             request.pointee.logEntry = nil
             entry.pointee.failure = request.pointee.exchange.failure
-            accessLog.end(entry, client: request.pointee.address, now: now)
+            accessLog.finishEntry(entry, client: request.pointee.clientAddress, now: now)
         }
-        if request.pointee.isAddressCounted { admission.leave(from: request.pointee.address) }
+        if request.pointee.isAddressCounted { admission.release(from: request.pointee.clientAddress) }
         if let table = request.pointee.table {
-            count(request)
-            if request.pointee.facts.base != nil || request.pointee.token != nil { endSteps(request) }
-            if let planTable = request.pointee.planTable, tables.end(planTable) { reportOldestTable() }
+            recordRequestStats(request)
+            if request.pointee.variablesBuffer.base != nil || request.pointee.token != nil { releaseStepState(request) }
+            if let planTable = request.pointee.planTable, tables.endRequest(planTable) { publishOldestGeneration() }
             counters.pointee.activeRequests.change(by: -1)
-            if tables.end(table) { reportOldestTable() }
+            if tables.endRequest(table) { publishOldestGeneration() }
         }
         let client = clients[request.pointee.client]
         client.pointee.session.isRequestRead = request.pointee.exchange.requestEnded
@@ -89,22 +90,24 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(__always)
-    private func count(_ request: UnsafeMutablePointer<Request>) {
+    private func recordRequestStats(_ request: UnsafeMutablePointer<Request>) {
         if let plan = request.pointee.plan {
-            RouteCounters(plan.pointee.cells, worker: index).count(
+            RouteCounters(plan.pointee.counters, worker: index).count(
                 status: request.pointee.status, duration: now - request.pointee.startedAt)
         }
-        guard let route = request.pointee.route, request.pointee.cacheUse != .hit || request.pointee.attempts > 0 else {
+        guard let upstream = request.pointee.upstream,
+            request.pointee.cacheStatus != .hit || request.pointee.attempts > 0
+        else {
             return
         }
-        UpstreamCounters(route.pointee.cells, worker: index).count(
-            status: request.pointee.status, request.pointee.exchange.failure?.failure,
+        UpstreamCounters(upstream.pointee.counters, worker: index).count(
+            status: request.pointee.status, request.pointee.exchange.failure?.failureReason,
             duration: now - request.pointee.startedAt, bytesReceived: request.pointee.receivedBytes,
             bytesSent: request.pointee.sentBytes)
     }
 
-    func countRetry(at route: UnsafePointer<UpstreamTable>) {
+    func countRetry(at upstream: UnsafePointer<UpstreamTable>) {
         counters.pointee.retries.increase()
-        UpstreamCounters(route.pointee.cells, worker: index).countRetry()
+        UpstreamCounters(upstream.pointee.counters, worker: index).countRetry()
     }
 }

@@ -4,74 +4,74 @@ import Synchronization
 import VirtualIP
 
 extension Worker where E: ~Copyable {
-    mutating func takeCommands() {
+    mutating func handleCommands() {
         for command in handle.mailbox.drain() {
             switch command {
-            case .publish(let table): adopt(table)
+            case .publish(let table): adoptRoutingTable(table)
             case .addListener(let listener, let descriptor, let settings): addListener(listener, descriptor, settings)
             case .setSettings(let listener, let settings): listeners.setSettings(listener, settings)
-            case .removeListener(let listener): abandon(listener)
+            case .removeListener(let listener): removeListener(listener)
             case .finishListener(let listener): if listeners.contains(listener) { engine.finishAccepting(on: listener) }
-            case .retire(let addresses, let endsIdle): retire(addresses, endsIdle: endsIdle)
-            case .takeVisitor(let descriptor, let listener): takeVisitor(descriptor, listener: listener)
-            case .announce(let departing): announce(departing)
+            case .retire(let addresses, let closesIdle): retireAddresses(addresses, closesIdle: closesIdle)
+            case .servePeer(let descriptor, let listener): acceptPeerConnection(descriptor, listener: listener)
+            case .announceDeparture(let departing): announceDeparture(departing)
             case .depart(let departing): depart(departing)
-            case .stayed: stayed()
-            case .takeIn(let connections): takeIn(connections)
-            case .leaveToNewProcess(let departing, let deadline): leaveToNewProcess(departing, until: deadline)
-            case .abandon(let addresses): abandon(addresses)
+            case .endDeparture: endDeparture()
+            case .adoptConnections(let connections): adoptConnections(connections)
+            case .transferToNewProcess(let departing, let deadline): transferToNewProcess(departing, until: deadline)
+            case .dropConnections(let addresses): dropConnections(addresses)
             case .drain(let deadline): drain(until: deadline)
-            case .serve(let waiter, let upstream): serveWaiting(waiter, upstream)
-            case .proceed(let request, let end): proceed(request, end)
+            case .wakeQueued(let waiter, let upstream): handleWakeup(waiter, upstream)
+            case .resume(let request, let result): resume(request, result)
             }
         }
-        reportOldestTable()
+        publishOldestGeneration()
     }
 
-    private mutating func adopt(_ table: RoutingTable) {
+    private mutating func adoptRoutingTable(_ table: RoutingTable) {
         tables.adopt(table)
-        pool.adopt(table)
-        streamPool.grow(to: table.runtimeIDBound)
-        while let slot = pool.takeForeign(from: upstreams) { closeUpstream(slot) }
-        endForeignSessions()
+        idlePool.adopt(table)
+        http2Pool.grow(to: table.runtimeIDBound)
+        while let slot = idlePool.takeObsolete(from: backendConnections) { closeBackendConnection(slot) }
+        drainObsoleteHTTP2Connections()
     }
 
-    func reportOldestTable() {
+    func publishOldestGeneration() {
         handle.oldestGeneration.store(tables.oldestGeneration, ordering: .releasing)
     }
 
-    mutating func beginDraining(until deadline: Instant) {
+    mutating func startDraining(until deadline: Instant) {
         isDraining = true
         drainDeadline = deadline
-        admissionDeadline = min(admissionDeadline, now + options.pauses.lastRequests)
+        admissionDeadline = min(admissionDeadline, now + options.timings.drainAdmission)
         for listener in listeners.all { closeListener(listener) }
     }
 
     private mutating func drain(until deadline: Instant) {
-        beginDraining(until: deadline)
-        for index in clients.touchedSlots where clients[ConnectionSlot(index)].pointee.isServed {
-            endSoon(ConnectionSlot(index), clients[ConnectionSlot(index)])
+        startDraining(until: deadline)
+        for index in clients.touchedSlots where clients[ConnectionSlot(index)].pointee.isActive {
+            closeWhenIdle(ConnectionSlot(index), clients[ConnectionSlot(index)])
         }
     }
 
-    private mutating func retire(_ addresses: Set<IPAddress>, endsIdle: Bool) {
-        retiring = addresses
-        takesLateClients = !addresses.isEmpty && !endsIdle
+    private mutating func retireAddresses(_ addresses: Set<IPAddress>, closesIdle: Bool) {
+        retiringAddresses = addresses
+        acceptsLateArrivals = !addresses.isEmpty && !closesIdle
         if addresses.isEmpty { return }
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            guard client.pointee.isServed, let own = engine.localAddress(slot), addresses.contains(own.ip) else {
+            guard client.pointee.isActive, let local = engine.localAddress(slot), addresses.contains(local.ip) else {
                 continue
             }
-            if !endsIdle {
-                endAfterResponse(slot, client)
+            if !closesIdle {
+                closeAfterResponse(slot, client)
             } else if let request = request(on: client), request.pointee.exchange.isTunnel {
-                report(.timeout(.tunnel), request)
-            } else if client.pointee.isLate {
+                handleEvent(.timeout(.tunnel), request)
+            } else if client.pointee.isLateArrival {
                 // A client that has only just connected is about to send its request, so serve that first.
-                endAfterResponse(slot, client)
+                closeAfterResponse(slot, client)
             } else {
-                endSoon(slot, client)
+                closeWhenIdle(slot, client)
             }
         }
     }
@@ -84,7 +84,7 @@ extension Worker where E: ~Copyable {
         do {
             try engine.accept(on: listener, descriptor: descriptor)
         } catch {
-            Log.error("proxy: a worker can not accept connections: \(error)")
+            Log.error("proxy: a worker cannot accept connections: \(error)")
             listeners.close(listener)
         }
         if isDraining { closeListener(listener) }
@@ -92,15 +92,15 @@ extension Worker where E: ~Copyable {
 
     /// Closes a listener whose address this node is giving up, so that its clients reconnect to the next holder. Idle
     /// connections close now, and others after the response in flight.
-    private mutating func abandon(_ listener: ListenerID) {
+    private mutating func removeListener(_ listener: ListenerID) {
         closeListener(listener)
         for index in clients.touchedSlots {
             let client = clients[ConnectionSlot(index)]
-            guard client.pointee.listener == listener, client.pointee.isServed else { continue }
-            if client.pointee.state == .carrying {
-                endAfterResponse(ConnectionSlot(index), client)
+            guard client.pointee.listener == listener, client.pointee.isActive else { continue }
+            if client.pointee.state == .http2 {
+                closeAfterResponse(ConnectionSlot(index), client)
             } else {
-                endSoon(ConnectionSlot(index), client)
+                closeWhenIdle(ConnectionSlot(index), client)
             }
         }
     }
@@ -111,12 +111,12 @@ extension Worker where E: ~Copyable {
         listeners.close(listener)
     }
 
-    mutating func accepted(_ descriptor: Int32, on listener: ListenerID, from peer: SocketAddress) {
+    mutating func handleAccepted(_ descriptor: Int32, on listener: ListenerID, from peer: SocketAddress) {
         let settings = listeners.settings(listener)
-        if isDeparting, settings.arePortable, leavesAtOnce(descriptor) { return }
-        if !settings.believe(peer.ip) { return refuseIntroduction(.untrustedSource, descriptor, from: peer) }
-        guard let slot = enter(descriptor, by: settings, on: listener, from: peer) else { return }
-        if settings.proxies.isEmpty { awaitFirstRequest(slot) } else { awaitIntroduction(slot) }
+        if isDeparting, settings.allowsMigration, divertToDeparture(descriptor) { return }
+        if !settings.allowsPeer(peer.ip) { return rejectProxyHeader(.untrustedSource, descriptor, from: peer) }
+        guard let slot = admitClient(descriptor, by: settings, on: listener, from: peer) else { return }
+        if settings.proxies.isEmpty { awaitFirstRequest(slot) } else { awaitProxyHeader(slot) }
     }
 
     mutating func awaitFirstRequest(_ slot: ConnectionSlot) {
@@ -125,46 +125,48 @@ extension Worker where E: ~Copyable {
         let isProxy = tables.current.pointee.clients.trustedField(of: clients[slot].pointee.peer.ip) != nil
         let (head, keepAlive) = (clientTimeouts.requestHead, clientTimeouts.keepAlive)
         setTimer(.keepAlive, slot, isProxy ? max(head, keepAlive) : head)
-        if listeners.settings(clients[slot].pointee.listener).takesHTTP2 { clients[slot].pointee.state = .greeting }
+        if listeners.settings(clients[slot].pointee.listener).acceptsHTTP2 {
+            clients[slot].pointee.state = .detectingProtocol
+        }
         engine.receive(slot, limit: ScratchBuffer.headCapacity)
     }
 
     /// Checks the connection limits and gives a client's socket a slot. Returns nil if the connection was refused.
-    mutating func enter(
+    mutating func admitClient(
         _ descriptor: Int32, by settings: ListenerSettings, on listener: ListenerID, from peer: SocketAddress
     ) -> ConnectionSlot? {
-        guard admission.enter() else {
-            refuse(descriptor)
+        guard admission.tryAcquire() else {
+            refuseConnection(descriptor)
             return nil
         }
         var client = ClientConnection(peer: peer, listener: listener)
-        client.isSecure = settings.server != nil
+        client.isSecure = settings.tlsServer != nil
         client.redirectPort = settings.redirectPort
-        client.listenerName = settings.name
-        client.isPortable = settings.arePortable
+        client.listenerNameHash = settings.nameHash
+        client.isMigratable = settings.allowsMigration
         // With the PROXY protocol, the connection is counted later, against the client address in its header.
         if !settings.proxies.isEmpty {
-            client.state = .introducing
-        } else if !countPeer(of: &client) {
-            admission.leave()
-            refuse(descriptor)
+            client.state = .awaitingProxyHeader
+        } else if !acquirePeerLimit(of: &client) {
+            admission.release()
+            refuseConnection(descriptor)
             return nil
         }
-        if isLate(descriptor) {
-            client.isLate = true
-            client.session.endsAfterResponse = true
+        if isLateArrival(descriptor) {
+            client.isLateArrival = true
+            client.session.closesAfterResponse = true
         }
         guard let slot = clients.insert(client) else { preconditionFailure("no slot for an admitted client") }
-        hasUnsettled = true
+        hasNewActivity = true
         do {
             try engine.adopt(descriptor, as: slot)
         } catch {
-            leave(clients[slot])
+            releaseConnectionLimits(clients[slot])
             clients.remove(slot)
             counters.pointee.connectionsRefused.increase()
             return nil
         }
-        if let server = settings.server, settings.proxies.isEmpty { engine.secure(slot, with: server, peer: peer) }
+        if let server = settings.tlsServer, settings.proxies.isEmpty { engine.startTLS(slot, with: server, peer: peer) }
         counters.pointee.connectionsAccepted.increase()
         counters.pointee.clientConnections.change(by: 1)
         return slot
@@ -172,41 +174,43 @@ extension Worker where E: ~Copyable {
 
     /// Whether a new connection arrived on a virtual address that is moving to another node, and cannot migrate with
     /// it.
-    private func isLate(_ descriptor: Int32) -> Bool {
-        guard !retiring.isEmpty || isDeparting, let own = Socket.localAddress(of: descriptor)?.ip else { return false }
-        return retiring.contains(own) || (isDeparting && departure?.addresses.contains(own) == true)
+    private func isLateArrival(_ descriptor: Int32) -> Bool {
+        guard !retiringAddresses.isEmpty || isDeparting, let local = Socket.localAddress(of: descriptor)?.ip else {
+            return false
+        }
+        return retiringAddresses.contains(local) || (isDeparting && departure?.addresses.contains(local) == true)
     }
 
     /// Counts the connection against the limit of its peer's address, and returns false if that limit is reached. A
     /// trusted proxy's connection is exempt, because its requests are counted per client instead.
-    func countPeer(of client: inout ClientConnection) -> Bool {
+    func acquirePeerLimit(of client: inout ClientConnection) -> Bool {
         let settings = tables.current.pointee.clients
         if settings.trustedField(of: client.peer.ip) != nil { return true }
-        client.isPeerCounted = admission.enter(from: client.peer.ip, limit: settings.connectionsPerAddress)
+        client.isPeerCounted = admission.tryAcquire(from: client.peer.ip, limit: settings.maxConnectionsPerAddress)
         return client.isPeerCounted
     }
 
-    func leave(_ client: UnsafeMutablePointer<ClientConnection>) {
-        admission.leave()
-        if client.pointee.isPeerCounted { admission.leave(from: client.pointee.peer.ip) }
+    func releaseConnectionLimits(_ client: UnsafeMutablePointer<ClientConnection>) {
+        admission.release()
+        if client.pointee.isPeerCounted { admission.release(from: client.pointee.peer.ip) }
     }
 
-    func refuse(_ descriptor: Int32) {
+    func refuseConnection(_ descriptor: Int32) {
         counters.pointee.connectionsRefused.increase()
-        Socket.resetWhenClosed(descriptor)
+        Socket.resetOnClose(descriptor)
         close(descriptor)
     }
 
     /// Pauses a listener after a failed accept. A shortage of descriptors or memory is temporary, so accepting resumes
     /// after a delay. A listener that was shut down stays paused until the command to close it arrives.
-    mutating func acceptFailed(_ listener: ListenerID, _ code: Int32) {
+    mutating func handleAcceptFailed(_ listener: ListenerID, _ code: Int32) {
         engine.pauseAccepting(on: listener)
         switch code {
         case EMFILE, ENFILE, ENOBUFS, ENOMEM:
             if listeners.resumeAt == .distantFuture {
                 Log.warning("proxy: temporarily not accepting connections: \(SystemError.message(for: code))")
             }
-            listeners.pause(listener, until: now + options.pauses.accept)
+            listeners.pause(listener, until: now + options.timings.acceptBackoff)
         default: break
         }
     }

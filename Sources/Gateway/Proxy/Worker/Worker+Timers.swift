@@ -15,80 +15,80 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(__always)
-    mutating func setTimer(_ timer: BackendConnection.Timer, upstream slot: ConnectionSlot, _ delay: Nanoseconds) {
-        let upstream = upstreams[slot]
-        upstream.pointee.timer = timer
+    mutating func setTimer(_ timer: BackendConnection.Timer, backend slot: ConnectionSlot, _ delay: Nanoseconds) {
+        let connection = backendConnections[slot]
+        connection.pointee.timer = timer
         timers.set(slot, at: now + delay)
     }
 
     mutating func expireTimers() {
         while let slot = timers.expire(now: now) {
-            if clients.contains(slot) { clientTimeout(slot) } else { upstreamTimeout(slot) }
+            if clients.contains(slot) { handleClientTimeout(slot) } else { handleBackendTimeout(slot) }
         }
-        while let slot = requestTimers.expire(now: now) { requestTimeout(requests[slot]) }
+        while let slot = requestTimers.expire(now: now) { handleRequestTimeout(requests[slot]) }
         if listeners.resumeAt <= now { resumeListeners() }
         if admissionDeadline <= now { stopAdmittingRequests() }
     }
 
-    private mutating func clientTimeout(_ slot: ConnectionSlot) {
+    private mutating func handleClientTimeout(_ slot: ConnectionSlot) {
         let client = clients[slot]
         let timer = client.pointee.timer
         client.pointee.timer = .none
         switch timer {
         case .none: break
-        case .introduction: refuseIntroduction(.timeout, slot)
-        case .requestHead: report(.timeout(.request), beginRequest(.ofUnreadHead, on: slot, client))
-        case .keepAlive: finishClient(slot, client)
-        case .lull: endAfterResponse(slot, client)
-        case .linger where isStillReading(slot): setTimer(.lastBytes, slot, clientTimeouts.write)
-        case .linger, .lastBytes: closeClient(slot, .reset)
-        case .write: writeTimeout(slot, client)
-        case .sign: signIsDue(client)
+        case .proxyHeader: rejectProxyHeader(.timeout, slot)
+        case .requestHead: handleEvent(.timeout(.request), allocateRequest(.forUnparsedHead, on: slot, client))
+        case .keepAlive: closeClientGracefully(slot, client)
+        case .lateClientIdle: closeAfterResponse(slot, client)
+        case .linger where hasUnacknowledgedHTTP2Data(slot): setTimer(.finalFlush, slot, clientTimeouts.write)
+        case .linger, .finalFlush: closeClient(slot, .reset)
+        case .write: handleWriteTimeout(slot, client)
+        case .peerHeartbeat: handlePeerHeartbeatTimer(client)
         }
     }
 
-    private mutating func requestTimeout(_ request: UnsafeMutablePointer<Request>) {
+    private mutating func handleRequestTimeout(_ request: UnsafeMutablePointer<Request>) {
         let timer = request.pointee.timer
         request.pointee.timer = .none
         if request.pointee.deadline != .distantFuture {
-            if request.pointee.deadline <= now { return totalTimeout(request) }
+            if request.pointee.deadline <= now { return handleTotalTimeout(request) }
             requestTimers.set(request.pointee.slot, at: request.pointee.deadline)
         }
         switch timer {
         case .none: break
-        case .requestBody: bodyTimeout(request)
-        case .backoff: connect(request)
-        case .queue: queueTimeout(request)
-        case .hedge: hedgeDelayOver(request)
-        case .flush: flush(request)
-        case .cache: cacheTimeout(request)
-        case .tunnel: report(.timeout(.tunnel), request)
+        case .requestBody: handleRequestBodyTimeout(request)
+        case .backoff: connectToBackend(request)
+        case .queue: handleQueueTimer(request)
+        case .hedge: handleHedgeTimer(request)
+        case .flush: flushBodyFilter(request)
+        case .cacheLock: handleCacheLockTimeout(request)
+        case .tunnel: handleEvent(.timeout(.tunnel), request)
         }
     }
 
     /// Rearms the body timer if the client has sent the minimum amount since the last check. Otherwise the request
     /// times out.
-    private mutating func bodyTimeout(_ request: UnsafeMutablePointer<Request>) {
-        let least = request.pointee.isCall ? 0 : clientTimeouts.leastBytes(in: clientTimeouts.requestBody)
-        if request.pointee.bodyBytesSinceCheck > least {
-            awaitBody(request)
+    private mutating func handleRequestBodyTimeout(_ request: UnsafeMutablePointer<Request>) {
+        let minBytes = request.pointee.isGRPC ? 0 : clientTimeouts.minimumBytes(in: clientTimeouts.requestBody)
+        if request.pointee.bodyBytesSinceCheck > minBytes {
+            armRequestBodyTimer(request)
         } else {
-            report(.timeout(.request), request)
+            handleEvent(.timeout(.request), request)
         }
     }
 
     /// Rearms the write timer if the client has read the minimum amount since the last check. Otherwise the client is
     /// dropped.
-    private mutating func writeTimeout(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    private mutating func handleWriteTimeout(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let unsent = engine.unsentBytes(slot)
         if unsent == 0 { return }
-        let taken = client.pointee.unsentAtCheck - unsent
+        let accepted = client.pointee.unsentAtCheck - unsent
         // The difference is negative if the last check happened before the engine found out that a batched send was
         // short.
-        if taken > clientTimeouts.leastBytes(in: clientTimeouts.write) || taken < 0 {
-            awaitSend(slot, client)
+        if accepted > clientTimeouts.minimumBytes(in: clientTimeouts.write) || accepted < 0 {
+            armWriteTimer(slot, client)
         } else if let request = request(on: client) {
-            report(.timeout(.clientWrite), request)
+            handleEvent(.timeout(.clientWrite), request)
         } else {
             closeClient(slot, .reset)
         }
@@ -96,44 +96,46 @@ extension Worker where E: ~Copyable {
 
     /// Rearms the splice timer if the splice has moved the minimum amount since the last check. Otherwise the side that
     /// it is waiting for times out.
-    private mutating func spliceTimeout(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>) {
-        let moved = upstream.pointee.unsplicedAtCheck - engine.unsplicedBytes(slot)
-        if moved > UInt64(clientTimeouts.leastBytes(in: clientTimeouts.write)) {
-            awaitSplice(slot, upstream)
+    private mutating func handleSpliceTimeout(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>
+    ) {
+        let moved = connection.pointee.unsplicedAtCheck - engine.unsplicedBytes(slot)
+        if moved > UInt64(clientTimeouts.minimumBytes(in: clientTimeouts.write)) {
+            armSpliceTimer(slot, connection)
         } else {
-            let timeout: ExchangeTimeout = engine.isSpliceHeldUp(slot) ? .clientWrite : .responseBody
-            report(.timeout(timeout), requests[upstream.pointee.request])
+            let timeout: ExchangeTimeout = engine.isSpliceBlockedOnTarget(slot) ? .clientWrite : .responseBody
+            handleEvent(.timeout(timeout), requests[connection.pointee.request])
         }
     }
 
-    private mutating func upstreamTimeout(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        let timer = upstream.pointee.timer
-        upstream.pointee.timer = .none
-        if upstream.pointee.state == .mirroring { return closeUpstream(slot) }
-        if upstream.pointee.state == .asking { return endQuestion(slot, .unverifiable) }
-        if upstream.pointee.state == .nodeFetch { return nodeFetchTimeout(slot) }
-        if upstream.pointee.state == .carrying { return sessionTimeout(slot, timer) }
+    private mutating func handleBackendTimeout(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        let timer = connection.pointee.timer
+        connection.pointee.timer = .none
+        if connection.pointee.state == .mirroring { return closeBackendConnection(slot) }
+        if connection.pointee.state == .forwardAuth { return endForwardAuth(slot, .unverifiable) }
+        if connection.pointee.state == .peerFetch { return handlePeerFetchTimeout(slot) }
+        if connection.pointee.state == .http2 { return handleHTTP2BackendTimeout(slot, timer) }
         switch timer {
-        case .none, .silence: break
+        case .none, .ping: break
         case .connect:
-            let failure = failureAtConnectTimeout(slot, upstream)
-            if upstream.pointee.state == .connectingSecond { return secondFailed(slot, failure) }
-            let request = requests[upstream.pointee.request]
-            noteFailure(failure, of: request)
+            let failure = classifyConnectTimeout(slot, connection)
+            if connection.pointee.state == .connectingHedge { return handleHedgeFailed(slot, failure) }
+            let request = requests[connection.pointee.request]
+            recordFailure(failure, of: request)
             failAttempt(.timeout(.connect), request, cost: .none)
-        case .tryHead: tryTimeout(slot, upstream)
-        case .responseHead where upstream.pointee.state == .racing: secondFailed(slot, .responseTimedOut)
+        case .perTry: handlePerTryTimeout(slot, connection)
+        case .responseHead where connection.pointee.state == .hedging: handleHedgeFailed(slot, .responseTimedOut)
         case .responseHead:
-            let request = requests[upstream.pointee.request]
-            noteFailure(.responseTimedOut, of: request)
-            if !upstream.pointee.hasReplied, secondStandsIn(request) { return }
-            report(.timeout(.responseHead), request)
-        case .responseBody: report(.timeout(.responseBody), requests[upstream.pointee.request])
-        case .splice: spliceTimeout(slot, upstream)
-        case .rest where upstream.pointee.isStream: closeUpstream(slot)
-        case .rest: putIdle(slot, upstream)
-        case .idle: closeIdle(slot)
+            let request = requests[connection.pointee.request]
+            recordFailure(.responseTimedOut, of: request)
+            if !connection.pointee.hasResponded, failOverToHedge(request) { return }
+            handleEvent(.timeout(.responseHead), request)
+        case .responseBody: handleEvent(.timeout(.responseBody), requests[connection.pointee.request])
+        case .splice: handleSpliceTimeout(slot, connection)
+        case .quarantine where connection.pointee.isStream: closeBackendConnection(slot)
+        case .quarantine: addToIdlePool(slot, connection)
+        case .idle: closeIdleConnection(slot)
         }
     }
 }

@@ -15,27 +15,27 @@ enum WorkerCommand: Sendable {
     case finishListener(ListenerID)
     /// Makes clients of these virtual addresses reconnect: their responses carry `Connection: close` until the next
     /// `retire` command. With `closesIdle`, idle connections and tunnels are closed immediately.
-    case retire(Set<IPAddress>, endsIdle: Bool)
+    case retire(Set<IPAddress>, closesIdle: Bool)
     /// Wakes a request of this worker that is queued at an upstream.
-    case serve(RequestQueue.Waiter, UpstreamRuntime)
+    case wakeQueued(RequestQueue.Waiter, UpstreamRuntime)
     /// Resumes a suspended request of this worker with the result that it was waiting for.
-    case proceed(SuspendedRequest, SuspensionResult)
+    case resume(SuspendedRequest, SuspensionResult)
     /// Serves a connection from a peer that claims to be a cluster node and fetches from the cache for the clients of a
     /// listener.
-    case takeVisitor(Int32, listener: UInt64)
+    case servePeer(Int32, listener: UInt64)
     /// Counts the in-flight requests on the connections that are about to migrate.
-    case announce(DepartingConnections)
+    case announceDeparture(DepartingConnections)
     /// Detaches the migrating connections, each as soon as it has no request in flight.
     case depart(DepartingConnections)
     /// Ends a connection migration that has completed or was canceled.
-    case stayed
+    case endDeparture
     /// Continues serving connections that have migrated to this worker.
-    case takeIn([MigratedConnection])
+    case adoptConnections([MigratedConnection])
     /// Hands listeners and client connections to the new process of an upgrade. Connections that cannot be transferred
     /// are served until the deadline.
-    case leaveToNewProcess(DepartingConnections, until: Instant)
+    case transferToNewProcess(DepartingConnections, until: Instant)
     /// Drops all connections to these addresses without sending FIN or RST, because another node has taken them over.
-    case abandon(Set<IPAddress>)
+    case dropConnections(Set<IPAddress>)
     /// Stops accepting, closes idle connections and lets requests finish. The thread exits when no client is left, or
     /// at the deadline.
     case drain(until: Instant)

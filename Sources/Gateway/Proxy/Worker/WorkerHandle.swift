@@ -11,7 +11,7 @@ final class WorkerHandle: @unchecked Sendable {
     let counters: UnsafeMutablePointer<WorkerCounters>
     /// The generation of the oldest routing table that the worker still uses, or 0 before it has one.
     let oldestGeneration = Atomic<UInt64>(0)
-    let hasEnded = Atomic(false)
+    let hasExited = Atomic(false)
 
     init(index: Int) throws(SystemError) {
         self.index = index

@@ -10,25 +10,25 @@ struct WorkerRoutingTable {
     let tracing: TracingRules
     let owners: CacheOwners
     let generation: UInt64
-    var users = 0
+    var activeRequests = 0
     /// Whether this is the peer cache worker's view of the table. If so, `plans` is a modified copy that this value
     /// owns.
-    private let isForNodes: Bool
+    private let servesPeers: Bool
 
-    init(_ table: RoutingTable, isForNodes: Bool) {
-        self.isForNodes = isForNodes
+    init(_ table: RoutingTable, servesPeers: Bool) {
+        self.servesPeers = servesPeers
         self.table = .passRetained(table)
         targets = table.targets
-        plans = isForNodes ? copied(table.plans.map(\.forNodes)) : table.plans
-        clients = isForNodes ? table.clients.forNodes : table.clients
+        plans = servesPeers ? allocateCopy(table.plans.map(\.forPeers)) : table.plans
+        clients = servesPeers ? table.clients.forPeers : table.clients
         consumers = table.consumers.index
         tracing = table.tracing
-        owners = isForNodes ? .none : table.owners
+        owners = servesPeers ? .none : table.cacheOwners
         generation = table.generation
     }
 
     fileprivate func release() {
-        if isForNodes { plans.deallocate() }
+        if servesPeers { plans.deallocate() }
         table.release()
     }
 
@@ -44,11 +44,11 @@ struct WorkerRoutingTable {
 struct WorkerRoutingTables: ~Copyable {
     private(set) var current: UnsafeMutablePointer<WorkerRoutingTable>
     private var old: [UnsafeMutablePointer<WorkerRoutingTable>] = []
-    private let areForNodes: Bool
+    private let servesPeers: Bool
 
-    init(_ table: RoutingTable, forNodes: Bool) {
-        areForNodes = forNodes
-        current = WorkerRoutingTables.held(table, forNodes)
+    init(_ table: RoutingTable, servesPeers: Bool) {
+        self.servesPeers = servesPeers
+        current = WorkerRoutingTables.allocate(table, servesPeers)
     }
 
     deinit {
@@ -58,31 +58,32 @@ struct WorkerRoutingTables: ~Copyable {
 
     mutating func adopt(_ table: RoutingTable) {
         old.append(current)
-        current = WorkerRoutingTables.held(table, areForNodes)
-        sweep()
+        current = WorkerRoutingTables.allocate(table, servesPeers)
+        releaseUnused()
     }
 
     @inline(__always)
-    mutating func end(_ table: UnsafeMutablePointer<WorkerRoutingTable>) -> Bool {
-        table.pointee.users -= 1
-        guard table.pointee.users == 0 && table != current else { return false }
-        sweep()
+    mutating func endRequest(_ table: UnsafeMutablePointer<WorkerRoutingTable>) -> Bool {
+        table.pointee.activeRequests -= 1
+        guard table.pointee.activeRequests == 0 && table != current else { return false }
+        releaseUnused()
         return true
     }
 
     var oldestGeneration: UInt64 { (old.first ?? current).pointee.generation }
 
-    private mutating func sweep() {
+    private mutating func releaseUnused() {
         old.removeAll { table in
-            guard table.pointee.users == 0 else { return false }
+            guard table.pointee.activeRequests == 0 else { return false }
             WorkerRoutingTables.release(table)
             return true
         }
     }
 
-    private static func held(_ table: RoutingTable, _ isForNodes: Bool) -> UnsafeMutablePointer<WorkerRoutingTable> {
+    private static func allocate(_ table: RoutingTable, _ servesPeers: Bool) -> UnsafeMutablePointer<WorkerRoutingTable>
+    {
         let pointer = UnsafeMutablePointer<WorkerRoutingTable>.allocate(capacity: 1)
-        pointer.initialize(to: WorkerRoutingTable(table, isForNodes: isForNodes))
+        pointer.initialize(to: WorkerRoutingTable(table, servesPeers: servesPeers))
         return pointer
     }
 

@@ -18,7 +18,7 @@ package struct RequestToExplain: Equatable, Sendable {
 
     /// The client address that is assumed if the user gives none. It is from a range reserved for documentation (RFC
     /// 5737).
-    package static let standardClient = "192.0.2.1"
+    package static let defaultClient = "192.0.2.1"
 }
 
 /// The response body of `GET /v1/explain`.

@@ -7,38 +7,38 @@ struct RequestExplainer {
     private let configuration: GatewayConfiguration
     private let client: IPAddress
     private let consumers: ConsumerDirectory
-    private let memory = MemoryArena()
+    private let arena = MemoryArena()
 
     /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
     ///   requests.
     init(
         _ request: SyntheticRequest, from client: IPAddress, in configuration: GatewayConfiguration,
         _ consumers: ConsumerDirectory,
-        usable: (String) -> [String]
+        usableBackends: (String) -> [String]
     ) {
         self.configuration = configuration
         self.client = client
         self.consumers = consumers
         guard let listener = listener(for: request) else { return }
         let finder = RouteFinder(configuration.routes, rateLimits: configuration.rateLimits)
-        guard let place = finder.find(request, listener: listener.name) else {
-            note("route", "no route matches the request")
+        guard let match = finder.find(request, listener: listener.name) else {
+            record("route", "no route matches the request")
             document.status = 404
             return
         }
-        let route = configuration.routes[place.route]
+        let route = configuration.routes[match.route]
         document.route = route.label
-        document.index = place.route
-        note("route", "\(route.label): \(reason(route, path: route.paths[place.path]))")
-        if let conflict = place.conflict {
-            note("readings", conflict.description(among: configuration.routes))
+        document.index = match.route
+        record("route", "\(route.label): \(reason(route, path: route.paths[match.path]))")
+        if let conflict = match.conflict {
+            record("readings", conflict.description(among: configuration.routes))
             document.status = Int(LocalResponse.ambiguousRequest.status)
             return
         }
-        take(request, route, path: route.paths[place.path], usable: usable)
+        explainSteps(request, route, path: route.paths[match.path], usableBackends: usableBackends)
     }
 
-    private mutating func note(_ step: String, _ decision: String) {
+    private mutating func record(_ step: String, _ decision: String) {
         document.steps.append(ExplanationDocument.Step(step: step, decision: decision))
     }
 
@@ -46,16 +46,16 @@ struct RequestExplainer {
     /// or it only redirects.
     private mutating func listener(for request: SyntheticRequest) -> Listener? {
         let (port, isSecure) = (request.port, request.isSecure)
-        let ofKind = configuration.listeners.filter { ($0.tls != nil) == isSecure }
-        guard let listener = ofKind.first(where: { $0.port == port }) ?? ofKind.first else {
-            note("listener", "no listener for \(isSecure ? "https" : "http")")
+        let candidates = configuration.listeners.filter { ($0.tls != nil) == isSecure }
+        guard let listener = candidates.first(where: { $0.port == port }) ?? candidates.first else {
+            record("listener", "no listener for \(isSecure ? "https" : "http")")
             return nil
         }
         guard let target = listener.redirectTo else {
-            note("listener", "\(listener.name), port \(listener.port)")
+            record("listener", "\(listener.name), port \(listener.port)")
             return listener
         }
-        note("listener", "\(listener.name), port \(listener.port): redirects all requests to \(target)")
+        record("listener", "\(listener.name), port \(listener.port): redirects all requests to \(target)")
         document.status = 308
         return nil
     }
@@ -66,63 +66,63 @@ struct RequestExplainer {
         return "\(host), \(route.pathType == .exact ? "exact path" : "longest prefix") \(path)\(conditions)"
     }
 
-    private mutating func take(
-        _ request: SyntheticRequest, _ route: Route, path: String, usable: (String) -> [String]
+    private mutating func explainSteps(
+        _ request: SyntheticRequest, _ route: Route, path: String, usableBackends: (String) -> [String]
     ) {
         let clients = ClientRules(configuration.clients)
-        let room = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * Self.room, alignment: 16)
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * Self.bufferSize, alignment: 16)
         defer {
             clients.deallocate()
-            room.deallocate()
+            buffer.deallocate()
         }
         let plan = RoutePlan(
             route, path: path,
             targets: RouteTargetMap.RouteTargets(upstreams: Array(0..<Int32(route.upstreams.count)), mirror: -1),
             clients: clients, runtime: RouteRuntime(workers: 1), limits: [:],
-            providers: configuration.authProviders, issuers: [:], in: memory)
-        let factsRoom = UnsafeMutableRawBufferPointer(rebasing: room[..<Self.room])
+            providers: configuration.authProviders, issuers: [:], in: arena)
+        let variablesBuffer = UnsafeMutableRawBufferPointer(rebasing: buffer[..<Self.bufferSize])
         let count = RequestVariables.write(
-            request.head, of: request.bytes, request.fields, .none, segments: plan.segments, client: client,
-            isSecure: request.isSecure, areTextsWanted: true, into: factsRoom)
+            request.head, of: request.bytes, request.fields, .none, segments: plan.segmentCount, client: client,
+            isSecure: request.isSecure, includesAllValues: true, into: variablesBuffer)
         guard count != nil else { return document.status = 431 }
-        var facts = RequestVariables(UnsafeRawBufferPointer(factsRoom))
+        var variables = RequestVariables(UnsafeRawBufferPointer(variablesBuffer))
         if let addresses = plan.addresses {
-            let isServed = addresses.pointee.admit(client)
-            note("addresses", "\(client) \(isServed ? "is allowed" : "is denied")")
-            if !isServed { return document.status = 403 }
+            let isAllowed = addresses.pointee.allows(client)
+            record("addresses", "\(client) \(isAllowed ? "is allowed" : "is denied")")
+            if !isAllowed { return document.status = 403 }
         }
         let limits = configuration.rateLimits.filter { route.behavior.rateLimits.contains($0.name) }
-        for limit in limits where limit.subject == .address { note(limit) }
-        if let cors = plan.cors, answersPreflight(request, cors.pointee) { return }
+        for limit in limits where limit.keySource == .address { record(limit) }
+        if let cors = plan.cors, respondsToPreflight(request, cors.pointee) { return }
         var consumer: UnsafePointer<CompiledConsumer>?
         if let access = plan.access?.pointee {
             consumer = authenticate(request, access, route)
             guard let consumer else { return }
-            facts.consumer = consumer.pointee.name
+            variables.consumer = consumer.pointee.name
         }
-        for limit in limits where limit.subject != .address { note(limit) }
-        if let answer = plan.answer { return note(answer.pointee, facts) }
+        for limit in limits where limit.keySource != .address { record(limit) }
+        if let response = plan.localResponse { return record(response.pointee, variables) }
         let upstream = route.upstreams[plan.split.map { Int($0.pointee.target(for: client)) } ?? 0]
-        if plan.split != nil { note("split", "\(client) is assigned to \(upstream)") }
+        if plan.split != nil { record("split", "\(client) is assigned to \(upstream)") }
         if let mirror = route.behavior.mirror {
-            note("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
+            record("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
         }
         if let compression = plan.compression?.pointee {
             let coding = compression.coding(for: request.head, of: request.bytes, request.fields)
             let decision = coding.map { "\($0.rawValue), if the response is suitable" }
-            note("compression", decision ?? "the client accepts none of the encodings")
+            record("compression", decision ?? "the client accepts none of the encodings")
         }
         if plan.cache != nil {
             let method = request.head.traits.method
-            note("cache", method == .get || method == .head ? "a fresh response is used" : "not used for this method")
+            record("cache", method == .get || method == .head ? "a fresh response is used" : "not used for this method")
         }
-        let backends = usable(upstream)
+        let backends = usableBackends(upstream)
         document.upstream = upstream
         document.backends = backends
         document.head = head(
-            request, plan, facts, consumer, backend: backends.first,
-            UnsafeMutableRawBufferPointer(rebasing: room[Self.room...]))
-        noteBackends(backends, of: upstream)
+            request, plan, variables, consumer, backend: backends.first,
+            UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
+        recordBackends(backends, of: upstream)
     }
 
     /// Returns the request's consumer, or nil if the request is refused. Passwords and signatures are assumed to be
@@ -131,118 +131,117 @@ struct RequestExplainer {
         _ request: SyntheticRequest, _ access: AccessRules, _ route: Route
     ) -> UnsafePointer<CompiledConsumer>? {
         let (head, source) = (request.head, request.bytes)
-        if let shown = access.token(in: head, source, request.fields), let token = JWT(shown.text) {
+        if let presented = access.bearerToken(in: head, source, request.fields), let token = JWT(presented.text) {
             for provider in configuration.authProviders {
-                guard case .token(let settings) = provider.kind, route.behavior.auth.contains(.provider(provider.name))
+                guard case .jwt(let settings) = provider.kind, route.behavior.auth.contains(.provider(provider.name))
                 else { continue }
                 do throws(JWTClaimError) {
                     let identity = try settings.identity(of: token.claims, by: provider.name, at: .now())
-                    request.fields.drop(shown.field)
-                    note("authentication", "the token of \(identity.name), if its signature is valid")
-                    return admit(memory.copy(CompiledConsumer(identity, in: memory)), access)
-                } catch { note("authentication", "the token is not valid for \(provider.name): \(error)") }
+                    request.fields.drop(presented.field)
+                    record("authentication", "the token of \(identity.name), if its signature is valid")
+                    return authorize(arena.copy(CompiledConsumer(identity, in: arena)), access)
+                } catch { record("authentication", "the token is not valid for \(provider.name): \(error)") }
             }
         }
         var (consumer, credential) = (
             access.consumer(of: head, source, request.fields, among: consumers.index), "the API key of"
         )
-        if consumer == nil, access.takesPasswords {
-            let room = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.room, alignment: 1)
-            defer { room.deallocate() }
-            if let shown = BasicCredentials(in: head, source, request.fields, decodedInto: room) {
-                consumer = consumers.index.consumer(named: shown.name)
-                if consumer?.pointee.password.isEmpty != false { consumer = nil }
+        if consumer == nil, access.acceptsPasswords {
+            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
+            defer { buffer.deallocate() }
+            if let presented = BasicCredentials(in: head, source, request.fields, decodedInto: buffer) {
+                consumer = consumers.index.consumer(named: presented.name)
+                if consumer?.pointee.passwordHash.isEmpty != false { consumer = nil }
                 credential = "if correct, the password of"
-                if consumer != nil { request.fields.drop(shown.field) }
+                if consumer != nil { request.fields.drop(presented.fieldIndex) }
             }
         }
-        if consumer == nil, let forward = access.forward {
-            note("authentication", "the forward-auth server decides; assuming that it allows the request")
-            return memory.copy(CompiledConsumer(forward.pointee.unknownIdentity, in: memory))
+        if consumer == nil, let forward = access.forwardAuth {
+            record("authentication", "the forward-auth server decides; assuming that it allows the request")
+            return arena.copy(CompiledConsumer(forward.pointee.placeholderIdentity, in: arena))
         }
         guard let consumer else {
-            note("authentication", "there are no valid credentials")
+            record("authentication", "there are no valid credentials")
             document.status = 401
             return nil
         }
         let name = String(decoding: consumer.pointee.name, as: UTF8.self)
-        note("authentication", "\(credential) \(name)")
-        return admit(consumer, access)
+        record("authentication", "\(credential) \(name)")
+        return authorize(consumer, access)
     }
 
-    private mutating func admit(
+    private mutating func authorize(
         _ consumer: UnsafePointer<CompiledConsumer>, _ access: AccessRules
     ) -> UnsafePointer<CompiledConsumer>? {
-        if access.admit(consumer) { return consumer }
+        if access.authorizes(consumer) { return consumer }
         let name = String(decoding: consumer.pointee.name, as: UTF8.self)
-        note("consumers", "\(name) may not use this route")
+        record("consumers", "\(name) may not use this route")
         document.status = 403
         return nil
     }
 
-    private mutating func note(_ limit: RateLimit) {
-        let rate = limit.rate.map { "\($0.requests) requests per \(durationText($0.span)), burst \($0.burst)" }
+    private mutating func record(_ limit: RateLimit) {
+        let rate = limit.rate.map { "\($0.requests) requests per \(durationText($0.period)), burst \($0.burst)" }
         let concurrent = limit.concurrent.map { "\($0) concurrent requests per node" }
         let settings = [rate, concurrent].compactMap { $0 }.joined(separator: ", ")
-        note("rate limit", "\(limit.name): \(settings), by \(limit.subject)\(limit.isDryRun ? " (dry run)" : "")")
+        record("rate limit", "\(limit.name): \(settings), by \(limit.keySource)\(limit.isDryRun ? " (dry run)" : "")")
     }
 
-    private mutating func answersPreflight(_ request: SyntheticRequest, _ cors: CORSRules) -> Bool {
+    private mutating func respondsToPreflight(_ request: SyntheticRequest, _ cors: CORSRules) -> Bool {
         let (head, source) = (request.head, request.bytes)
-        guard CORSRequestFields.announcedMethod(head, of: source, request.fields) != nil else { return false }
+        guard CORSRequestFields.preflightMethod(head, of: source, request.fields) != nil else { return false }
         let origin = UnsafeRawBufferPointer(
-            rebasing: source[CORSRequestFields.find(head, of: source, request.fields).range])
-        let isAllowed = cors.allow(origin)
-        note("preflight", "\(String(decoding: origin, as: UTF8.self)) \(isAllowed ? "is allowed" : "is denied")")
+            rebasing: source[CORSRequestFields.origin(head, of: source, request.fields).range])
+        let isAllowed = cors.allows(origin)
+        record("preflight", "\(String(decoding: origin, as: UTF8.self)) \(isAllowed ? "is allowed" : "is denied")")
         document.status = isAllowed ? 204 : 403
         return true
     }
 
-    private mutating func note(_ answer: RouteLocalResponse, _ facts: RequestVariables) {
-        switch answer {
-        case .given(let status, _):
-            note("respond", "the gateway responds with \(status)")
+    private mutating func record(_ response: RouteLocalResponse, _ variables: RequestVariables) {
+        switch response {
+        case .fixed(let status, _):
+            record("respond", "the gateway responds with \(status)")
             document.status = Int(status)
-        case .redirect(let status, let place):
-            let address = Self.text { place.writeAddress(facts, to: &$0) }
-            note("redirect", "\(status) to \(address)")
+        case .redirect(let status, let location):
+            let address = Self.text { location.writeRedirectURL(variables, to: &$0) }
+            record("redirect", "\(status) to \(address)")
             document.status = Int(status)
         }
     }
 
-    private mutating func noteBackends(_ backends: [String], of name: String) {
+    private mutating func recordBackends(_ backends: [String], of name: String) {
         let algorithm = configuration.upstreams.first { $0.name == name }?.algorithm.rawValue ?? ""
         switch backends.count {
-        case 0: note("backend", "no backend of \(name) is available")
-        case 1: note("backend", "\(backends[0]) of \(name)")
-        case _: note("backend", "one of \(backends.joined(separator: ", ")) of \(name), by \(algorithm)")
+        case 0: record("backend", "no backend of \(name) is available")
+        case 1: record("backend", "\(backends[0]) of \(name)")
+        case _: record("backend", "one of \(backends.joined(separator: ", ")) of \(name), by \(algorithm)")
         }
     }
 
-
-    private static let room = 64 << 10
+    private static let bufferSize = 64 << 10
 
     private static func text(_ write: (inout HeadWriter) -> Void) -> String {
-        let room = UnsafeMutableRawBufferPointer.allocate(byteCount: room, alignment: 1)
-        defer { room.deallocate() }
-        var output = HeadWriter(room)
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: bufferSize, alignment: 1)
+        defer { buffer.deallocate() }
+        var output = HeadWriter(buffer)
         write(&output)
-        return String(decoding: room[..<(output.count ?? 0)], as: UTF8.self)
+        return String(decoding: buffer[..<(output.count ?? 0)], as: UTF8.self)
     }
 
     /// Returns the lines of the request head that the backend would receive.
     private func head(
-        _ request: SyntheticRequest, _ plan: RoutePlan, _ facts: RequestVariables,
+        _ request: SyntheticRequest, _ plan: RoutePlan, _ variables: RequestVariables,
         _ consumer: UnsafePointer<CompiledConsumer>?, backend: String?,
-        _ room: UnsafeMutableRawBufferPointer
+        _ buffer: UnsafeMutableRawBufferPointer
     ) -> [String]? {
         guard let backend = backend.flatMap({ SocketAddress($0) }) else { return nil }
-        let route = RouteEdits(plan: memory.copy(plan), facts: facts, consumer: consumer, linesBuffer: room)
+        let route = RouteEdits(plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer)
         let context = ForwardingContext(client: client, scheme: request.isSecure ? .https : .http, backend: backend)
-        let result = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.room, alignment: 1)
+        let result = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
         defer { result.deallocate() }
         var headers = BackendHeaders(request.head, of: request.bytes, context, .none, route, headBuffer: result)
-        guard let head = headers.wholeHead(request.fields) else { return nil }
+        guard let head = headers.completeHead(request.fields) else { return nil }
         return String(decoding: head, as: UTF8.self).split(whereSeparator: \.isNewline).map(String.init)
     }
 }
@@ -252,11 +251,14 @@ extension ExplanationDocument {
     ///   requests.
     package init(
         of request: RequestToExplain, in configuration: GatewayConfiguration, consumers: Consumers = Consumers(),
-        usable: (String) -> [String]
+        usableBackends: (String) -> [String]
     ) throws(SyntheticRequest.ParseError) {
-        let sample = try SyntheticRequest(method: request.method, address: request.url, headers: request.headers)
+        let sample = try SyntheticRequest(method: request.method, url: request.url, headers: request.headers)
         self =
-            RequestExplainer(sample, from: request.client, in: configuration, ConsumerDirectory(consumers), usable: usable)
+            RequestExplainer(
+                sample, from: request.client, in: configuration, ConsumerDirectory(consumers),
+                usableBackends: usableBackends
+            )
             .document
     }
 }

@@ -2,8 +2,8 @@
 package final class SyntheticRequest {
     /// The reason why the input does not form a valid request.
     package enum ParseError: Error, Equatable {
-        case noAddress(String)
-        case refused(HTTPError)
+        case invalidURL(String)
+        case invalidRequest(HTTPError)
     }
 
     let source: UnsafeMutableRawBufferPointer
@@ -16,11 +16,11 @@ package final class SyntheticRequest {
     /// - Parameters:
     ///   - url: An absolute URL, such as `https://example.org/api?x=1`.
     ///   - headers: Complete header lines, such as `X-Beta: 1`.
-    package init(method: String, address: String, headers: [String] = []) throws(ParseError) {
-        guard let scheme = ["http://", "https://"].first(where: { address.lowercased().hasPrefix($0) }) else {
-            throw .noAddress(address)
+    package init(method: String, url: String, headers: [String] = []) throws(ParseError) {
+        guard let scheme = ["http://", "https://"].first(where: { url.lowercased().hasPrefix($0) }) else {
+            throw .invalidURL(url)
         }
-        let rest = address.dropFirst(scheme.count)
+        let rest = url.dropFirst(scheme.count)
         let authority = rest.prefix { $0 != "/" && $0 != "?" && $0 != "#" }
         let target = rest.dropFirst(authority.count).prefix { $0 != "#" }
         isSecure = scheme == "https://"
@@ -36,8 +36,8 @@ package final class SyntheticRequest {
         var progress = ParseProgress()
         switch RequestParser.parse(source, fields: fields, progress: &progress) {
         case .complete(let head) where head.byteCount == bytes.count: self.head = head
-        case .complete, .incomplete: throw .refused(.invalidFieldValue)
-        case .invalid(let fault): throw .refused(fault)
+        case .complete, .incomplete: throw .invalidRequest(.invalidFieldValue)
+        case .invalid(let error): throw .invalidRequest(error)
         }
     }
 
@@ -69,16 +69,16 @@ package final class RouteFinder {
         /// The request's path under the alternative interpretation.
         package var path: String
         /// The behaviors that a backend must combine to arrive at the alternative path.
-        package var readings: [PathInterpretationKind]
+        package var interpretations: [PathInterpretationKind]
     }
 
-    private let memory = MemoryArena()
+    private let arena = MemoryArena()
     private let router: Router
-    private let places: [Match]
+    private let matches: [Match]
 
     package init(_ routes: [Route], rateLimits: [RateLimit] = []) {
-        router = Router(routes, rateLimits: rateLimits, in: memory)
-        places = routes.enumerated().flatMap { index, route in
+        router = Router(routes, rateLimits: rateLimits, in: arena)
+        matches = routes.enumerated().flatMap { index, route in
             route.paths.indices.map { Match(route: index, path: $0) }
         }
     }
@@ -89,30 +89,33 @@ package final class RouteFinder {
         guard let decision = router.route(head, of: source, request.fields, listener: StableHash.hash(listener)) else {
             return nil
         }
-        var place = places[Int(decision.target)]
-        place.conflict = decision.conflict.map { conflict in
+        var match = matches[Int(decision.planIndex)]
+        match.conflict = decision.conflict.map { conflict in
             Conflict(
-                route: places[Int(conflict.target)].route,
-                path: conflict.reading.text(of: UnsafeRawBufferPointer(rebasing: source[head.path.range])),
-                readings: PathInterpretationKind.allCases.filter { !conflict.reading.isDisjoint(with: PathInterpretation($0)) })
+                route: matches[Int(conflict.planIndex)].route,
+                path: conflict.interpretation.interpretedPath(
+                    of: UnsafeRawBufferPointer(rebasing: source[head.path.range])),
+                interpretations: PathInterpretationKind.allCases.filter {
+                    !conflict.interpretation.isDisjoint(with: PathInterpretation($0))
+                })
         }
-        return place
+        return match
     }
 }
 
 extension RouteFinder.Conflict {
     /// Explains why the request is refused and how the operator can allow it.
     func description(among routes: [Route]) -> String {
-        let habits = readings.map { reading in
-            switch reading {
+        let behaviors = interpretations.map { interpretation in
+            switch interpretation {
             case .slashes: "decodes slashes"
             case .parameters: "drops ;parameters"
             case .letterCase: "ignores letter case"
             case .newline: "ignores a final newline"
             }
         }
-        let names = readings.map { quoted($0.rawValue) }.joined(separator: " or ")
-        return "a backend that \(habits.joined(separator: " and ")) reads \(path), which belongs to the route "
+        let names = interpretations.map { quoted($0.rawValue) }.joined(separator: " or ")
+        return "a backend that \(behaviors.joined(separator: " and ")) reads \(path), which belongs to the route "
             + "\(quoted(routes[route].label)) with other access rules; if your backends do not, remove \(names) from "
             + "this route's pathReadings"
     }

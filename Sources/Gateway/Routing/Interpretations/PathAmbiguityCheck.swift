@@ -5,56 +5,60 @@
 /// routes whose paths have been transformed likewise.
 struct PathAmbiguityCheck {
     struct Conflict {
-        var reading: PathInterpretation
+        var interpretation: PathInterpretation
         /// The index of the route plan that the request matches under this interpretation.
-        var target: Int32
+        var planIndex: Int32
     }
 
     private struct RouteAccess {
         var requirements: UnsafePointer<AccessRequirements>
         /// The path transformations that the route's backends may apply, according to its `pathReadings`.
-        var steps: PathInterpretation
+        var transformations: PathInterpretation
     }
 
-    private let targets: UnsafeBufferPointer<RouteAccess>
+    private let accessByPlan: UnsafeBufferPointer<RouteAccess>
     /// The transformations that change the path of at least one route.
-    private let routeSteps: PathInterpretation
+    private let routeTransformations: PathInterpretation
     /// The transformations that change the path of a protected route. Under these, even an ordinary request path can
     /// match that route.
-    private let protectedSteps: PathInterpretation
+    private let protectedTransformations: PathInterpretation
     /// A route matcher for each subset of `routeTransformations`, indexed by the subset's raw value.
     private let matchers: UnsafeBufferPointer<RouteMatcher>
 
     /// Returns nil if no request can have a conflict, as in a configuration without access rules.
     ///
     /// - Parameter matcher: The matcher for the untransformed `routes`.
-    init?(_ routes: [Route], rateLimits: [RateLimit], matcher: RouteMatcher, in memory: MemoryArena) {
+    init?(_ routes: [Route], rateLimits: [RateLimit], matcher: RouteMatcher, in arena: MemoryArena) {
         let dryRuns = Set(rateLimits.filter(\.isDryRun).map(\.name))
         let sources = routes.map { AccessRequirements.Settings($0, dryRuns: dryRuns) }
-        guard sources.contains(where: { !$0.isOpen }), sources.contains(where: { $0 != sources[0] }) else { return nil }
-        var compiler = AccessRequirements.Compiler(in: memory)
-        var targets: [RouteAccess] = []
-        var (routeSteps, protectedSteps): (PathInterpretation, PathInterpretation) = ([], [])
+        guard sources.contains(where: { !$0.isUnrestricted }), sources.contains(where: { $0 != sources[0] }) else {
+            return nil
+        }
+        var compiler = AccessRequirements.Compiler(in: arena)
+        var accessByPlan: [RouteAccess] = []
+        var (routeTransformations, protectedTransformations): (PathInterpretation, PathInterpretation) = ([], [])
         for (route, source) in zip(routes, sources) {
             let kinds = route.upstreams.isEmpty ? [] : route.behavior.pathReadings
-            let target = RouteAccess(requirements: compiler.compile(source), steps: PathInterpretation(kinds.map { PathInterpretation($0) }))
-            targets += repeatElement(target, count: route.paths.count)
-            let steps = PathInterpretation(changingPathsOf: route)
-            routeSteps.formUnion(steps)
-            if source.isOpen { continue }
-            protectedSteps.formUnion(steps)
-            if let regex = route.match.path, (try? LinearRegex(regex))?.demandsCapitals == true {
-                protectedSteps.insert(.pathCase)
+            let access = RouteAccess(
+                requirements: compiler.compile(source),
+                transformations: PathInterpretation(kinds.map { PathInterpretation($0) }))
+            accessByPlan += repeatElement(access, count: route.paths.count)
+            let transformations = PathInterpretation(affectingPathsOf: route)
+            routeTransformations.formUnion(transformations)
+            if source.isUnrestricted { continue }
+            protectedTransformations.formUnion(transformations)
+            if let regex = route.match.path, (try? LinearRegex(regex))?.requiresUppercase == true {
+                protectedTransformations.insert(.pathCase)
             }
         }
-        var matchers = [RouteMatcher](repeating: matcher, count: Int(routeSteps.rawValue) + 1)
-        for reading in routeSteps.combinations {
-            matchers[Int(reading.rawValue)] = RouteMatcher(routes.map(reading.applied), in: memory)
+        var matchers = [RouteMatcher](repeating: matcher, count: Int(routeTransformations.rawValue) + 1)
+        for interpretation in routeTransformations.combinations {
+            matchers[Int(interpretation.rawValue)] = RouteMatcher(routes.map(interpretation.applied), in: arena)
         }
-        self.targets = memory.copy(targets)
-        self.routeSteps = routeSteps
-        self.protectedSteps = protectedSteps
-        self.matchers = memory.copy(matchers)
+        self.accessByPlan = arena.copy(accessByPlan)
+        self.routeTransformations = routeTransformations
+        self.protectedTransformations = protectedTransformations
+        self.matchers = arena.copy(matchers)
     }
 
     /// Returns an interpretation under which the request matches a stricter route, or nil if there is none.
@@ -62,43 +66,45 @@ struct PathAmbiguityCheck {
     /// - Parameter matched: The index of the route plan that the request matches under the gateway's own
     ///   interpretation.
     @inline(__always)
-    func conflict(of request: RouteMatchInput, _ fields: borrowing FieldTable, with own: Int32) -> Conflict? {
-        var steps = protectedSteps.union(PathInterpretation(changing: request.path.bytes))
+    func conflict(of request: RouteMatchInput, _ fields: borrowing FieldTable, with matched: Int32) -> Conflict? {
+        var transformations = protectedTransformations.union(PathInterpretation(affecting: request.path.bytes))
         if request.head.traits.method == .other, request.method.contains(where: { $0 != $0.uppercased }) {
-            steps.insert(.methodCase)
+            transformations.insert(.methodCase)
         }
-        return steps.isEmpty ? nil : search(steps, request, fields, targets[Int(own)])
+        return transformations.isEmpty ? nil : search(transformations, request, fields, accessByPlan[Int(matched)])
     }
 
     /// Whether the request should go to the conflicting route instead of being refused. Servlet containers append
     /// `;jsessionid=…` to their own links, so a parameter in the last segment is ordinary traffic.
     @inline(never)
-    func isTaken(
-        by conflict: Conflict, insteadOf own: Int32, _ request: RouteMatchInput, _ fields: borrowing FieldTable
+    func shouldReroute(
+        to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput, _ fields: borrowing FieldTable
     ) -> Bool {
         let parameters = request.source[request.head.path.range].drop { $0 != .semicolon }
-        return conflict.reading == .rawParameters && !parameters.isEmpty && !parameters.contains(.slash)
-            && targets[Int(conflict.target)].requirements.pointee.imply(targets[Int(own)].requirements.pointee)
-            && self.conflict(of: request, fields, with: conflict.target) == nil
+        return conflict.interpretation == .rawParameters && !parameters.isEmpty && !parameters.contains(.slash)
+            && accessByPlan[Int(conflict.planIndex)].requirements.pointee.implies(
+                accessByPlan[Int(matched)].requirements.pointee)
+            && self.conflict(of: request, fields, with: conflict.planIndex) == nil
     }
 
     @inline(never)
     private func search(
-        _ steps: PathInterpretation, _ request: RouteMatchInput, _ fields: borrowing FieldTable, _ own: RouteAccess
+        _ transformations: PathInterpretation, _ request: RouteMatchInput, _ fields: borrowing FieldTable,
+        _ matched: RouteAccess
     ) -> Conflict? {
-        let sent = UnsafeRawBufferPointer(rebasing: request.source[request.head.path.range])
-        func isStricter(_ target: Int32) -> Bool {
-            let other = targets[Int(target)].requirements
-            return other != own.requirements && !own.requirements.pointee.imply(other.pointee)
+        let rawPath = UnsafeRawBufferPointer(rebasing: request.source[request.head.path.range])
+        func isStricter(_ planIndex: Int32) -> Bool {
+            let other = accessByPlan[Int(planIndex)].requirements
+            return other != matched.requirements && !matched.requirements.pointee.implies(other.pointee)
         }
         var request = request
-        for reading in steps.intersection(own.steps).combinations {
-            let count = reading.write(sent, into: fields.readPath)
-            request.path = UnsafeRawBufferPointer(rebasing: fields.readPath[..<count])
-            request.reading = reading
-            let matcher = matchers[Int(reading.intersection(routeSteps).rawValue)]
-            if let target = matcher.target(of: request, fields, preferring: isStricter), isStricter(target) {
-                return Conflict(reading: reading, target: target)
+        for interpretation in transformations.intersection(matched.transformations).combinations {
+            let count = interpretation.write(rawPath, into: fields.interpretedPath)
+            request.path = UnsafeRawBufferPointer(rebasing: fields.interpretedPath[..<count])
+            request.interpretation = interpretation
+            let matcher = matchers[Int(interpretation.intersection(routeTransformations).rawValue)]
+            if let planIndex = matcher.planIndex(of: request, fields, preferring: isStricter), isStricter(planIndex) {
+                return Conflict(interpretation: interpretation, planIndex: planIndex)
             }
         }
         return nil

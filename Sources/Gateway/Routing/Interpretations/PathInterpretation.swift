@@ -20,15 +20,15 @@ struct PathInterpretation: OptionSet {
     static let finalNewline = PathInterpretation(rawValue: 1 << 6)
 
     /// All non-empty subsets of these transformations. Each subset comes after all of its own subsets.
-    var combinations: Combinations { Combinations(steps: rawValue) }
+    var combinations: Combinations { Combinations(mask: rawValue) }
 
     struct Combinations: Sequence, IteratorProtocol {
-        fileprivate let steps: UInt8
+        fileprivate let mask: UInt8
         fileprivate var current: UInt8 = 0
 
         mutating func next() -> PathInterpretation? {
-            guard current != steps else { return nil }
-            current = (current &- steps) & steps
+            guard current != mask else { return nil }
+            current = (current &- mask) & mask
             return PathInterpretation(rawValue: current)
         }
     }
@@ -46,7 +46,7 @@ extension PathInterpretation {
 
     /// Creates the set of transformations that could change the given normalized path.
     @inline(__always)
-    init(changing path: RawSpan) {
+    init(affecting path: RawSpan) {
         self = []
         var index = ByteScanner.plainPathEnd(path)
         while index < path.byteCount {
@@ -66,10 +66,11 @@ extension PathInterpretation {
         }
     }
 
-    init(changingPathsOf route: Route) {
+    init(affectingPathsOf route: Route) {
         self = []
         for path in route.paths {
-            formUnion(PathNormalizer.normalForm(of: path).withUnsafeBytes { PathInterpretation(changing: $0.bytes) })
+            formUnion(
+                PathNormalizer.normalizedForm(of: path).withUnsafeBytes { PathInterpretation(affecting: $0.bytes) })
         }
     }
 
@@ -103,7 +104,7 @@ extension PathInterpretation {
             }
             isInParameter = !isSeparator && (isInParameter || byte == .semicolon && contains(.decodedParameters))
             if isInParameter || isSeparator && output[end - 1] == .slash { continue }
-            if isSeparator || ByteSet.normalPath.contains(byte) {
+            if isSeparator || ByteSet.normalizedPath.contains(byte) {
                 output[end] = isSeparator ? .slash : contains(.pathCase) ? byte.lowercased : byte
                 end += 1
             } else {
@@ -121,15 +122,16 @@ extension PathInterpretation {
     func applied(to route: Route) -> Route {
         var route = route
         route.paths = route.paths.map { [type = route.pathType] path in
-            let read = Array(path.utf8).withUnsafeBytes { text(of: $0) }
-            return type == .prefix && read != "/" && read.hasSuffix("/") ? String(read.dropLast()) : read
+            let interpreted = Array(path.utf8).withUnsafeBytes { interpretedPath(of: $0) }
+            return type == .prefix && interpreted != "/" && interpreted.hasSuffix("/")
+                ? String(interpreted.dropLast()) : interpreted
         }
         return route
     }
 
     /// Returns `path` under this interpretation. This allocates, so do not call it on the hot path.
-    func text(of path: UnsafeRawBufferPointer) -> String {
-        String(unsafeUninitializedCapacity: PathNormalizer.growth * path.count) {
+    func interpretedPath(of path: UnsafeRawBufferPointer) -> String {
+        String(unsafeUninitializedCapacity: PathNormalizer.maxExpansion * path.count) {
             write(path, into: UnsafeMutableRawBufferPointer($0))
         }
     }

@@ -3,22 +3,22 @@
 /// It is a Glushkov automaton, an NFA without epsilon transitions. Each state is a position in the expression together
 /// with the bytes allowed there, and matching tracks all active states at once.
 package struct LinearRegex: Sendable {
-    static let maximumPlaces = 128
+    static let maxPositions = 128
 
     struct Position: Sendable {
         var bytes: ByteClass
         /// The positions that may follow this one.
-        var next = RegexPositionSet()
+        var follow = RegexPositionSet()
     }
 
-    private(set) var places: [Position] = []
+    private(set) var positions: [Position] = []
     private(set) var first = RegexPositionSet()
     private(set) var last = RegexPositionSet()
-    private(set) var takesEmpty = false
+    private(set) var matchesEmpty = false
 
     package init(_ source: String) throws(RegexSyntaxError) {
-        let part = try add(RegexParser.parse(source))
-        (first, last, takesEmpty) = (part.first, part.last, part.isOptional)
+        let fragment = try add(RegexParser.parse(source))
+        (first, last, matchesEmpty) = (fragment.first, fragment.last, fragment.isOptional)
     }
 
     private struct Fragment {
@@ -30,131 +30,134 @@ package struct LinearRegex: Sendable {
     private mutating func add(_ node: RegexNode) throws(RegexSyntaxError) -> Fragment {
         switch node {
         case .byte(let bytes):
-            guard places.count < LinearRegex.maximumPlaces else { throw .tooLong }
-            let place = RegexPositionSet(places.count)
-            places.append(Position(bytes: bytes))
-            return Fragment(first: place, last: place, isOptional: false)
+            guard positions.count < LinearRegex.maxPositions else { throw .tooLong }
+            let position = RegexPositionSet(positions.count)
+            positions.append(Position(bytes: bytes))
+            return Fragment(first: position, last: position, isOptional: false)
         case .sequence(let nodes):
-            var whole = Fragment()
-            for node in nodes { join(&whole, try add(node)) }
-            return whole
-        case .choice(let nodes):
-            var whole = Fragment(isOptional: false)
+            var result = Fragment()
+            for node in nodes { concatenate(&result, try add(node)) }
+            return result
+        case .alternation(let nodes):
+            var result = Fragment(isOptional: false)
             for node in nodes {
-                let part = try add(node)
-                whole.first.formUnion(part.first)
-                whole.last.formUnion(part.last)
-                whole.isOptional = whole.isOptional || part.isOptional
+                let fragment = try add(node)
+                result.first.formUnion(fragment.first)
+                result.last.formUnion(fragment.last)
+                result.isOptional = result.isOptional || fragment.isOptional
             }
-            return whole
-        case .repeated(let node, let least, let most): return try add(node, from: least, to: most)
+            return result
+        case .repeated(let node, let minCount, let maxCount): return try add(node, from: minCount, to: maxCount)
         }
     }
 
-    private mutating func add(_ node: RegexNode, from least: Int, to most: Int?) throws(RegexSyntaxError) -> Fragment {
-        var whole = Fragment()
-        let copies = most ?? max(1, least)
+    private mutating func add(_ node: RegexNode, from minCount: Int, to maxCount: Int?) throws(RegexSyntaxError)
+        -> Fragment
+    {
+        var result = Fragment()
+        let copies = maxCount ?? max(1, minCount)
         for copy in 0..<copies {
-            let former = places.count
-            var part = try add(node)
+            let previousCount = positions.count
+            var fragment = try add(node)
             // The operand matches only the empty string, so repeating it changes nothing.
-            if places.count == former { return part }
-            if most == nil, copy == copies - 1 { link(part.last, to: part.first) }
-            part.isOptional = part.isOptional || copy >= least
-            join(&whole, part)
+            if positions.count == previousCount { return fragment }
+            if maxCount == nil, copy == copies - 1 { link(fragment.last, to: fragment.first) }
+            fragment.isOptional = fragment.isOptional || copy >= minCount
+            concatenate(&result, fragment)
         }
-        return whole
+        return result
     }
 
-    private mutating func join(_ whole: inout Fragment, _ next: Fragment) {
-        link(whole.last, to: next.first)
-        if whole.isOptional { whole.first.formUnion(next.first) }
-        if next.isOptional { whole.last.formUnion(next.last) } else { whole.last = next.last }
-        whole.isOptional = whole.isOptional && next.isOptional
+    private mutating func concatenate(_ result: inout Fragment, _ next: Fragment) {
+        link(result.last, to: next.first)
+        if result.isOptional { result.first.formUnion(next.first) }
+        if next.isOptional { result.last.formUnion(next.last) } else { result.last = next.last }
+        result.isOptional = result.isOptional && next.isOptional
     }
 
     private mutating func link(_ ends: RegexPositionSet, to starts: RegexPositionSet) {
         var ends = ends
-        while let place = ends.popFirst() { places[place].next.formUnion(starts) }
+        while let position = ends.popFirst() { positions[position].follow.formUnion(starts) }
     }
 }
 
 /// A `LinearRegex` in arena memory, which workers can match without allocating.
 struct CompiledRegex {
-    fileprivate let places: UnsafeBufferPointer<LinearRegex.Position>
+    fileprivate let positions: UnsafeBufferPointer<LinearRegex.Position>
     fileprivate let first: RegexPositionSet
     fileprivate let last: RegexPositionSet
-    fileprivate let takesEmpty: Bool
+    fileprivate let matchesEmpty: Bool
 
-    init(_ pattern: LinearRegex, in memory: MemoryArena) {
-        places = memory.copy(pattern.places)
-        first = pattern.first
-        last = pattern.last
-        takesEmpty = pattern.takesEmpty
+    init(_ regex: LinearRegex, in arena: MemoryArena) {
+        positions = arena.copy(regex.positions)
+        first = regex.first
+        last = regex.last
+        matchesEmpty = regex.matchesEmpty
     }
 
     /// - Parameter source: A regular expression that configuration validation has already accepted.
-    init(source: String, in memory: MemoryArena) {
-        guard let pattern = try? LinearRegex(source) else { preconditionFailure("the regex was validated earlier") }
-        self.init(pattern, in: memory)
+    init(source: String, in arena: MemoryArena) {
+        guard let regex = try? LinearRegex(source) else { preconditionFailure("the regex was validated earlier") }
+        self.init(regex, in: arena)
     }
 
     @inline(__always)
     func matches(_ text: some Sequence<UInt8>, ignoringCase: Bool = false) -> Bool {
-        var run = RegexMatchState(self)
+        var state = RegexMatchState(self)
         for byte in text {
-            guard ignoringCase ? run.take(byte.lowercased, or: byte.uppercased) : run.take(byte, or: byte) else {
+            guard ignoringCase ? state.advance(byte.lowercased, or: byte.uppercased) : state.advance(byte, or: byte)
+            else {
                 return false
             }
         }
-        return run.isComplete
+        return state.isAccepting
     }
 }
 
 extension LinearRegex {
     /// Whether some position accepts an uppercase letter but not its lowercase form. Only then can ignoring case change
     /// the result for a lowercase string.
-    var demandsCapitals: Bool {
-        places.contains { place in
+    var requiresUppercase: Bool {
+        positions.contains { position in
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains {
-                place.bytes.contains($0) && !place.bytes.contains($0.lowercased)
+                position.bytes.contains($0) && !position.bytes.contains($0.lowercased)
             }
         }
     }
 
     /// Whether the whole of `text` matches. This allocates, so do not call it on the hot path.
     package func matches(_ text: String) -> Bool {
-        let memory = MemoryArena()
-        return withExtendedLifetime(memory) { CompiledRegex(self, in: memory).matches(text.utf8) }
+        let arena = MemoryArena()
+        return withExtendedLifetime(arena) { CompiledRegex(self, in: arena).matches(text.utf8) }
     }
 }
 
 /// The active states of the automaton while it consumes one string.
 private struct RegexMatchState {
-    private let plan: CompiledRegex
+    private let regex: CompiledRegex
     private var next: RegexPositionSet
     private var isMatch: Bool
 
-    init(_ plan: CompiledRegex) {
-        self.plan = plan
-        next = plan.first
-        isMatch = plan.takesEmpty
+    init(_ regex: CompiledRegex) {
+        self.regex = regex
+        next = regex.first
+        isMatch = regex.matchesEmpty
     }
 
     /// Whether the input consumed so far is a match.
-    var isComplete: Bool { isMatch }
+    var isAccepting: Bool { isMatch }
 
     /// Consumes one input byte, which may match as either `byte` or `other`. Returns false once no continuation can
     /// match.
-    mutating func take(_ byte: UInt8, or other: UInt8) -> Bool {
+    mutating func advance(_ byte: UInt8, or other: UInt8) -> Bool {
         var candidates = next
         next = RegexPositionSet()
         isMatch = false
         while let index = candidates.popFirst() {
-            let place = plan.places[index]
-            guard place.bytes.contains(byte) || place.bytes.contains(other) else { continue }
-            next.formUnion(place.next)
-            isMatch = isMatch || plan.last.contains(index)
+            let position = regex.positions[index]
+            guard position.bytes.contains(byte) || position.bytes.contains(other) else { continue }
+            next.formUnion(position.follow)
+            isMatch = isMatch || regex.last.contains(index)
         }
         return isMatch || !next.isEmpty
     }
@@ -167,14 +170,14 @@ struct RegexPositionSet: Sendable {
 
     init() {}
 
-    init(_ place: Int) {
-        if place < 64 { low = 1 << UInt64(place) } else { high = 1 << UInt64(place - 64) }
+    init(_ position: Int) {
+        if position < 64 { low = 1 << UInt64(position) } else { high = 1 << UInt64(position - 64) }
     }
 
     var isEmpty: Bool { low | high == 0 }
 
-    func contains(_ place: Int) -> Bool {
-        (place < 64 ? low >> UInt64(place) : high >> UInt64(place - 64)) & 1 == 1
+    func contains(_ position: Int) -> Bool {
+        (position < 64 ? low >> UInt64(position) : high >> UInt64(position - 64)) & 1 == 1
     }
 
     mutating func formUnion(_ other: RegexPositionSet) {

@@ -22,7 +22,7 @@ struct PathTable {
         init(_ scope: HostScope, host: String, path: String) {
             bytes = [scope.rawValue] + Array(host.utf8) + [0]
             pathStart = bytes.count
-            if path != "/" { bytes += PathNormalizer.normalForm(of: path) }
+            if path != "/" { bytes += PathNormalizer.normalizedForm(of: path) }
         }
 
         /// The key for the same host with the last path segment removed, or nil if the path is `/`.
@@ -46,38 +46,38 @@ struct PathTable {
         var hash: UInt64 = 0
         var offset: Int32 = 0
         var length: Int32 = 0
-        var value: Int32 = PathTable.nothing
+        var value: Int32 = PathTable.emptyValue
     }
 
-    private static let nothing = Int32.min
+    private static let emptyValue = Int32.min
 
     private let buckets: UnsafeBufferPointer<Bucket>
     private let bytes: UnsafeBufferPointer<UInt8>
-    private let longestPath: Int
+    private let maxPathLength: Int
 
-    init(_ places: [(key: Key, value: Int32)], in memory: MemoryArena) {
+    init(_ entries: [(key: Key, value: Int32)], in arena: MemoryArena) {
         var capacity = 8
-        while capacity < places.count * 2 { capacity *= 2 }
+        while capacity < entries.count * 2 { capacity *= 2 }
         var buckets = [Bucket](repeating: Bucket(), count: capacity)
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(places.reduce(0) { $0 + $1.key.bytes.count })
-        for (key, value) in places {
+        bytes.reserveCapacity(entries.reduce(0) { $0 + $1.key.bytes.count })
+        for (key, value) in entries {
             let hash = key.bytes.reduce(PathTable.emptyHash) { PathTable.extend($0, $1) }
             var index = Int(truncatingIfNeeded: hash) & (capacity - 1)
-            while buckets[index].value != PathTable.nothing { index = (index + 1) & (capacity - 1) }
+            while buckets[index].value != PathTable.emptyValue { index = (index + 1) & (capacity - 1) }
             buckets[index] = Bucket(
                 hash: hash, offset: Int32(bytes.count), length: Int32(key.bytes.count), value: value)
             bytes += key.bytes
         }
-        longestPath = places.map(\.key.pathLength).max() ?? 0
-        self.buckets = memory.copy(buckets)
-        self.bytes = memory.copy(bytes)
+        maxPathLength = entries.map(\.key.pathLength).max() ?? 0
+        self.buckets = arena.copy(buckets)
+        self.bytes = arena.copy(bytes)
     }
 
     /// - Parameters:
     ///   - start: The offset in `host` of the part to match, such as the suffix after a wildcard.
     ///   - path: The normalized request path, which starts with `/`.
-    func longest(_ scope: HostScope, host: RawSpan, from start: Int, path: RawSpan) -> Match? {
+    func longestPrefix(_ scope: HostScope, host: RawSpan, from start: Int, path: RawSpan) -> Match? {
         var hash = PathTable.extend(PathTable.emptyHash, scope.rawValue)
         var position = start
         while position < host.byteCount {
@@ -89,7 +89,7 @@ struct PathTable {
         if let value = find(hash, scope, host: host, from: start, path: path, length: 0) {
             best = Match(value: value, length: 0)
         }
-        let end = min(path.byteCount, longestPath)
+        let end = min(path.byteCount, maxPathLength)
         for index in 0..<end {
             hash = PathTable.extend(hash, ByteScanner.byte(path, index))
             let length = index + 1
@@ -106,7 +106,7 @@ struct PathTable {
     ) -> Int32? {
         let mask = buckets.count - 1
         var index = Int(truncatingIfNeeded: hash) & mask
-        while buckets[index].value != PathTable.nothing {
+        while buckets[index].value != PathTable.emptyValue {
             let bucket = buckets[index]
             if bucket.hash == hash, matches(bucket, scope, host: host, from: start, path: path, length: length) {
                 return bucket.value
@@ -124,7 +124,8 @@ struct PathTable {
         let hostOffset = Int(bucket.offset) + 1
         let pathOffset = hostOffset + hostLength + 1
         guard bytes[hostOffset - 1] == scope.rawValue, bytes[pathOffset - 1] == 0 else { return false }
-        for index in 0..<hostLength where bytes[hostOffset + index] != lowercased(ByteScanner.byte(host, start + index)) {
+        for index in 0..<hostLength where bytes[hostOffset + index] != lowercased(ByteScanner.byte(host, start + index))
+        {
             return false
         }
         for index in 0..<length where bytes[pathOffset + index] != ByteScanner.byte(path, index) { return false }

@@ -2,7 +2,7 @@
 package enum RegexSyntaxError: Error {
     /// A metacharacter appears where it has no meaning, such as an unmatched `)` or a leading `*`.
     case unexpected(String)
-    case unfinished
+    case unterminated
     /// The expression uses the given construct, which is malformed or not supported, such as a lookahead or a
     /// backreference.
     case unsupported(String)
@@ -12,9 +12,9 @@ package enum RegexSyntaxError: Error {
         switch self {
         case .unexpected(let text):
             "unexpected \(quoted(text)); to match the character itself, write \(quoted("\\" + text))"
-        case .unfinished: "a group, character class, quantifier or escape is not terminated"
+        case .unterminated: "a group, character class, quantifier or escape is not terminated"
         case .unsupported(let text): "\(quoted(text)) is not supported"
-        case .tooLong: "it exceeds \(LinearRegex.maximumPlaces) characters and classes, counting repetitions"
+        case .tooLong: "it exceeds \(LinearRegex.maxPositions) characters and classes, counting repetitions"
         }
     }
 }
@@ -22,17 +22,17 @@ package enum RegexSyntaxError: Error {
 indirect enum RegexNode {
     case byte(ByteClass)
     case sequence([RegexNode])
-    case choice([RegexNode])
+    case alternation([RegexNode])
     /// Repeats a node between `from` and `to` times. If `to` is nil, there is no upper bound.
     case repeated(RegexNode, from: Int, to: Int?)
 }
 
 /// Parses the subset of regular expression syntax that the common dialects share.
 struct RegexParser {
-    private var rest: ArraySlice<UInt8>
+    private var remaining: ArraySlice<UInt8>
     private var depth = 0
 
-    private static let maximumDepth = 32
+    private static let maxDepth = 32
 
     /// Parses a regular expression. A leading `^` and a trailing `$` are ignored, because matching is always anchored.
     static func parse(_ source: String) throws(RegexSyntaxError) -> RegexNode {
@@ -44,75 +44,75 @@ struct RegexParser {
         {
             bytes.removeLast()
         }
-        var parser = RegexParser(rest: bytes)
-        let node = try parser.choice()
-        if let byte = parser.rest.first { throw .unexpected(character(byte)) }
+        var parser = RegexParser(remaining: bytes)
+        let node = try parser.parseAlternation()
+        if let byte = parser.remaining.first { throw .unexpected(character(byte)) }
         return node
     }
 
-    private init(rest: ArraySlice<UInt8>) { self.rest = rest }
+    private init(remaining: ArraySlice<UInt8>) { self.remaining = remaining }
 
     private static func character(_ byte: UInt8) -> String { String(decoding: [byte], as: UTF8.self) }
 
-    private mutating func choice() throws(RegexSyntaxError) -> RegexNode {
-        var nodes = [try sequence()]
-        while rest.first == UInt8(ascii: "|") {
-            rest.removeFirst()
-            nodes.append(try sequence())
+    private mutating func parseAlternation() throws(RegexSyntaxError) -> RegexNode {
+        var nodes = [try parseSequence()]
+        while remaining.first == UInt8(ascii: "|") {
+            remaining.removeFirst()
+            nodes.append(try parseSequence())
         }
-        return nodes.count == 1 ? nodes[0] : .choice(nodes)
+        return nodes.count == 1 ? nodes[0] : .alternation(nodes)
     }
 
-    private mutating func sequence() throws(RegexSyntaxError) -> RegexNode {
+    private mutating func parseSequence() throws(RegexSyntaxError) -> RegexNode {
         var nodes: [RegexNode] = []
-        while let byte = rest.first, byte != UInt8(ascii: "|"), byte != UInt8(ascii: ")") {
-            let atom = try atom()
-            nodes.append(try repetition(of: atom))
+        while let byte = remaining.first, byte != UInt8(ascii: "|"), byte != UInt8(ascii: ")") {
+            let atom = try parseAtom()
+            nodes.append(try parseRepetition(of: atom))
         }
         return .sequence(nodes)
     }
 
-    private mutating func repetition(of node: RegexNode) throws(RegexSyntaxError) -> RegexNode {
+    private mutating func parseRepetition(of node: RegexNode) throws(RegexSyntaxError) -> RegexNode {
         let bounds: (from: Int, to: Int?)
-        switch rest.first {
+        switch remaining.first {
         case UInt8(ascii: "*"): bounds = (0, nil)
         case UInt8(ascii: "+"): bounds = (1, nil)
         case UInt8(ascii: "?"): bounds = (0, 1)
         case UInt8(ascii: "{"):
-            rest.removeFirst()
-            bounds = try counts()
+            remaining.removeFirst()
+            bounds = try parseBounds()
         default: return node
         }
-        rest.removeFirst()
+        remaining.removeFirst()
         // Ignore the lazy modifier, because greedy and lazy quantifiers are equivalent when the whole string must
         // match.
-        if rest.first == UInt8(ascii: "?") { rest.removeFirst() }
+        if remaining.first == UInt8(ascii: "?") { remaining.removeFirst() }
         return .repeated(node, from: bounds.from, to: bounds.to)
     }
 
     /// Parses the bounds of a `{m,n}` quantifier, leaving the closing brace unconsumed.
-    private mutating func counts() throws(RegexSyntaxError) -> (from: Int, to: Int?) {
-        guard let end = rest.firstIndex(of: UInt8(ascii: "}")) else { throw .unfinished }
-        let text = String(decoding: rest[..<end], as: UTF8.self)
+    private mutating func parseBounds() throws(RegexSyntaxError) -> (from: Int, to: Int?) {
+        guard let end = remaining.firstIndex(of: UInt8(ascii: "}")) else { throw .unterminated }
+        let text = String(decoding: remaining[..<end], as: UTF8.self)
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         let numbers = parts.map { part in part.utf8.allSatisfy { 0x30...0x39 ~= $0 } ? Int(part) : nil }
-        guard 1...2 ~= parts.count, let least = numbers[0], numbers.last! != nil || parts.last! == "" else {
+        guard 1...2 ~= parts.count, let minCount = numbers[0], numbers.last! != nil || parts.last! == "" else {
             throw .unsupported("{\(text)}")
         }
-        let most = numbers.last!
-        guard max(least, most ?? 0) <= LinearRegex.maximumPlaces else { throw .tooLong }
-        if let most, most < least { throw .unsupported("{\(text)}") }
-        rest = rest[end...]
-        return (least, most)
+        let maxCount = numbers.last!
+        guard max(minCount, maxCount ?? 0) <= LinearRegex.maxPositions else { throw .tooLong }
+        if let maxCount, maxCount < minCount { throw .unsupported("{\(text)}") }
+        remaining = remaining[end...]
+        return (minCount, maxCount)
     }
 
-    private mutating func atom() throws(RegexSyntaxError) -> RegexNode {
-        let byte = rest.removeFirst()
+    private mutating func parseAtom() throws(RegexSyntaxError) -> RegexNode {
+        let byte = remaining.removeFirst()
         switch byte {
-        case UInt8(ascii: "("): return try group()
-        case UInt8(ascii: "["): return .byte(try set())
+        case UInt8(ascii: "("): return try parseGroup()
+        case UInt8(ascii: "["): return .byte(try parseCharacterClass())
         case UInt8(ascii: "."): return .byte(ByteClass().inverted)
-        case .backslash: return .byte(try escaped())
+        case .backslash: return .byte(try parseEscape())
         case UInt8(ascii: "*"), UInt8(ascii: "+"), UInt8(ascii: "?"), UInt8(ascii: "{"), UInt8(ascii: "}"),
             UInt8(ascii: "]"), UInt8(ascii: "^"), UInt8(ascii: "$"):
             throw .unexpected(RegexParser.character(byte))
@@ -120,48 +120,50 @@ struct RegexParser {
         }
     }
 
-    private mutating func group() throws(RegexSyntaxError) -> RegexNode {
-        if rest.first == UInt8(ascii: "?") {
-            guard rest.dropFirst().first == UInt8(ascii: ":") else {
-                throw .unsupported("(" + String(decoding: rest.prefix(2), as: UTF8.self))
+    private mutating func parseGroup() throws(RegexSyntaxError) -> RegexNode {
+        if remaining.first == UInt8(ascii: "?") {
+            guard remaining.dropFirst().first == UInt8(ascii: ":") else {
+                throw .unsupported("(" + String(decoding: remaining.prefix(2), as: UTF8.self))
             }
-            rest.removeFirst(2)
+            remaining.removeFirst(2)
         }
         depth += 1
-        guard depth <= RegexParser.maximumDepth else { throw .tooLong }
-        let node = try choice()
-        guard rest.popFirst() == UInt8(ascii: ")") else { throw .unfinished }
+        guard depth <= RegexParser.maxDepth else { throw .tooLong }
+        let node = try parseAlternation()
+        guard remaining.popFirst() == UInt8(ascii: ")") else { throw .unterminated }
         depth -= 1
         return node
     }
 
     /// Parses a character class whose opening bracket has been consumed.
-    private mutating func set() throws(RegexSyntaxError) -> ByteClass {
+    private mutating func parseCharacterClass() throws(RegexSyntaxError) -> ByteClass {
         var set = ByteClass()
-        let isInverted = rest.first == UInt8(ascii: "^")
-        if isInverted { rest.removeFirst() }
-        while let byte = rest.popFirst(), byte != UInt8(ascii: "]") {
+        let isInverted = remaining.first == UInt8(ascii: "^")
+        if isInverted { remaining.removeFirst() }
+        while let byte = remaining.popFirst(), byte != UInt8(ascii: "]") {
             if byte == .backslash {
-                set.formUnion(try escaped())
+                set.formUnion(try parseEscape())
             } else if byte >= 0x80 || byte == UInt8(ascii: "[") {
                 throw .unsupported("[" + (byte >= 0x80 ? "…" : "["))
-            } else if rest.first == UInt8(ascii: "-"), let end = rest.dropFirst().first, end != UInt8(ascii: "]") {
+            } else if remaining.first == UInt8(ascii: "-"), let end = remaining.dropFirst().first,
+                end != UInt8(ascii: "]")
+            {
                 guard byte <= end, end < 0x80, end != .backslash else {
                     throw .unsupported("[\(RegexParser.character(byte))-")
                 }
-                rest.removeFirst(2)
+                remaining.removeFirst(2)
                 set.formUnion(ByteClass(byte...end))
             } else {
                 set.formUnion(ByteClass(CollectionOfOne(byte)))
             }
-            if rest.isEmpty { throw .unfinished }
+            if remaining.isEmpty { throw .unterminated }
         }
         return isInverted ? set.inverted : set
     }
 
     /// Parses an escape sequence whose backslash has been consumed.
-    private mutating func escaped() throws(RegexSyntaxError) -> ByteClass {
-        guard let byte = rest.popFirst() else { throw .unfinished }
+    private mutating func parseEscape() throws(RegexSyntaxError) -> ByteClass {
+        guard let byte = remaining.popFirst() else { throw .unterminated }
         let digits = ByteClass(UInt8(ascii: "0")...UInt8(ascii: "9"))
         let spaces = ByteClass("\t\n\u{b}\u{c}\r ".utf8)
         var word = digits

@@ -6,13 +6,13 @@ struct RouteMatchInput {
     let listener: UInt64
     /// The normalized request path, with `interpretation` applied.
     var path: UnsafeRawBufferPointer
-    var reading: PathInterpretation = []
+    var interpretation: PathInterpretation = []
     /// A preflight's `Access-Control-Request-Method`. If it is set, the preflight is matched as the actual request that
     /// will follow it.
-    var announcedMethod: ByteSlice?
+    var preflightMethod: ByteSlice?
 
     var method: UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(rebasing: source[(announcedMethod ?? head.methodName).range])
+        UnsafeRawBufferPointer(rebasing: source[(preflightMethod ?? head.methodName).range])
     }
 }
 
@@ -34,7 +34,7 @@ struct RouteConditions {
 
     private struct NamedMatcher {
         var name: UnsafeRawBufferPointer
-        var test: ValueMatcher
+        var matcher: ValueMatcher
     }
 
     private let listeners: UnsafeBufferPointer<UInt64>
@@ -43,50 +43,59 @@ struct RouteConditions {
     private let headers: UnsafeBufferPointer<NamedMatcher>
     private let parameters: UnsafeBufferPointer<NamedMatcher>
 
-    init(_ source: Settings, in memory: MemoryArena) {
-        let match = source.match
-        func plan(_ conditions: [RouteMatch.Condition]) -> UnsafeBufferPointer<NamedMatcher> {
-            memory.copy(conditions.map { NamedMatcher(name: memory.copy($0.name), test: ValueMatcher($0.test, in: memory)) })
+    init(_ settings: Settings, in arena: MemoryArena) {
+        let match = settings.match
+        func compile(_ conditions: [RouteMatch.Condition]) -> UnsafeBufferPointer<NamedMatcher> {
+            arena.copy(
+                conditions.map { NamedMatcher(name: arena.copy($0.name), matcher: ValueMatcher($0.test, in: arena)) })
         }
-        listeners = memory.copy(source.listeners.map { StableHash.hash($0) })
+        listeners = arena.copy(settings.listeners.map { StableHash.hash($0) })
         // A route that accepts GET also accepts HEAD (RFC 9110 section 9.3.2).
-        methods = memory.copy((match.methods + (match.methods.contains("GET") ? ["HEAD"] : [])).map { memory.copy($0) })
-        path = match.path.map { CompiledRegex(source: $0, in: memory) }
-        headers = plan(match.headers)
-        parameters = plan(match.query)
+        methods = arena.copy((match.methods + (match.methods.contains("GET") ? ["HEAD"] : [])).map { arena.copy($0) })
+        path = match.path.map { CompiledRegex(source: $0, in: arena) }
+        headers = compile(match.headers)
+        parameters = compile(match.query)
     }
 
-    func hold(for request: RouteMatchInput, _ fields: borrowing FieldTable) -> Bool {
+    func matches(for request: RouteMatchInput, _ fields: borrowing FieldTable) -> Bool {
         guard listeners.isEmpty || listeners.contains(request.listener),
-            path?.matches(request.path, ignoringCase: request.reading.contains(.pathCase)) ?? true
+            path?.matches(request.path, ignoringCase: request.interpretation.contains(.pathCase)) ?? true
         else { return false }
         let (head, source, method) = (request.head, request.source, request.method)
-        let ignoresCase = request.reading.contains(.methodCase)
-        guard methods.isEmpty || methods.contains(where: { ignoresCase ? $0.isSame(as: method) : $0.isExactly(method) })
+        let ignoresCase = request.interpretation.contains(.methodCase)
+        guard
+            methods.isEmpty
+                || methods.contains(where: {
+                    ignoresCase ? $0.isEqualIgnoringCase(to: method) : $0.equalsExactly(method)
+                })
         else { return false }
         let query = UnsafeRawBufferPointer(rebasing: source[head.query.range])
         for parameter in parameters {
-            guard parameter.test.holds(for: DecodedQueryComponent.value(of: parameter.name, in: query)) else { return false }
+            guard parameter.matcher.matches(for: DecodedQueryComponent.value(of: parameter.name, in: query)) else {
+                return false
+            }
         }
         for header in headers {
-            let holds =
-                request.announcedMethod == nil
-                ? header.test.holds(for: head.value(of: header.name, in: source, fields))
-                : (header.test.isOfAbsence != isAnnounced(header.name, request, fields))
-            guard holds else { return false }
+            let isMatch =
+                request.preflightMethod == nil
+                ? header.matcher.matches(for: head.value(of: header.name, in: source, fields))
+                : (header.matcher.requiresAbsence != isListedInPreflight(header.name, request, fields))
+            guard isMatch else { return false }
         }
         return true
     }
 
     /// Whether `Access-Control-Request-Headers` lists `name`. A preflight gives the names of the actual request's
     /// headers, but not their values.
-    private func isAnnounced(
+    private func isListedInPreflight(
         _ name: UnsafeRawBufferPointer, _ request: RouteMatchInput, _ fields: borrowing FieldTable
     ) -> Bool {
-        guard let list = CORSRequestFields.announcedHeaders(request.head, of: request.source, fields) else { return false }
+        guard let list = CORSRequestFields.preflightHeaders(request.head, of: request.source, fields) else {
+            return false
+        }
         var position = list.start
         while let element = CommaSeparatedList.next(request.source.bytes, at: &position, to: list.end) {
-            if element.count == name.count, request.source.equals(element, name) { return true }
+            if element.count == name.count, request.source.equalsIgnoringCase(element, name) { return true }
         }
         return false
     }
@@ -99,17 +108,17 @@ private enum ValueMatcher {
     case prefix(UnsafeRawBufferPointer)
     case regex(CompiledRegex)
 
-    init(_ test: RouteMatch.ValueTest, in memory: MemoryArena) {
+    init(_ test: RouteMatch.ValueTest, in arena: MemoryArena) {
         switch test {
         case .present: self = .present
         case .absent: self = .absent
-        case .equal(let text): self = .equal(memory.copy(text))
-        case .prefix(let text): self = .prefix(memory.copy(text))
-        case .regex(let source): self = .regex(CompiledRegex(source: source, in: memory))
+        case .equal(let text): self = .equal(arena.copy(text))
+        case .prefix(let text): self = .prefix(arena.copy(text))
+        case .regex(let settings): self = .regex(CompiledRegex(source: settings, in: arena))
         }
     }
 
-    var isOfAbsence: Bool {
+    var requiresAbsence: Bool {
         switch self {
         case .absent: true
         case .present, .equal, .prefix, .regex: false
@@ -117,14 +126,14 @@ private enum ValueMatcher {
     }
 
     @inline(__always)
-    func holds(for value: (some Sequence<UInt8>)?) -> Bool {
-        guard let value else { return isOfAbsence }
+    func matches(for value: (some Sequence<UInt8>)?) -> Bool {
+        guard let value else { return requiresAbsence }
         return switch self {
         case .present: true
         case .absent: false
         case .equal(let text): value.elementsEqual(text)
         case .prefix(let text): value.starts(with: text)
-        case .regex(let pattern): pattern.matches(value)
+        case .regex(let regex): regex.matches(value)
         }
     }
 }

@@ -16,7 +16,7 @@ extension ClusterState {
                 certificates = before
                 return .refused(.tooMany(what: "ACME accounts", limit: ManagedCertificates.Limit.accounts))
             }
-            certificates.accounts = certificates.accounts.filter { $0.value.key.key == account.key.key }
+            certificates.accounts = certificates.accounts.filter { $0.value.key.keyID == account.key.keyID }
             certificates.accounts[directory] = account
         case .order(let order): certificates.order = order
         case .issued(let name, let certificate):
@@ -37,9 +37,9 @@ extension ClusterState {
             }
             certificates.failures[name] = failure
             if endsOrder { endOrder(of: name) }
-            let reason = failure.reason.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
+            let reason = failure.reason.truncated(toBytes: ClusterCommand.Limit.nameBytes)
             journal.append(.certificateFailed(name, reason: reason), at: change.at)
-        case .forget(let names):
+        case .remove(let names):
             for name in names {
                 certificates.entries[name] = nil
                 certificates.failures[name] = nil

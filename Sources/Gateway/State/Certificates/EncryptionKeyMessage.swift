@@ -5,17 +5,17 @@ import VirtualIP
 /// A peer message with which nodes share the key that encrypts secrets. It is sent only over encrypted connections.
 package enum EncryptionKeyMessage: Sendable {
     /// Asks any peer that has the key with this ID to send it.
-    case ask(UInt64)
-    case give(SealingKey)
+    case request(UInt64)
+    case reply(SealingKey)
 
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(PeerMessageKind.encryptionKey.rawValue)
         switch self {
-        case .ask(let id):
+        case .request(let id):
             writer.write(UInt8(1))
             writer.write(id)
-        case .give(let key):
+        case .reply(let key):
             writer.write(UInt8(2))
             writer.write(bytes: key.bytes)
         }
@@ -26,13 +26,13 @@ package enum EncryptionKeyMessage: Sendable {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(PeerMessageKind.encryptionKey.rawValue)
         switch try reader.read(UInt8.self) {
-        case 1: self = .ask(try reader.read())
+        case 1: self = .request(try reader.read())
         case 2:
             guard let key = SealingKey(bytes: try reader.readBytes("key", limit: SealingKey.byteCount)) else {
-                throw .invalid(what: "key", offset: 2)
+                throw .invalid(label: "key", offset: 2)
             }
-            self = .give(key)
-        case _: throw .invalid(what: "message kind", offset: 1)
+            self = .reply(key)
+        case _: throw .invalid(label: "message kind", offset: 1)
         }
         try reader.finish()
     }

@@ -21,7 +21,7 @@ package struct ManagedCertificates: Equatable, Sendable {
     package enum Limit {
         package static let accounts = 16
         package static let names = 500
-        package static let addressBytes = 2_048
+        package static let urlBytes = 2_048
         /// The maximum size of a certificate together with its intermediates.
         package static let chainBytes = 32 << 10
         package static let keyBytes = 8 << 10
@@ -29,34 +29,34 @@ package struct ManagedCertificates: Equatable, Sendable {
     }
 
     /// The ID of the encryption key that the private keys are sealed with, or nil if nothing is sealed yet.
-    package var sealingKey: UInt64? { accounts.values.first?.key.key }
+    package var sealingKeyID: UInt64? { accounts.values.first?.key.keyID }
 }
 
 package struct ACMEAccount: Equatable, Sendable {
-    package var address: String
+    package var url: String
     package var key: SealedSecret
 
-    package init(address: String, key: SealedSecret) {
-        self.address = address
+    package init(url: String, key: SealedSecret) {
+        self.url = url
         self.key = key
     }
 
-    package static func purpose(_ directory: String) -> String { "account \(directory)" }
+    package static func sealingContext(_ directory: String) -> String { "account \(directory)" }
 }
 
 package struct CertificateOrder: Equatable, Sendable {
     package var name: String
     package var directory: String
-    package var address: String
+    package var url: String
     /// The private key of the certificate that is being ordered.
     package var key: SealedSecret
     /// The challenge that all nodes must currently serve, if any.
     package var challenge: ACMEChallenge?
 
-    package init(name: String, directory: String, address: String, key: SealedSecret, challenge: ACMEChallenge? = nil) {
+    package init(name: String, directory: String, url: String, key: SealedSecret, challenge: ACMEChallenge? = nil) {
         self.name = name
         self.directory = directory
-        self.address = address
+        self.url = url
         self.key = key
         self.challenge = challenge
     }
@@ -68,24 +68,25 @@ package struct ManagedCertificate: Equatable, Sendable {
     package var chain: [UInt8]
     package var key: SealedSecret
     /// The start of the validity period, in seconds since the Unix epoch.
-    package var startSeconds: Int64
-    package var endSeconds: Int64
+    package var notBeforeSeconds: Int64
+    package var notAfterSeconds: Int64
 
-    package init(directory: String, chain: [UInt8], key: SealedSecret, startSeconds: Int64, endSeconds: Int64) {
+    package init(directory: String, chain: [UInt8], key: SealedSecret, notBeforeSeconds: Int64, notAfterSeconds: Int64)
+    {
         self.directory = directory
         self.chain = chain
         self.key = key
-        self.startSeconds = startSeconds
-        self.endSeconds = endSeconds
+        self.notBeforeSeconds = notBeforeSeconds
+        self.notAfterSeconds = notAfterSeconds
     }
 
     /// The time at which to renew, in seconds since the Unix epoch. This is when a third of the validity period
     /// remains, regardless of its length.
-    package var renewalSeconds: Int64 { startSeconds + max(0, endSeconds - startSeconds) / 3 * 2 }
+    package var renewalSeconds: Int64 { notBeforeSeconds + max(0, notAfterSeconds - notBeforeSeconds) / 3 * 2 }
 
     /// Returns the context that binds a sealed private key to its certificate, so that it cannot be substituted for
     /// another certificate's key.
-    package static func purpose(_ name: String) -> String { "certificate \(name)" }
+    package static func sealingContext(_ name: String) -> String { "certificate \(name)" }
 }
 
 package struct CertificateFailureRecord: Equatable, Sendable {
@@ -94,18 +95,18 @@ package struct CertificateFailureRecord: Equatable, Sendable {
     package var reason: String
     package var help: String
     package var at: WallTime
-    package var nextAt: WallTime
+    package var retryAt: WallTime
     /// The configuration revision at the time of the failure. A newer revision may have fixed the cause.
     package var revision: Revision
 
     package init(
-        count: UInt32, reason: String, help: String, at: WallTime, nextAt: WallTime, revision: Revision
+        count: UInt32, reason: String, help: String, at: WallTime, retryAt: WallTime, revision: Revision
     ) {
         self.count = count
-        self.reason = reason.cutOff(atBytes: ManagedCertificates.Limit.textBytes)
-        self.help = help.cutOff(atBytes: ManagedCertificates.Limit.textBytes)
+        self.reason = reason.truncated(toBytes: ManagedCertificates.Limit.textBytes)
+        self.help = help.truncated(toBytes: ManagedCertificates.Limit.textBytes)
         self.at = at
-        self.nextAt = nextAt
+        self.retryAt = retryAt
         self.revision = revision
     }
 }
@@ -120,7 +121,7 @@ package struct CertificateChange: Equatable, Sendable {
         case issued(name: String, ManagedCertificate)
         case failed(name: String, CertificateFailureRecord, endsOrder: Bool)
         /// Removes the records of names that are no longer configured and have no valid certificate.
-        case forget([String])
+        case remove([String])
     }
 
     package var change: Change

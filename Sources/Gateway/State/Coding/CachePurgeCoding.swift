@@ -6,11 +6,11 @@ extension CachePurge: BinaryCodable {
         switch try reader.read(UInt8.self) {
         case 1: self = .all
         case 2:
-            let path = try reader.readText("path", limit: Limit.pathBytes)
-            let host = try reader.readText("host", limit: Limit.pathBytes)
+            let path = try reader.readString("path", limit: Limit.pathBytes)
+            let host = try reader.readString("host", limit: Limit.pathBytes)
             self = .path(path, host: host.isEmpty ? nil : host)
-        case 3: self = .tag(try reader.readText("tag", limit: Limit.tagBytes))
-        case _: throw .invalid(what: "purge", offset: offset)
+        case 3: self = .tag(try reader.readString("tag", limit: Limit.tagBytes))
+        case _: throw .invalid(label: "purge", offset: offset)
         }
     }
 
@@ -31,7 +31,7 @@ extension CachePurge: BinaryCodable {
 extension CachePurgeChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         purge = try reader.read()
-        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -45,12 +45,12 @@ extension CachePurgeChange: BinaryCodable {
 extension CachePurgeHistory: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        count = try reader.read()
-        latest = try reader.readList("purges", limit: Limit.kept)
+        totalCount = try reader.read()
+        latest = try reader.readList("purges", limit: Limit.retained)
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(count)
+        writer.write(totalCount)
         writer.write(list: latest)
     }
 }

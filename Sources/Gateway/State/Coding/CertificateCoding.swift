@@ -3,35 +3,35 @@ import TLS
 
 extension BinaryReader {
     fileprivate mutating func readName() throws(BinaryDecodingError) -> String {
-        try readText("name", limit: ClusterCommand.Limit.nameBytes)
+        try readString("name", limit: ClusterCommand.Limit.nameBytes)
     }
 
     /// Reads an ACME URL, or another string that has the same length limit.
-    fileprivate mutating func readAddress() throws(BinaryDecodingError) -> String {
-        try readText("address", limit: ManagedCertificates.Limit.addressBytes)
+    fileprivate mutating func readURL() throws(BinaryDecodingError) -> String {
+        try readString("address", limit: ManagedCertificates.Limit.urlBytes)
     }
 }
 
 extension SealedSecret: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            key: try reader.read(),
+            keyID: try reader.read(),
             bytes: try reader.readBytes("sealed secret", limit: ManagedCertificates.Limit.keyBytes))
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(key)
+        writer.write(keyID)
         writer.write(bytes: bytes)
     }
 }
 
 extension ACMEAccount: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        self.init(address: try reader.readAddress(), key: try reader.read())
+        self.init(url: try reader.readURL(), key: try reader.read())
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(address)
+        writer.write(url)
         writer.write(key)
     }
 }
@@ -39,28 +39,28 @@ extension ACMEAccount: BinaryCodable {
 extension ACMEChallenge: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            kind: try reader.readWord("challenge"), token: try reader.readAddress(),
-            authorization: try reader.readAddress())
+            kind: try reader.readEnum("challenge"), token: try reader.readURL(),
+            keyAuthorization: try reader.readURL())
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(kind.rawValue)
         writer.write(token)
-        writer.write(authorization)
+        writer.write(keyAuthorization)
     }
 }
 
 extension CertificateOrder: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            name: try reader.readName(), directory: try reader.readAddress(), address: try reader.readAddress(),
+            name: try reader.readName(), directory: try reader.readURL(), url: try reader.readURL(),
             key: try reader.read(), challenge: try reader.readOptional("challenge"))
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(name)
         writer.write(directory)
-        writer.write(address)
+        writer.write(url)
         writer.write(key)
         writer.write(optional: challenge)
     }
@@ -69,17 +69,17 @@ extension CertificateOrder: BinaryCodable {
 extension ManagedCertificate: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            directory: try reader.readAddress(),
+            directory: try reader.readURL(),
             chain: try reader.readBytes("certificate", limit: ManagedCertificates.Limit.chainBytes),
-            key: try reader.read(), startSeconds: try reader.read(), endSeconds: try reader.read())
+            key: try reader.read(), notBeforeSeconds: try reader.read(), notAfterSeconds: try reader.read())
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(directory)
         writer.write(bytes: chain)
         writer.write(key)
-        writer.write(startSeconds)
-        writer.write(endSeconds)
+        writer.write(notBeforeSeconds)
+        writer.write(notAfterSeconds)
     }
 }
 
@@ -87,8 +87,8 @@ extension CertificateFailureRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let limit = ManagedCertificates.Limit.textBytes
         self.init(
-            count: try reader.read(), reason: try reader.readText("reason", limit: limit),
-            help: try reader.readText("help", limit: limit), at: try reader.read(), nextAt: try reader.read(),
+            count: try reader.read(), reason: try reader.readString("reason", limit: limit),
+            help: try reader.readString("help", limit: limit), at: try reader.read(), retryAt: try reader.read(),
             revision: try reader.read())
     }
 
@@ -97,7 +97,7 @@ extension CertificateFailureRecord: BinaryCodable {
         writer.write(reason)
         writer.write(help)
         writer.write(at)
-        writer.write(nextAt)
+        writer.write(retryAt)
         writer.write(revision)
     }
 }
@@ -107,18 +107,19 @@ extension CertificateChange: BinaryCodable {
         let offset = reader.offset
         let change: Change
         switch try reader.read(UInt8.self) {
-        case 1: change = .account(directory: try reader.readAddress(), try reader.read())
+        case 1: change = .account(directory: try reader.readURL(), try reader.read())
         case 2: change = .order(try reader.read())
         case 3: change = .issued(name: try reader.readName(), try reader.read())
         case 4:
             change = .failed(
-                name: try reader.readName(), try reader.read(), endsOrder: try reader.readFlag("order end flag"))
+                name: try reader.readName(), try reader.read(), endsOrder: try reader.readBool("order end flag"))
         case 5:
-            change = .forget(
-                try reader.readList("names", limit: ManagedCertificates.Limit.names) { reader throws(BinaryDecodingError) in
+            change = .remove(
+                try reader.readList("names", limit: ManagedCertificates.Limit.names) {
+                    reader throws(BinaryDecodingError) in
                     try reader.readName()
                 })
-        case _: throw .invalid(what: "certificate change", offset: offset)
+        case _: throw .invalid(label: "certificate change", offset: offset)
         }
         self.init(change, term: try reader.read(), at: try reader.read())
     }
@@ -141,7 +142,7 @@ extension CertificateChange: BinaryCodable {
             writer.write(name)
             writer.write(failure)
             writer.write(UInt8(endsOrder ? 1 : 0))
-        case .forget(let names):
+        case .remove(let names):
             writer.write(UInt8(5))
             writer.write(list: names) { $0.write($1) }
         }
@@ -154,15 +155,16 @@ extension CertificateChange: BinaryCodable {
 extension ManagedCertificates: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for one in try reader.readList(of: NamedValue<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
-            accounts[one.name] = one.value
+        for entry in try reader.readList(of: NamedValue<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
+            accounts[entry.name] = entry.value
         }
         order = try reader.readOptional("order")
-        for one in try reader.readList(of: NamedValue<ManagedCertificate>.self, "certificates", limit: Limit.names) {
-            entries[one.name] = one.value
+        for entry in try reader.readList(of: NamedValue<ManagedCertificate>.self, "certificates", limit: Limit.names) {
+            entries[entry.name] = entry.value
         }
-        for one in try reader.readList(of: NamedValue<CertificateFailureRecord>.self, "failures", limit: Limit.names) {
-            failures[one.name] = one.value
+        for entry in try reader.readList(of: NamedValue<CertificateFailureRecord>.self, "failures", limit: Limit.names)
+        {
+            failures[entry.name] = entry.value
         }
         term = try reader.read()
     }
@@ -200,7 +202,7 @@ private struct NamedValue<Value: BinaryCodable>: BinaryCodable {
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readAddress()
+        name = try reader.readURL()
         value = try reader.read()
     }
 

@@ -14,14 +14,16 @@ extension FeatureLevel {
 
 extension ClusterCommand {
     /// The lowest feature level at which the whole command can be represented.
-    package var neededLevel: FeatureLevel {
+    package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
-        case .keepStickySecret, .changeNames, .changeConsumer, .purgeCache, .changeCertificates, .changeIssuerKeys:
+        case .setStickySecret, .changeResolvedBackends, .changeConsumer, .purgeCache, .changeCertificates,
+            .changeIssuerKeys:
             .second
-        case .applyConfiguration(let change): change.need?.level ?? .released
-        case .setBackendMode, .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .forgetReports,
-            .changeMember, .forgetMembers, .moveLeadership, .register, .deregister, .expireRegistrations,
+        case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
+        case .setBackendMode, .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember,
+            .removeHealthReports,
+            .changeMember, .cleanUpMembers, .transferLeadership, .register, .deregister, .expireRegistrations,
             .rotateTicketKeys, .decideScaling, .acknowledgeScaling, .changeLoan:
             .released
         }
@@ -31,7 +33,7 @@ extension ClusterCommand {
     /// represent the command, so that as many versions as possible can read it.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
-        writer.level = neededLevel
+        writer.level = requiredLevel
         writer.write(writer.level.commandFormat)
         switch self {
         case .applyConfiguration(let change): writer.write(Kind.applyConfiguration, change)
@@ -42,16 +44,16 @@ extension ClusterCommand {
         case .describeMember(let record, let time):
             writer.write(Kind.describeMember, record)
             writer.write(time)
-        case .forgetReports(let nodes, let time):
-            writer.write(Kind.forgetReports.rawValue)
+        case .removeHealthReports(let nodes, let time):
+            writer.write(Kind.removeHealthReports.rawValue)
             writer.write(list: nodes)
             writer.write(time)
         case .changeMember(let change): writer.write(Kind.changeMember, change)
-        case .forgetMembers(let nodes, let time):
-            writer.write(Kind.forgetMembers.rawValue)
+        case .cleanUpMembers(let nodes, let time):
+            writer.write(Kind.cleanUpMembers.rawValue)
             writer.write(list: nodes)
             writer.write(time)
-        case .moveLeadership(let move): writer.write(Kind.moveLeadership, move)
+        case .transferLeadership(let transfer): writer.write(Kind.transferLeadership, transfer)
         case .register(let change): writer.write(Kind.register, change)
         case .deregister(let change): writer.write(Kind.deregister, change)
         case .expireRegistrations(let serials, let time):
@@ -59,14 +61,14 @@ extension ClusterCommand {
             writer.write(list: serials) { writer, serial in writer.write(serial) }
             writer.write(time)
         case .rotateTicketKeys(let entry): writer.write(Kind.rotateTicketKeys, entry)
-        case .keepStickySecret(let secret, let time):
-            writer.write(Kind.keepStickySecret.rawValue)
+        case .setStickySecret(let secret, let time):
+            writer.write(Kind.setStickySecret.rawValue)
             writer.write(secret)
             writer.write(time)
         case .decideScaling(let decision): writer.write(Kind.decideScaling, decision)
         case .acknowledgeScaling(let acknowledgement): writer.write(Kind.acknowledgeScaling, acknowledgement)
         case .changeLoan(let change): writer.write(Kind.changeLoan, change)
-        case .changeNames(let change): writer.write(Kind.changeNames, change)
+        case .changeResolvedBackends(let change): writer.write(Kind.changeResolvedBackends, change)
         case .changeConsumer(let change): writer.write(Kind.changeConsumer, change)
         case .purgeCache(let change): writer.write(Kind.purgeCache, change)
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
@@ -85,7 +87,7 @@ extension ClusterCommand {
         var reader = BinaryReader(bytes)
         try reader.expectLevel(\.commandFormat)
         guard let kind = Kind(rawValue: try reader.read()) else {
-            throw .invalid(what: "kind of command", offset: Self.kindOffset)
+            throw .invalid(label: "kind of command", offset: Self.kindOffset)
         }
         switch kind {
         case .applyConfiguration: self = .applyConfiguration(try reader.read())
@@ -94,12 +96,12 @@ extension ClusterCommand {
         case .leaderElected: self = .leaderElected(try reader.read())
         case .virtualAddressesMoved: self = .virtualAddressesMoved(try reader.read())
         case .describeMember: self = .describeMember(try reader.read(), at: try reader.read())
-        case .forgetReports:
-            self = .forgetReports(of: try reader.readList("nodes", limit: Limit.nodes), at: try reader.read())
+        case .removeHealthReports:
+            self = .removeHealthReports(of: try reader.readList("nodes", limit: Limit.nodes), at: try reader.read())
         case .changeMember: self = .changeMember(try reader.read())
-        case .forgetMembers:
-            self = .forgetMembers(try reader.readList("nodes", limit: Limit.nodes), at: try reader.read())
-        case .moveLeadership: self = .moveLeadership(try reader.read())
+        case .cleanUpMembers:
+            self = .cleanUpMembers(try reader.readList("nodes", limit: Limit.nodes), at: try reader.read())
+        case .transferLeadership: self = .transferLeadership(try reader.read())
         case .register: self = .register(try reader.read())
         case .deregister: self = .deregister(try reader.read())
         case .expireRegistrations:
@@ -108,20 +110,20 @@ extension ClusterCommand {
             }
             self = .expireRegistrations(serials, at: try reader.read())
         case .rotateTicketKeys: self = .rotateTicketKeys(try reader.read())
-        case .keepStickySecret:
-            self = .keepStickySecret(
-                try reader.readText("secret", limit: Limit.secretBytes), at: try reader.read())
+        case .setStickySecret:
+            self = .setStickySecret(
+                try reader.readString("secret", limit: Limit.secretBytes), at: try reader.read())
         case .decideScaling: self = .decideScaling(try reader.read())
         case .acknowledgeScaling: self = .acknowledgeScaling(try reader.read())
         case .changeLoan: self = .changeLoan(try reader.read())
-        case .changeNames: self = .changeNames(try reader.read())
+        case .changeResolvedBackends: self = .changeResolvedBackends(try reader.read())
         case .changeConsumer: self = .changeConsumer(try reader.read())
         case .purgeCache: self = .purgeCache(try reader.read())
         case .changeCertificates: self = .changeCertificates(try reader.read())
         case .changeIssuerKeys: self = .changeIssuerKeys(try reader.read())
         case .raiseLevel:
             self = .raiseLevel(
-                try reader.readLevel(), author: try reader.readText("author", limit: Limit.nameBytes),
+                try reader.readLevel(), author: try reader.readString("author", limit: Limit.nameBytes),
                 at: try reader.read())
         }
         try reader.finish()
@@ -136,10 +138,10 @@ extension ClusterCommand {
         case leaderElected = 4
         case virtualAddressesMoved = 5
         case describeMember = 6
-        case forgetReports = 7
+        case removeHealthReports = 7
         case changeMember = 8
-        case forgetMembers = 9
-        case moveLeadership = 10
+        case cleanUpMembers = 9
+        case transferLeadership = 10
         case register = 11
         case deregister = 12
         case expireRegistrations = 13
@@ -148,8 +150,8 @@ extension ClusterCommand {
         case acknowledgeScaling = 16
         case changeLoan = 17
         case raiseLevel = 18
-        case keepStickySecret = 19
-        case changeNames = 20
+        case setStickySecret = 19
+        case changeResolvedBackends = 20
         case changeConsumer = 21
         case purgeCache = 40
         case changeCertificates = 30
@@ -183,14 +185,14 @@ extension BinaryReader {
 
 extension ConfigurationChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        source = try reader.readText("configuration", limit: ClusterCommand.Limit.sourceBytes)
+        source = try reader.readString("configuration", limit: ClusterCommand.Limit.sourceBytes)
         backends = try reader.readList("backends", limit: ClusterCommand.Limit.backends)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
-        spreadsAddresses = try reader.readFlag("spread")
+        spreadsAddresses = try reader.readBool("spread")
         expectedRevision = try reader.readOptional("expected revision")
-        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
-        message = try reader.readMessage()
+        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        message = try reader.readChangeMessage()
         at = try reader.read()
     }
 
@@ -208,16 +210,16 @@ extension ConfigurationChange: BinaryCodable {
 
 extension BinaryReader {
     /// Reads the operator's description of a configuration change. The format of feature level 1 has no such field.
-    mutating func readMessage() throws(BinaryDecodingError) -> String {
-        level >= .second ? try readText("message", limit: ClusterCommand.Limit.messageBytes) : ""
+    mutating func readChangeMessage() throws(BinaryDecodingError) -> String {
+        level >= .second ? try readString("message", limit: ClusterCommand.Limit.messageBytes) : ""
     }
 }
 
 extension BackendModeChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         backend = try reader.read()
-        mode = try reader.readWord("mode")
-        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
+        mode = try reader.readEnum("mode")
+        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 

@@ -3,18 +3,18 @@ import TLS
 
 extension ConsumerChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
+        name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
         let offset = reader.offset
         switch try reader.read(UInt8.self) {
         case 1: change = .put(groups: try reader.readGroups())
         case 2: change = .remove
         case 3: change = .addKey(try reader.read())
-        case 4: change = .removeKey(id: try reader.readText("key", limit: Consumers.Limit.nameBytes))
+        case 4: change = .removeKey(id: try reader.readString("key", limit: Consumers.Limit.nameBytes))
         case 5: change = .setPassword(try reader.read())
         case 6: change = .removePassword
-        case _: throw .invalid(what: "consumer change", offset: offset)
+        case _: throw .invalid(label: "consumer change", offset: offset)
         }
-        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -44,20 +44,20 @@ extension ConsumerChange: BinaryCodable {
 extension BinaryReader {
     fileprivate mutating func readGroups() throws(BinaryDecodingError) -> [String] {
         try readList("groups", limit: Consumers.Limit.groups) { reader throws(BinaryDecodingError) in
-            try reader.readText("group", limit: Consumers.Limit.nameBytes)
+            try reader.readString("group", limit: Consumers.Limit.nameBytes)
         }
     }
 }
 
 extension ConsumerKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let id = try reader.readText("key", limit: Consumers.Limit.nameBytes)
+        let id = try reader.readString("key", limit: Consumers.Limit.nameBytes)
         var words = SecretDigest.InlineWords()
         words.first = try reader.read()
         words.second = try reader.read()
         words.third = try reader.read()
         words.fourth = try reader.read()
-        self.init(id: id, digest: SecretDigest(words), madeAt: try reader.read())
+        self.init(id: id, digest: SecretDigest(words), createdAt: try reader.read())
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -65,13 +65,13 @@ extension ConsumerKey: BinaryCodable {
         for word in [digest.words.first, digest.words.second, digest.words.third, digest.words.fourth] {
             writer.write(word)
         }
-        writer.write(madeAt)
+        writer.write(createdAt)
     }
 }
 
 extension PasswordHash: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        self.init(text: try reader.readText("password", limit: Limit.textBytes))
+        self.init(text: try reader.readString("password", limit: Limit.textBytes))
     }
 
     package func write(to writer: inout BinaryWriter) { writer.write(text) }
@@ -95,7 +95,7 @@ struct ConsumerPasswordEntry: BinaryCodable {
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
+        name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
         password = try reader.read()
     }
 
@@ -109,8 +109,8 @@ struct ConsumerPasswordEntry: BinaryCodable {
 extension Consumers: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for one in try reader.readList(of: ConsumerEntry.self, "consumers", limit: Limit.consumers) {
-            entries[one.name] = one.consumer
+        for entry in try reader.readList(of: ConsumerEntry.self, "consumers", limit: Limit.consumers) {
+            entries[entry.name] = entry.consumer
         }
     }
 
@@ -130,7 +130,7 @@ private struct ConsumerEntry: BinaryCodable {
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
+        name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
         var consumer = Consumer(groups: try reader.readGroups())
         consumer.keys = try reader.readList("keys", limit: Consumers.Limit.keys)
         self.consumer = consumer

@@ -2,7 +2,7 @@ import Posix
 
 extension IssuerKeysChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        url = try reader.readText("URL", limit: IssuerKeys.Limit.urlBytes)
+        url = try reader.readString("URL", limit: IssuerKeys.Limit.urlBytes)
         keys = try reader.readOptional("keys")
         at = try reader.read()
     }
@@ -29,8 +29,8 @@ extension IssuerKeys.Entry: BinaryCodable {
 extension IssuerKeys: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for one in try reader.readList(of: IssuerKeysChange.self, "issuers", limit: Limit.issuers) {
-            entries[one.url] = one.keys.map { Entry($0, at: one.at) }
+        for issuer in try reader.readList(of: IssuerKeysChange.self, "issuers", limit: Limit.issuers) {
+            entries[issuer.url] = issuer.keys.map { Entry($0, at: issuer.at) }
         }
     }
 

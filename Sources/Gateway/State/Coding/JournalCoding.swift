@@ -23,62 +23,64 @@ extension JournalEvent: BinaryCodable {
         case 3: self = .virtualAddressesReleased(term: try reader.read())
         case 4:
             self = .configurationApplied(
-                try reader.read(), author: try reader.readText("author", limit: textLimit))
+                try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 5:
             self = .backendModeChanged(
-                try reader.read(), try reader.readWord("mode"),
-                author: try reader.readText("author", limit: textLimit))
+                try reader.read(), try reader.readEnum("mode"),
+                author: try reader.readString("author", limit: textLimit))
         case 6: self = .backendHealthChanged(try reader.read(), try reader.read())
         case 7:
             self = .memberDescribed(
-                try reader.read(), name: try reader.readText("node name", limit: textLimit),
-                version: try reader.readText("version", limit: textLimit))
+                try reader.read(), name: try reader.readString("node name", limit: textLimit),
+                version: try reader.readString("version", limit: textLimit))
         case 8:
             self = .memberAdded(
-                try reader.read(), name: try reader.readText("node name", limit: textLimit),
-                author: try reader.readText("author", limit: textLimit))
-        case 9: self = .memberPromoted(try reader.read(), author: try reader.readText("author", limit: textLimit))
-        case 10: self = .memberRemoved(try reader.read(), author: try reader.readText("author", limit: textLimit))
+                try reader.read(), name: try reader.readString("node name", limit: textLimit),
+                author: try reader.readString("author", limit: textLimit))
+        case 9: self = .memberPromoted(try reader.read(), author: try reader.readString("author", limit: textLimit))
+        case 10: self = .memberRemoved(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 11:
-            self = .leadershipMoveWanted(
-                to: try reader.readOptional("leader"), author: try reader.readText("author", limit: textLimit))
-        case 12: self = .backendRegistered(try reader.read(), id: try reader.readText("registration", limit: textLimit))
+            self = .leadershipTransferRequested(
+                to: try reader.readOptional("leader"), author: try reader.readString("author", limit: textLimit))
+        case 12:
+            self = .backendRegistered(try reader.read(), id: try reader.readString("registration", limit: textLimit))
         case 13:
-            self = .backendDeregistered(try reader.read(), id: try reader.readText("registration", limit: textLimit))
+            self = .backendDeregistered(try reader.read(), id: try reader.readString("registration", limit: textLimit))
         case 14:
-            self = .registrationExpired(try reader.read(), id: try reader.readText("registration", limit: textLimit))
-        case 15: self = .memberDrained(try reader.read(), author: try reader.readText("author", limit: textLimit))
-        case 16: self = .memberUndrained(try reader.read(), author: try reader.readText("author", limit: textLimit))
+            self = .registrationExpired(try reader.read(), id: try reader.readString("registration", limit: textLimit))
+        case 15: self = .memberDrained(try reader.read(), author: try reader.readString("author", limit: textLimit))
+        case 16: self = .memberUndrained(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 17:
             self = .scalingDecided(
-                try reader.readText("upstream name", limit: textLimit), desired: Int(try reader.read(UInt16.self)),
+                try reader.readString("upstream name", limit: textLimit), desired: Int(try reader.read(UInt16.self)),
                 number: try reader.read())
         case 18:
             self = .scalingHookEnded(
-                try reader.readText("upstream name", limit: textLimit), number: try reader.read(), try reader.read())
+                try reader.readString("upstream name", limit: textLimit), number: try reader.read(), try reader.read())
         case 19: self = .addressLent(try reader.read(), to: try reader.read())
         case 20: self = .addressReturned(try reader.read())
         case 21:
-            self = .levelRaised(try reader.readLevel(), author: try reader.readText("author", limit: textLimit))
+            self = .levelRaised(try reader.readLevel(), author: try reader.readString("author", limit: textLimit))
         case 22:
             self = .nameResolved(
                 try reader.read(), addresses: Int(try reader.read(UInt16.self)), new: Int(try reader.read(UInt16.self)),
                 gone: Int(try reader.read(UInt16.self)))
         case 23:
-            let name = try reader.readText("consumer", limit: textLimit)
+            let name = try reader.readString("consumer", limit: textLimit)
             guard let event = ConsumerEvent(rawValue: try reader.read()) else {
-                throw .invalid(what: "consumer event", offset: start)
+                throw .invalid(label: "consumer event", offset: start)
             }
-            self = .consumerChanged(name, event, author: try reader.readText("author", limit: textLimit))
+            self = .consumerChanged(name, event, author: try reader.readString("author", limit: textLimit))
         case 40:
             self = .cachePurged(
-                try reader.readText("purge", limit: CachePurge.Limit.textBytes),
-                author: try reader.readText("author", limit: textLimit))
-        case 30: self = .certificateIssued(try reader.readText("name", limit: textLimit))
+                try reader.readString("purge", limit: CachePurge.Limit.textBytes),
+                author: try reader.readString("author", limit: textLimit))
+        case 30: self = .certificateIssued(try reader.readString("name", limit: textLimit))
         case 31:
             self = .certificateFailed(
-                try reader.readText("name", limit: textLimit), reason: try reader.readText("reason", limit: textLimit))
-        case _: throw .invalid(what: "journal entry kind", offset: start)
+                try reader.readString("name", limit: textLimit),
+                reason: try reader.readString("reason", limit: textLimit))
+        case _: throw .invalid(label: "journal entry kind", offset: start)
         }
     }
 
@@ -176,9 +178,9 @@ extension JournalEvent: BinaryCodable {
             writer.write(name)
             writer.write(event.rawValue)
             writer.write(author)
-        case .cachePurged(let what, let author):
+        case .cachePurged(let target, let author):
             writer.write(UInt8(40))
-            writer.write(what)
+            writer.write(target)
             writer.write(author)
         case .certificateIssued(let name):
             writer.write(UInt8(30))
@@ -187,7 +189,7 @@ extension JournalEvent: BinaryCodable {
             writer.write(UInt8(31))
             writer.write(name)
             writer.write(reason)
-        case .leadershipMoveWanted(let node, let author):
+        case .leadershipTransferRequested(let node, let author):
             writer.write(UInt8(11))
             writer.write(optional: node)
             writer.write(author)

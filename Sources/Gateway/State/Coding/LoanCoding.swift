@@ -5,7 +5,7 @@ import VirtualIP
 extension AddressLoan: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            try reader.read(), isRecalled: try reader.readFlag("recall"), isLong: try reader.readFlag("long loan"),
+            try reader.read(), isRecalled: try reader.readBool("recall"), isLong: try reader.readBool("long loan"),
             number: try reader.read())
     }
 
@@ -36,18 +36,18 @@ extension AddressLoanChange: BinaryCodable {
 extension DesiredLoanState: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         switch try reader.read(UInt8.self) {
-        case 0: self = .own
+        case 0: self = .withLeader
         case 1: self = .lent(try reader.read())
         case 2: self = .recalled(try reader.read())
         case 3: self = .long
         case 4: self = .short
-        default: throw .invalid(what: "loan target", offset: reader.offset - 1)
+        default: throw .invalid(label: "loan target", offset: reader.offset - 1)
         }
     }
 
     package func write(to writer: inout BinaryWriter) {
         switch self {
-        case .own: writer.write(UInt8(0))
+        case .withLeader: writer.write(UInt8(0))
         case .lent(let node):
             writer.write(UInt8(1))
             writer.write(node)

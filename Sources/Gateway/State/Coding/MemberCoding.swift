@@ -3,13 +3,13 @@ import Raft
 
 extension MemberChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        wish = try reader.read()
-        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
+        request = try reader.read()
+        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(wish)
+        writer.write(request)
         writer.write(author)
         writer.write(at)
     }
@@ -25,7 +25,7 @@ extension MemberChange.Request: BinaryCodable {
         case 4: self = .remove(try reader.read())
         case 5: self = .drain(try reader.read())
         case 6: self = .undrain(try reader.read())
-        case _: throw .invalid(what: "member change kind", offset: start)
+        case _: throw .invalid(label: "member change kind", offset: start)
         }
     }
 
@@ -53,7 +53,7 @@ extension MemberChange.Request: BinaryCodable {
 extension LeadershipTransferRequest: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         target = try reader.readOptional("target")
-        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -66,20 +66,20 @@ extension LeadershipTransferRequest: BinaryCodable {
 
 struct DesiredRoleEntry: BinaryCodable {
     let node: NodeID
-    let aim: DesiredRole
+    let role: DesiredRole
 
     init(key: NodeID, value: DesiredRole) {
         node = key
-        aim = value
+        role = value
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         node = try reader.read()
-        aim = try reader.readWord("desired role")
+        role = try reader.readEnum("desired role")
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(node)
-        writer.write(aim.rawValue)
+        writer.write(role.rawValue)
     }
 }

@@ -2,13 +2,13 @@
 ///
 /// A `MigrationMessage` has no kind byte. It starts with its format version, which is lower than all of these values.
 package enum PeerMessageKind: UInt8 {
-    case supplement = 0xF0
-    case limits = 0xF1
+    case reportExtension = 0xF0
+    case rateLimits = 0xF1
     case encryptionKey = 0xF2
     case issuerKeys = 0xF3
 
-    package init?(of note: [UInt8]) {
-        guard let first = note.first else { return nil }
+    package init?(of message: [UInt8]) {
+        guard let first = message.first else { return nil }
         self.init(rawValue: first)
     }
 }

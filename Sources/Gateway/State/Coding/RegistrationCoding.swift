@@ -2,8 +2,8 @@ import Posix
 
 extension RegistrationKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
-        id = try reader.readText("registration", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        id = try reader.readString("registration", limit: ClusterCommand.Limit.nameBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -18,8 +18,8 @@ extension Registration: BinaryCodable {
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
         timeToLiveSeconds = Int(try reader.read(UInt16.self))
-        guard BackendEdit.weights.contains(weight), Registrations.timesToLive.contains(timeToLiveSeconds) else {
-            throw .invalid(what: "registration", offset: offset)
+        guard BackendEdit.weightRange.contains(weight), Registrations.ttlRange.contains(timeToLiveSeconds) else {
+            throw .invalid(label: "registration", offset: offset)
         }
     }
 
@@ -57,8 +57,8 @@ extension RegistrationRemoval: BinaryCodable {
 extension Registrations: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         revision = try reader.read()
-        for one in try reader.readList(of: KeyedEntry.self, "registrations", limit: Limit.count) {
-            entries[one.key] = one.entry
+        for keyed in try reader.readList(of: KeyedEntry.self, "registrations", limit: Limit.count) {
+            entries[keyed.key] = keyed.entry
         }
     }
 

@@ -2,8 +2,8 @@ import Posix
 
 extension BackendDNSNameKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
-        name = try reader.readText("backend DNS name", limit: ClusterCommand.Limit.addressBytes)
+        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        name = try reader.readString("backend DNS name", limit: ClusterCommand.Limit.addressBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -17,8 +17,8 @@ extension DNSEndpoint: BinaryCodable {
         address = try reader.read()
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
-        guard BackendEdit.weights.contains(weight) else { throw .invalid(what: "weight", offset: offset) }
-        isBackup = try reader.readFlag("backup")
+        guard BackendEdit.weightRange.contains(weight) else { throw .invalid(label: "weight", offset: offset) }
+        isBackup = try reader.readBool("backup")
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -55,7 +55,7 @@ extension ResolvedBackendsChange: BinaryCodable {
 extension ResolvedBackends: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let names = try reader.readList(of: ResolvedBackendsChange.Entry.self, "names", limit: 2 * Limit.names)
-        for one in names { entries[one.key] = one.endpoints }
+        for entry in names { entries[entry.key] = entry.endpoints }
     }
 
     package func write(to writer: inout BinaryWriter) {

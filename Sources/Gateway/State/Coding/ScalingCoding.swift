@@ -7,9 +7,9 @@ extension ScalingHookResult: BinaryCodable {
         switch try reader.read(UInt8.self) {
         case 0: hasSucceeded = false
         case 1: hasSucceeded = true
-        case _: throw .invalid(what: "hook result", offset: offset)
+        case _: throw .invalid(label: "hook result", offset: offset)
         }
-        text = try reader.readText("hook result", limit: ClusterCommand.Limit.reasonBytes)
+        text = try reader.readString("hook result", limit: ClusterCommand.Limit.reasonBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -20,7 +20,7 @@ extension ScalingHookResult: BinaryCodable {
 
 extension ScalingDecision: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
         desired = try reader.readDesired()
         replaces = try reader.read()
         term = try reader.read()
@@ -38,7 +38,7 @@ extension ScalingDecision: BinaryCodable {
 
 extension ScalingAcknowledgement: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
         number = try reader.read()
         result = try reader.read()
         at = try reader.read()
@@ -56,7 +56,9 @@ extension ScalingRecords: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         number = try reader.read()
         let limit = GatewayConfiguration.Limit.upstreams
-        for one in try reader.readList(of: KeyedRecord.self, "scaling", limit: limit) { entries[one.upstream] = one.record }
+        for entry in try reader.readList(of: KeyedRecord.self, "scaling", limit: limit) {
+            entries[entry.upstream] = entry.record
+        }
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -74,7 +76,7 @@ extension ScalingRecords: BinaryCodable {
         }
 
         package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-            upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
+            upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
             record = ScalingRecord(
                 desired: try reader.readDesired(), number: try reader.read(), term: try reader.read(),
                 at: try reader.read(), hook: try reader.readOptional("hook result"))
@@ -95,7 +97,7 @@ extension BinaryReader {
     fileprivate mutating func readDesired() throws(BinaryDecodingError) -> Int {
         let start = offset
         let desired = Int(try read(UInt16.self))
-        guard desired <= ScalingPolicy.most else { throw .invalid(what: "number of backends", offset: start) }
+        guard desired <= ScalingPolicy.maxBackends else { throw .invalid(label: "number of backends", offset: start) }
         return desired
     }
 }

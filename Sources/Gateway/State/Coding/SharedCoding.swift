@@ -18,7 +18,7 @@ extension Revision: BinaryCodable {
 
 extension BackendKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
         address = try reader.read()
     }
 
@@ -30,8 +30,8 @@ extension BackendKey: BinaryCodable {
 
 extension HealthVerdict: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        status = try reader.readWord("health status")
-        reason = try reader.readText("reason", limit: ClusterCommand.Limit.reasonBytes)
+        status = try reader.readEnum("health status")
+        reason = try reader.readString("reason", limit: ClusterCommand.Limit.reasonBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -67,10 +67,10 @@ extension VirtualAddressRecord: BinaryCodable {
 extension MemberRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         id = try reader.read()
-        name = try reader.readText("node name", limit: ClusterCommand.Limit.nameBytes)
-        raft = try reader.readText("raft address", limit: ClusterCommand.Limit.addressBytes)
-        admin = try reader.readText("admin address", limit: ClusterCommand.Limit.addressBytes)
-        version = try reader.readText("version", limit: ClusterCommand.Limit.nameBytes)
+        name = try reader.readString("node name", limit: ClusterCommand.Limit.nameBytes)
+        raft = try reader.readString("raft address", limit: ClusterCommand.Limit.addressBytes)
+        admin = try reader.readString("admin address", limit: ClusterCommand.Limit.addressBytes)
+        version = try reader.readString("version", limit: ClusterCommand.Limit.nameBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {

@@ -35,25 +35,25 @@ extension ClusterState {
         writer.write(optional: leader)
         writer.write(optional: virtualAddressHolder)
         writer.write(list: members.values.sorted { $0.id < $1.id })
-        writer.write(list: aims.sorted { $0.key < $1.key }.map(DesiredRoleEntry.init))
+        writer.write(list: desiredRoles.sorted { $0.key < $1.key }.map(DesiredRoleEntry.init))
         writer.write(list: drained.sorted())
         writer.write(journal.nextSequence)
         writer.write(list: journal.entries)
         writer.write(registrations)
         writer.write(ticketKeys)
         writer.write(scaling)
-        writer.write(loans.changes)
+        writer.write(loans.changeCount)
         writer.write(list: loans.all.sorted { LendableResource($0.key) < LendableResource($1.key) }.map(LoanEntry.init))
         // Newer sections come last and are omitted when empty, so that a state that does not use them still encodes in
         // the older layout.
         let passwords = ConsumerPasswordEntry.all(of: consumers)
-        let hasPurges = cachePurges.count > 0
+        let hasPurges = cachePurges.totalCount > 0
         let hasCertificates = certificates != ManagedCertificates()
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
         let hasConsumers = hasPurges || hasCertificates || hasIssuerKeys || !consumers.entries.isEmpty
-        let hasNames = hasConsumers || !names.entries.isEmpty
+        let hasNames = hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
-        if hasNames { writer.write(names) }
+        if hasNames { writer.write(resolvedBackends) }
         if hasConsumers { writer.write(consumers) }
         if !passwords.isEmpty {
             writer.write(SnapshotSectionTag.passwords.rawValue)
@@ -83,50 +83,54 @@ extension ClusterState {
         history = try reader.readList("history", limit: Limit.history)
         // Registered and DNS-resolved backends come on top of the configured ones, so only the input size bounds their
         // total.
-        for one in try reader.readList(of: BackendRecordEntry.self, "backends", limit: .max) {
-            backends[one.key] = one.record
+        for entry in try reader.readList(of: BackendRecordEntry.self, "backends", limit: .max) {
+            backends[entry.key] = entry.record
         }
         leader = try reader.readOptional("leader")
         virtualAddressHolder = try reader.readOptional("holder of the virtual addresses")
         for member in try reader.readList(of: MemberRecord.self, "members", limit: Limit.members) {
             members[member.id] = member
         }
-        let aimLimit = Limit.members + Limit.removedMembers
-        for one in try reader.readList(of: DesiredRoleEntry.self, "desired roles", limit: aimLimit) { aims[one.node] = one.aim }
+        let desiredRoleLimit = Limit.members + Limit.removedMembers
+        for entry in try reader.readList(of: DesiredRoleEntry.self, "desired roles", limit: desiredRoleLimit) {
+            desiredRoles[entry.node] = entry.role
+        }
         drained = Set(try reader.readList("drained members", limit: Limit.members))
         journal.nextSequence = try reader.read()
         journal.entries = try reader.readList("journal", limit: Limit.journal)
-        journal.hasPlacesForEachGroup = level >= .second
+        journal.evictsByGroup = level >= .second
         registrations = try reader.read()
         ticketKeys = try reader.read()
         scaling = try reader.read()
         let changes = try reader.read(UInt64.self)
         var lent: [IPAddress: AddressLoan] = [:]
         let loanLimit = GatewayConfiguration.Limit.virtualAddresses
-        for one in try reader.readList(of: LoanEntry.self, "loans", limit: loanLimit) { lent[one.address] = one.loan }
-        loans = AddressLoanTable(lent, changes: changes)
+        for entry in try reader.readList(of: LoanEntry.self, "loans", limit: loanLimit) {
+            lent[entry.address] = entry.loan
+        }
+        loans = AddressLoanTable(lent, changeCount: changes)
         if !reader.isAtEnd {
-            let secret = try reader.readText("secret", limit: ClusterCommand.Limit.secretBytes)
+            let secret = try reader.readString("secret", limit: ClusterCommand.Limit.secretBytes)
             stickySecret = secret.isEmpty ? nil : secret
         }
-        if !reader.isAtEnd { names = try reader.read() }
+        if !reader.isAtEnd { resolvedBackends = try reader.read() }
         if !reader.isAtEnd { consumers = try reader.read() }
-        while !reader.isAtEnd { try readLaterPart(&reader) }
+        while !reader.isAtEnd { try readTaggedSection(&reader) }
         try reader.finish()
     }
 
-    private mutating func readLaterPart(_ reader: inout BinaryReader) throws(BinaryDecodingError) {
+    private mutating func readTaggedSection(_ reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         switch SnapshotSectionTag(rawValue: try reader.read()) {
         case .passwords:
             let limit = Consumers.Limit.consumers
-            for one in try reader.readList(of: ConsumerPasswordEntry.self, "passwords", limit: limit) {
-                consumers.entries[one.name]?.password = one.password
+            for entry in try reader.readList(of: ConsumerPasswordEntry.self, "passwords", limit: limit) {
+                consumers.entries[entry.name]?.password = entry.password
             }
         case .cachePurges: cachePurges = try reader.read()
         case .certificates: certificates = try reader.read()
         case .issuerKeys: issuerKeys = try reader.read()
-        case nil: throw .invalid(what: "section tag", offset: offset)
+        case nil: throw .invalid(label: "section tag", offset: offset)
         }
     }
 }
@@ -134,12 +138,12 @@ extension ClusterState {
 extension ConfigurationRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         revision = try reader.read()
-        source = try reader.readText("configuration", limit: ClusterCommand.Limit.sourceBytes)
+        source = try reader.readString("configuration", limit: ClusterCommand.Limit.sourceBytes)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
-        spreadsAddresses = try reader.readFlag("spread")
-        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
-        message = try reader.readMessage()
+        spreadsAddresses = try reader.readBool("spread")
+        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        message = try reader.readChangeMessage()
         at = try reader.read()
     }
 
@@ -186,7 +190,7 @@ private struct BackendRecordEntry: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         key = try reader.read()
         record = BackendRecord()
-        record.mode = try reader.readWord("mode")
+        record.mode = try reader.readEnum("mode")
         record.reports = try reader.readList("health reports", limit: ClusterCommand.Limit.nodes)
     }
 

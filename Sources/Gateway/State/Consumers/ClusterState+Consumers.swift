@@ -2,34 +2,34 @@ import Posix
 
 extension ClusterState {
     mutating func apply(_ change: ConsumerChange) -> CommandOutcome {
-        let known = consumers.entries[change.name]
-        var changed = known
+        let existing = consumers.entries[change.name]
+        var updated = existing
         switch change.change {
         case .put(let groups):
-            if known == nil, consumers.entries.count == Consumers.Limit.consumers {
+            if existing == nil, consumers.entries.count == Consumers.Limit.consumers {
                 return .refused(.tooMany(what: "consumers", limit: Consumers.Limit.consumers))
             }
-            changed = known ?? Consumer(groups: [])
-            changed?.groups = Set(groups).sorted()
-        case .remove: changed = nil
+            updated = existing ?? Consumer(groups: [])
+            updated?.groups = Set(groups).sorted()
+        case .remove: updated = nil
         case .addKey(let key):
-            if known?.keys.count == Consumers.Limit.keys {
+            if existing?.keys.count == Consumers.Limit.keys {
                 return .refused(.tooMany(what: "keys of a consumer", limit: Consumers.Limit.keys))
             }
-            changed?.keys.append(key)
+            updated?.keys.append(key)
         case .removeKey(let id):
-            if let known, !known.keys.contains(where: { $0.id == id }) {
+            if let existing, !existing.keys.contains(where: { $0.id == id }) {
                 return .refused(.consumer(.unknownKey(change.name, id: id)))
             }
-            changed?.keys.removeAll { $0.id == id }
-        case .setPassword(let password): changed?.password = password
+            updated?.keys.removeAll { $0.id == id }
+        case .setPassword(let password): updated?.password = password
         case .removePassword:
-            if let known, known.password == nil { return .refused(.consumer(.noPassword(change.name))) }
-            changed?.password = nil
+            if let existing, existing.password == nil { return .refused(.consumer(.noPassword(change.name))) }
+            updated?.password = nil
         }
-        if known == nil, changed == nil { return .refused(.consumer(.unknown(change.name))) }
-        if changed == known { return .unchanged }
-        consumers.entries[change.name] = changed
+        if existing == nil, updated == nil { return .refused(.consumer(.unknown(change.name))) }
+        if updated == existing { return .unchanged }
+        consumers.entries[change.name] = updated
         journal.append(.consumerChanged(change.name, change.change.event, author: change.author), at: change.at)
         return .applied
     }

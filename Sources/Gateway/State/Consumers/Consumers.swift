@@ -30,18 +30,18 @@ package struct ConsumerKey: Equatable, Sendable {
     /// The first characters of the key, by which users can tell their keys apart.
     package var id: String
     package var digest: SecretDigest
-    package var madeAt: WallTime
+    package var createdAt: WallTime
 
     package init(_ secret: ConsumerSecret, at time: WallTime) {
         id = secret.id
         digest = SecretDigest(of: secret.text)
-        madeAt = time
+        createdAt = time
     }
 
-    init(id: String, digest: SecretDigest, madeAt: WallTime) {
+    init(id: String, digest: SecretDigest, createdAt: WallTime) {
         self.id = id
         self.digest = digest
-        self.madeAt = madeAt
+        self.createdAt = createdAt
     }
 }
 
@@ -51,15 +51,15 @@ package struct ConsumerSecret: Sendable {
 
     /// Generates a key with 256 random bits.
     package static func random() -> ConsumerSecret {
-        let letters = Array("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
-        return ConsumerSecret(text: prefix + String((0..<43).map { _ in letters.randomElement()! }))
+        let alphabet = Array("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
+        return ConsumerSecret(text: prefix + String((0..<43).map { _ in alphabet.randomElement()! }))
     }
 
     /// The prefix by which secret scanners recognize a gwnode API key.
     private static let prefix = "gw_"
-    private static let shownLetters = 6
+    private static let idCharacterCount = 6
 
-    package var id: String { String(text.prefix(Self.prefix.count + Self.shownLetters)) }
+    package var id: String { String(text.prefix(Self.prefix.count + Self.idCharacterCount)) }
 }
 
 package struct ConsumerChange: Equatable, Sendable {
@@ -81,7 +81,7 @@ package struct ConsumerChange: Equatable, Sendable {
     package init(name: String, _ change: Change, author: String, at: WallTime) {
         self.name = name
         self.change = change
-        self.author = author.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
         self.at = at
     }
 }

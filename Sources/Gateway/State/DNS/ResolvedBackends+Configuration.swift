@@ -8,31 +8,31 @@ extension Upstream {
 
 extension GatewayConfiguration {
     /// Returns the configuration with each upstream's DNS-resolved backends appended to its static ones.
-    package func joined(by named: ResolvedBackends) -> GatewayConfiguration {
-        var joined = self
-        for index in joined.upstreams.indices {
+    package func merged(with resolved: ResolvedBackends) -> GatewayConfiguration {
+        var merged = self
+        for index in merged.upstreams.indices {
             let upstream = upstreams[index]
-            var taken = Set(upstream.backends.map(\.address))
+            var usedAddresses = Set(upstream.backends.map(\.address))
             for name in upstream.names {
-                for endpoint in named.entries[upstream.key(of: name)] ?? []
-                where taken.insert(endpoint.address).inserted {
-                    joined.upstreams[index].backends.append(
+                for endpoint in resolved.entries[upstream.key(of: name)] ?? []
+                where usedAddresses.insert(endpoint.address).inserted {
+                    merged.upstreams[index].backends.append(
                         Backend(
                             address: endpoint.address, weight: name.weight ?? endpoint.weight,
                             isBackup: name.isBackup || endpoint.isBackup, name: name.serverName))
                 }
             }
         }
-        return joined
+        return merged
     }
 
-    package var hasNames: Bool { upstreams.contains { !$0.names.isEmpty } }
+    package var hasDNSNames: Bool { upstreams.contains { !$0.names.isEmpty } }
 }
 
 extension ResolvedBackends {
     /// Maps DNS answers to the upstreams of `configuration`. Names without an answer are omitted.
     package init(_ configuration: GatewayConfiguration, _ answers: [DNSName: [DNSEndpoint]]) {
-        var room = Limit.endpoints
+        var remainingCapacity = Limit.endpoints
         for upstream in configuration.upstreams where !upstream.names.isEmpty {
             let configured = Set(upstream.backends.map(\.address))
             for name in upstream.names {
@@ -40,8 +40,8 @@ extension ResolvedBackends {
                     var endpoint = endpoint
                     if endpoint.address.port == 0 { endpoint.address.port = name.port }
                     return endpoint
-                }.filter { !configured.contains($0.address) }.prefix(room)
-                room -= found.count
+                }.filter { !configured.contains($0.address) }.prefix(remainingCapacity)
+                remainingCapacity -= found.count
                 if !found.isEmpty { entries[upstream.key(of: name)] = Array(found) }
             }
         }
@@ -76,10 +76,12 @@ extension ResolvedBackends {
 
     /// Returns the changes that update the stored endpoints to `answers` and remove names that are no longer in
     /// `configuration`. A name without an answer keeps its current endpoints.
-    package func changes(to answers: ResolvedBackends, for configuration: GatewayConfiguration) -> [ResolvedBackendsChange.Entry] {
-        let wanted = Set(configuration.upstreams.flatMap { upstream in upstream.names.map(upstream.key) })
-        let gone = entries.keys.filter { !wanted.contains($0) }.map { ResolvedBackendsChange.Entry($0, []) }
-        let new = answers.entries.filter { wanted.contains($0.key) && entries[$0.key] != $0.value }
-        return (gone + new.map { ResolvedBackendsChange.Entry($0.key, $0.value) }).sorted { $0.key < $1.key }
+    package func changes(to answers: ResolvedBackends, for configuration: GatewayConfiguration)
+        -> [ResolvedBackendsChange.Entry]
+    {
+        let configuredKeys = Set(configuration.upstreams.flatMap { upstream in upstream.names.map(upstream.key) })
+        let removals = entries.keys.filter { !configuredKeys.contains($0) }.map { ResolvedBackendsChange.Entry($0, []) }
+        let updates = answers.entries.filter { configuredKeys.contains($0.key) && entries[$0.key] != $0.value }
+        return (removals + updates.map { ResolvedBackendsChange.Entry($0.key, $0.value) }).sorted { $0.key < $1.key }
     }
 }

@@ -71,39 +71,39 @@ package struct ResolvedBackendsChange: Equatable, Sendable {
 
 extension ClusterState {
     mutating func apply(_ change: ResolvedBackendsChange) -> CommandOutcome {
-        let before = names
-        let named = before.backends
+        let before = resolvedBackends
+        let previousBackends = before.backends
         let registered = Set(registeredBackends)
-        for one in change.names {
-            let endpoints = one.endpoints.filter { endpoint in
-                let backend = endpoint.backend(of: one.key)
-                return backends[backend] == nil || named.contains(backend) || registered.contains(backend)
+        for entry in change.names {
+            let endpoints = entry.endpoints.filter { endpoint in
+                let backend = endpoint.backend(of: entry.key)
+                return backends[backend] == nil || previousBackends.contains(backend) || registered.contains(backend)
             }
-            let former = Set((before.entries[one.key] ?? []).map(\.address))
-            names.entries[one.key] = endpoints.isEmpty ? nil : endpoints
-            let present = Set(endpoints.map(\.address))
-            if present == former { continue }
+            let previous = Set((before.entries[entry.key] ?? []).map(\.address))
+            resolvedBackends.entries[entry.key] = endpoints.isEmpty ? nil : endpoints
+            let current = Set(endpoints.map(\.address))
+            if current == previous { continue }
             journal.append(
                 .nameResolved(
-                    one.key, addresses: present.count, new: present.subtracting(former).count,
-                    gone: former.subtracting(present).count), at: change.at)
+                    entry.key, addresses: current.count, new: current.subtracting(previous).count,
+                    gone: previous.subtracting(current).count), at: change.at)
         }
-        if names == before { return .unchanged }
-        let present = names.backends
-        for backend in named where !present.contains(backend) && !registered.contains(backend) {
+        if resolvedBackends == before { return .unchanged }
+        let current = resolvedBackends.backends
+        for backend in previousBackends where !current.contains(backend) && !registered.contains(backend) {
             backends[backend] = nil
         }
-        for backend in present where backends[backend] == nil { backends[backend] = BackendRecord() }
+        for backend in current where backends[backend] == nil { backends[backend] = BackendRecord() }
         return .applied
     }
 
     /// Removes the resolved addresses that a new configuration lists statically, because the configured backend takes
     /// precedence.
-    mutating func withdrawNames(configuredAs configured: [BackendKey]) {
+    mutating func removeResolvedAddresses(configuredAs configured: [BackendKey]) {
         let configured = Set(configured)
-        for (key, endpoints) in names.entries {
+        for (key, endpoints) in resolvedBackends.entries {
             let remaining = endpoints.filter { !configured.contains($0.backend(of: key)) }
-            if remaining.count < endpoints.count { names.entries[key] = remaining.isEmpty ? nil : remaining }
+            if remaining.count < endpoints.count { resolvedBackends.entries[key] = remaining.isEmpty ? nil : remaining }
         }
     }
 }

@@ -22,7 +22,7 @@ package struct IssuerKeys: Equatable, Sendable {
     /// How long keys remain valid after the issuer was last seen to publish them.
     package static let lifetime = Nanoseconds.seconds(86_400)
     /// The minimum time between two log entries that only confirm an issuer's unchanged keys.
-    private static let confirmation = Nanoseconds.seconds(3600)
+    private static let refreshInterval = Nanoseconds.seconds(3600)
 
     package internal(set) var entries: [String: Entry] = [:]
 
@@ -31,13 +31,14 @@ package struct IssuerKeys: Equatable, Sendable {
     /// Returns the next change that the leader should propose, or nil if the replicated keys are up to date.
     ///
     /// - Parameter fetched: The keys that the leader has fetched from the issuers.
-    package func change(to read: [String: Entry], at now: WallTime) -> IssuerKeysChange? {
+    package func nextChange(to fetched: [String: Entry], at now: WallTime) -> IssuerKeysChange? {
         for (url, entry) in entries where entry.at + Self.lifetime <= now {
             return IssuerKeysChange(url: url, keys: nil, at: now)
         }
-        for (url, entry) in read where entry.at + Self.lifetime > now {
-            if let known = entries[url] {
-                guard known.at < entry.at, known.keys != entry.keys || known.at + Self.confirmation <= entry.at else {
+        for (url, entry) in fetched where entry.at + Self.lifetime > now {
+            if let stored = entries[url] {
+                guard stored.at < entry.at, stored.keys != entry.keys || stored.at + Self.refreshInterval <= entry.at
+                else {
                     continue
                 }
             } else if entries.count == Limit.issuers {

@@ -43,7 +43,7 @@ extension KeyChange: BinaryCodable {
         switch try reader.read(UInt8.self) {
         case 0: value = nil
         case 1: value = try reader.readBytes("value", limit: KeyValueStore.Limit.valueBytes)
-        case _: throw .invalid(what: "value", offset: start)
+        case _: throw .invalid(label: "value", offset: start)
         }
     }
 
@@ -64,7 +64,7 @@ extension KeyChange.Condition: BinaryCodable {
         case 1: self = .absent
         case 2: self = .present
         case 3: self = .unchangedSince(KeyRevision(try reader.read()))
-        case _: throw .invalid(what: "condition", offset: start)
+        case _: throw .invalid(label: "condition", offset: start)
         }
     }
 

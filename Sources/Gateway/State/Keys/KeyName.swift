@@ -6,7 +6,9 @@ package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible 
     package let text: String
 
     package init?(_ text: String) {
-        guard 1...KeyValueStore.Limit.nameBytes ~= text.utf8.count, text.utf8.allSatisfy(Self.isAllowed) else { return nil }
+        guard 1...KeyValueStore.Limit.nameBytes ~= text.utf8.count, text.utf8.allSatisfy(Self.isAllowed) else {
+            return nil
+        }
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.allSatisfy({ !["", ".", ".."].contains($0) }) else { return nil }
         self.text = text
@@ -17,7 +19,7 @@ package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible 
     }
 
     /// Describes the syntax of key names, for error messages and API documentation.
-    package static let rule =
+    package static let syntaxDescription =
         "1 to \(KeyValueStore.Limit.nameBytes) letters, digits, `-`, `_`, `.` and `/`, as in deploy/lock"
 
     private static func isAllowed(_ byte: UInt8) -> Bool {
@@ -49,8 +51,8 @@ package struct KeyRevision: Comparable, Sendable, CustomStringConvertible {
 extension KeyName: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
-        guard let name = KeyName(try reader.readText("key", limit: KeyValueStore.Limit.nameBytes)) else {
-            throw .invalid(what: "key", offset: start)
+        guard let name = KeyName(try reader.readString("key", limit: KeyValueStore.Limit.nameBytes)) else {
+            throw .invalid(label: "key", offset: start)
         }
         self = name
     }

@@ -30,12 +30,12 @@ package struct KeyValueStore: Equatable, Sendable {
             return .refused(.keyConflict(change.key, current: current?.revision))
         }
         guard let value = change.value else { return remove(change.key, current) }
-        let grown = bytes - size(change.key, current) + change.key.text.utf8.count + value.count
+        let newTotalBytes = bytes - size(change.key, current) + change.key.text.utf8.count + value.count
         if current == nil, records.count == Limit.keys { return .refused(.tooMany(what: "keys", limit: Limit.keys)) }
-        if grown > Limit.totalBytes {
+        if newTotalBytes > Limit.totalBytes {
             return .refused(.tooMany(what: "bytes in all keys and their values", limit: Limit.totalBytes))
         }
-        bytes = grown
+        bytes = newTotalBytes
         revision = revision.next
         records[change.key] = KeyRecord(value: value, revision: revision, at: change.at)
         return .keyChanged(revision)

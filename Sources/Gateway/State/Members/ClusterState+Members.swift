@@ -5,7 +5,7 @@ import Raft
 /// the current Raft membership run on the proposing node, in `MemberDirectory.refusal`.
 extension ClusterState {
     mutating func apply(_ change: MemberChange) -> CommandOutcome {
-        switch change.wish {
+        switch change.request {
         case .add(let record, let votes): add(record, as: votes ? .voter : .learner, change)
         case .promote(let node): promote(node, change)
         case .remove(let node): remove(node, change)
@@ -14,33 +14,33 @@ extension ClusterState {
         }
     }
 
-    private mutating func add(_ record: MemberRecord, as aim: DesiredRole, _ change: MemberChange) -> CommandOutcome {
+    private mutating func add(_ record: MemberRecord, as role: DesiredRole, _ change: MemberChange) -> CommandOutcome {
         if let refusal = conflict(of: record) { return .refused(.member(refusal)) }
         if members.count == Limit.members { return .refused(.tooMany(what: "members", limit: Limit.members)) }
         members[record.id] = record
-        aims[record.id] = aim
+        desiredRoles[record.id] = role
         journal.append(.memberAdded(record.id, name: record.name, author: change.author), at: change.at)
         return .applied
     }
 
     private func conflict(of record: MemberRecord) -> MemberRefusal? {
-        if aims[record.id] == .removed { return .removedBefore(record.id) }
+        if desiredRoles[record.id] == .removed { return .previouslyRemoved(record.id) }
         if members[record.id] != nil { return .alreadyMember(record.id) }
         for other in members.values.sorted(by: { $0.id < $1.id }) {
-            if other.name == record.name { return .taken(what: "the name \(record.name)", by: other.id) }
-            if other.raft == record.raft { return .taken(what: "the address \(record.raft)", by: other.id) }
+            if other.name == record.name { return .alreadyInUse(what: "the name \(record.name)", by: other.id) }
+            if other.raft == record.raft { return .alreadyInUse(what: "the address \(record.raft)", by: other.id) }
         }
         return nil
     }
 
     private mutating func promote(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
-        switch aims[node] {
-        case .removed: return .refused(.member(.removedBefore(node)))
+        switch desiredRoles[node] {
+        case .removed: return .refused(.member(.previouslyRemoved(node)))
         case .voter: return .unchanged
         case .learner, nil: break
         }
         guard members[node] != nil else { return .refused(.member(.notMember(node))) }
-        aims[node] = .voter
+        desiredRoles[node] = .voter
         journal.append(.memberPromoted(node, author: change.author), at: change.at)
         return .applied
     }
@@ -48,18 +48,18 @@ extension ClusterState {
     /// Marks a node as removed. The node does not need a member record, because it may be a founding member that never
     /// started.
     private mutating func remove(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
-        if aims[node] == .removed { return .unchanged }
-        if aims.values.count(where: { $0 == .removed }) == Limit.removedMembers {
+        if desiredRoles[node] == .removed { return .unchanged }
+        if desiredRoles.values.count(where: { $0 == .removed }) == Limit.removedMembers {
             return .refused(.tooMany(what: "removed members", limit: Limit.removedMembers))
         }
-        aims[node] = .removed
+        desiredRoles[node] = .removed
         drained.remove(node)
         journal.append(.memberRemoved(node, author: change.author), at: change.at)
         return .applied
     }
 
     private mutating func drain(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
-        if aims[node] == .removed { return .refused(.member(.removedBefore(node))) }
+        if desiredRoles[node] == .removed { return .refused(.member(.previouslyRemoved(node))) }
         if drained.contains(node) { return .unchanged }
         if drained.count == Limit.members { return .refused(.tooMany(what: "drained members", limit: Limit.members)) }
         drained.insert(node)
@@ -74,10 +74,10 @@ extension ClusterState {
     }
 
     /// Deletes the records and health reports of removed nodes that have left the Raft membership.
-    mutating func forgetMembers(_ nodes: [NodeID], at time: WallTime) -> CommandOutcome {
-        let gone = nodes.filter { aims[$0] == .removed }
-        let reported = forgetReports(of: gone, at: time)
-        let known = gone.filter { members.removeValue(forKey: $0) != nil }
-        return known.isEmpty ? reported : .applied
+    mutating func cleanUpMembers(_ nodes: [NodeID], at time: WallTime) -> CommandOutcome {
+        let removedNodes = nodes.filter { desiredRoles[$0] == .removed }
+        let reportsOutcome = removeHealthReports(of: removedNodes, at: time)
+        let deletedRecords = removedNodes.filter { members.removeValue(forKey: $0) != nil }
+        return deletedRecords.isEmpty ? reportsOutcome : .applied
     }
 }

@@ -26,14 +26,14 @@ package struct MemberChange: Equatable, Sendable {
         case undrain(NodeID)
     }
 
-    package var wish: Request
+    package var request: Request
     /// The client that requested the change, for the journal. Truncated to `ClusterCommand.Limit.nameBytes`.
     package var author: String
     package var at: WallTime
 
-    package init(_ wish: Request, author: String, at: WallTime) {
-        self.wish = wish
-        self.author = author.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
+    package init(_ request: Request, author: String, at: WallTime) {
+        self.request = request
+        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
         self.at = at
     }
 }
@@ -46,7 +46,7 @@ package struct LeadershipTransferRequest: Equatable, Sendable {
 
     package init(to target: NodeID?, author: String, at: WallTime) {
         self.target = target
-        self.author = author.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
         self.at = at
     }
 }
@@ -55,8 +55,8 @@ package struct LeadershipTransferRequest: Equatable, Sendable {
 package enum MemberRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case alreadyMember(NodeID)
     case notMember(NodeID)
-    case removedBefore(NodeID)
-    case taken(what: String, by: NodeID)
+    case previouslyRemoved(NodeID)
+    case alreadyInUse(what: String, by: NodeID)
     case lastVoter(NodeID)
     case tooManyVoters(limit: Int)
     case notVoter(NodeID)
@@ -68,10 +68,10 @@ package enum MemberRefusal: Error, Equatable, Sendable, CustomStringConvertible 
         switch self {
         case .alreadyMember(let node): "node \(node) is already a member; see `gwnode members list`"
         case .notMember(let node): "node \(node) is not a member; see `gwnode members list`"
-        case .removedBefore(let node):
+        case .previouslyRemoved(let node):
             "node \(node) was removed, and its id can never be used again; use a new id and an empty data "
                 + "directory"
-        case .taken(let what, let owner): "\(what) is already used by node \(owner); every node needs its own"
+        case .alreadyInUse(let what, let owner): "\(what) is already used by node \(owner); every node needs its own"
         case .lastVoter(let node): "node \(node) is the last voter; add or promote another one first"
         case .tooManyVoters(let limit):
             "the cluster already has \(limit) voters, the maximum; add the node as a learner (--learner)"
@@ -88,7 +88,8 @@ package enum MemberRefusal: Error, Equatable, Sendable, CustomStringConvertible 
     package var isRetryable: Bool {
         switch self {
         case .unreachable: true
-        case .alreadyMember, .notMember, .removedBefore, .taken, .lastVoter, .tooManyVoters, .notVoter, .drained,
+        case .alreadyMember, .notMember, .previouslyRemoved, .alreadyInUse, .lastVoter, .tooManyVoters, .notVoter,
+            .drained,
             .noOtherVoter:
             false
         }

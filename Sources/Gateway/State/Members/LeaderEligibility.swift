@@ -18,8 +18,8 @@ package struct LeaderEligibility: Equatable, Sendable {
     package init(_ nodes: [NodeID: NodeCapabilities], level: Int, hasAddresses: Bool) {
         self.nodes = nodes
         outdated = Set(nodes.filter { $0.value.newestLevel < level || $0.value.hasSkippedChanges }.keys)
-        let unable = Set(nodes.filter { $0.value.canHoldAddresses == false }.keys)
-        if hasAddresses, unable.count < nodes.count { witnesses = unable }
+        let withoutAddresses = Set(nodes.filter { $0.value.canHoldAddresses == false }.keys)
+        if hasAddresses, withoutAddresses.count < nodes.count { witnesses = withoutAddresses }
     }
 
     package var ineligible: Set<NodeID> { witnesses.union(outdated) }
@@ -50,7 +50,9 @@ package struct LeaderEligibility: Equatable, Sendable {
 
     /// Returns the node that should request leadership from an outdated leader. Returns nil if the leader is not
     /// outdated or no node can take over.
-    package func successor(ofOutdatedLeader raft: RaftCoreStatus, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
+    package func successor(ofOutdatedLeader raft: RaftCoreStatus, _ state: ClusterState, reachable: Set<NodeID>)
+        -> NodeID?
+    {
         guard let leader = raft.leader, outdated.contains(leader) else { return nil }
         func rank(_ node: NodeID) -> (Int, NodeID) {
             (witnesses.contains(node) ? 2 : state.drained.contains(node) ? 1 : 0, node)
@@ -60,6 +62,6 @@ package struct LeaderEligibility: Equatable, Sendable {
 
     private func mayLead(_ node: NodeID, _ raft: RaftCoreStatus, _ state: ClusterState) -> Bool {
         nodes[node] != nil && !outdated.contains(node) && raft.membership.voters.contains(node)
-            && state.aims[node] != .removed
+            && state.desiredRoles[node] != .removed
     }
 }

@@ -4,7 +4,7 @@ import Posix
 /// would cut that node off.
 extension NodeConfiguration {
     /// Returns one error message for each of `addresses` that is a member's own address.
-    package func objections(toVirtual addresses: [IPAddress], members: MemberDirectory) -> [String] {
+    package func conflicts(withVirtual addresses: [IPAddress], members: MemberDirectory) -> [String] {
         guard movesRealAddresses else { return [] }
         return addresses.compactMap { address in
             members.members.first { [$0.raft, $0.admin].contains { Self.ip(of: $0) == address } }.map { member in
@@ -15,7 +15,7 @@ extension NodeConfiguration {
     }
 
     /// Returns an error message if the new member `record` uses one of the virtual `addresses`, and nil otherwise.
-    package func objection(toMember record: MemberRecord, virtual addresses: [IPAddress]) -> String? {
+    package func conflict(withMember record: MemberRecord, virtual addresses: [IPAddress]) -> String? {
         guard movesRealAddresses else { return nil }
         return [record.raft, record.admin].compactMap(Self.ip).first(where: addresses.contains).map { address in
             "\(address) is a virtual address; use an address that belongs to \(record.name)"

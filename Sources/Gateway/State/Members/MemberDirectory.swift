@@ -26,7 +26,7 @@ package struct MemberDirectory: Equatable, Sendable {
         /// The member's Raft address, or an empty string if it is not known yet.
         package var raft: String
         package var admin: String
-        package var standing: VotingRole
+        package var votingRole: VotingRole
         package var transition: Transition?
         package var isDrained: Bool
     }
@@ -37,42 +37,43 @@ package struct MemberDirectory: Equatable, Sendable {
     package let removed: Set<NodeID>
     /// The Raft addresses of this node and all nodes that it must reach: the members, and the peers in its node file
     /// unless they are known to be removed.
-    private let reachable: [NodeID: String]
+    private let raftAddresses: [NodeID: String]
 
     package init(node: NodeConfiguration, state: ClusterState, membership: Membership, committed: Membership) {
-        let raftMembers = Set(membership.everyone).union(committed.everyone)
-        let listed = Dictionary(node.peers.map { ($0.id, $0) }) { first, _ in first }
-        let wanted = state.aims.filter { $0.value != .removed }.keys
-        removed = Set(state.aims.filter { $0.value == .removed && !raftMembers.contains($0.key) }.keys)
+        let raftMembers = Set(membership.allMembers).union(committed.allMembers)
+        let configuredPeers = Dictionary(node.peers.map { ($0.id, $0) }) { first, _ in first }
+        let desiredMembers = state.desiredRoles.filter { $0.value != .removed }.keys
+        removed = Set(state.desiredRoles.filter { $0.value == .removed && !raftMembers.contains($0.key) }.keys)
         // A node that has not received a Raft membership yet can only go by its node file.
-        let shown = raftMembers.isEmpty ? Set(listed.keys) : raftMembers.union(wanted)
-        members = shown.sorted().map { id in
+        let memberIDs = raftMembers.isEmpty ? Set(configuredPeers.keys) : raftMembers.union(desiredMembers)
+        members = memberIDs.sorted().map { id in
             let record = state.members[id]
-            let standing: VotingRole =
+            let votingRole: VotingRole =
                 if raftMembers.isEmpty {
                     id == node.node.id ? .learner : .voter
                 } else {
                     membership.isVoter(id) ? .voter : .learner
                 }
             return Entry(
-                id: id, name: listed[id]?.name ?? record?.name ?? "node-\(id)",
-                raft: listed[id]?.raft.description ?? record?.raft ?? "",
-                admin: listed[id]?.admin.description ?? record?.admin ?? "", standing: standing,
-                transition: Self.transition(of: id, standing, aim: state.aims[id], isMember: raftMembers.contains(id)),
+                id: id, name: configuredPeers[id]?.name ?? record?.name ?? "node-\(id)",
+                raft: configuredPeers[id]?.raft.description ?? record?.raft ?? "",
+                admin: configuredPeers[id]?.admin.description ?? record?.admin ?? "", votingRole: votingRole,
+                transition: Self.transition(
+                    of: id, votingRole, desiredRole: state.desiredRoles[id], isMember: raftMembers.contains(id)),
                 isDrained: state.drained.contains(id))
         }
-        var reachable = state.members.mapValues(\.raft)
-        for peer in node.peers { reachable[peer.id] = peer.raft.description }
-        for id in removed { reachable[id] = nil }
-        self.reachable = reachable
+        var raftAddresses = state.members.mapValues(\.raft)
+        for peer in node.peers { raftAddresses[peer.id] = peer.raft.description }
+        for id in removed { raftAddresses[id] = nil }
+        self.raftAddresses = raftAddresses
     }
 
     private static func transition(
-        of id: NodeID, _ standing: VotingRole, aim: DesiredRole?, isMember: Bool
+        of id: NodeID, _ votingRole: VotingRole, desiredRole: DesiredRole?, isMember: Bool
     ) -> Transition? {
-        switch aim {
+        switch desiredRole {
         case .removed: .leaving
-        case .voter: standing == .voter ? nil : .joining
+        case .voter: votingRole == .voter ? nil : .joining
         case .learner: isMember ? nil : .joining
         case nil: nil
         }
@@ -81,40 +82,40 @@ package struct MemberDirectory: Equatable, Sendable {
     package subscript(_ id: NodeID) -> Entry? { members.first { $0.id == id } }
 
     /// Returns the peer addresses for the Raft transport, excluding `localID`.
-    package func addressBook(without own: NodeID) -> [PeerAddress] {
-        reachable.filter { $0.key != own && !$0.value.isEmpty }
+    package func addressBook(without localID: NodeID) -> [PeerAddress] {
+        raftAddresses.filter { $0.key != localID && !$0.value.isEmpty }
             .map { PeerAddress(id: $0.key, address: $0.value) }.sorted { $0.id < $1.id }
     }
 
     /// Returns the reason not to propose `request`, or nil if this node sees none. The check runs before the proposal
     /// because the replicated state, which has the final say, does not know the Raft membership. A request that slips
     /// through waits harmlessly until it can be carried out.
-    package func objection(to wish: MemberChange.Request) -> MemberRefusal? {
-        let stayingVoters = members.filter { entry in
-            entry.transition != .leaving && (entry.standing == .voter || entry.transition == .joining)
+    package func refusal(for request: MemberChange.Request) -> MemberRefusal? {
+        let futureVoters = members.filter { entry in
+            entry.transition != .leaving && (entry.votingRole == .voter || entry.transition == .joining)
         }.map(\.id)
-        switch wish {
+        switch request {
         case .add(let record, let votes):
             if let member = self[record.id], member.transition != .leaving { return .alreadyMember(record.id) }
-            let isFull = votes && stayingVoters.count >= NodeConfiguration.maximumPeers
+            let isFull = votes && futureVoters.count >= NodeConfiguration.maximumPeers
             return isFull ? .tooManyVoters(limit: NodeConfiguration.maximumPeers) : nil
         case .promote(let node):
             guard let entry = self[node] else { return .notMember(node) }
-            let isNew = entry.standing == .learner && entry.transition == nil
-            let isFull = isNew && stayingVoters.count >= NodeConfiguration.maximumPeers
+            let isNew = entry.votingRole == .learner && entry.transition == nil
+            let isFull = isNew && futureVoters.count >= NodeConfiguration.maximumPeers
             return isFull ? .tooManyVoters(limit: NodeConfiguration.maximumPeers) : nil
         case .remove(let node):
             guard let entry = self[node] else { return .notMember(node) }
-            let others = members.filter { $0.standing == .voter && $0.transition != .leaving && $0.id != node }
-            return entry.standing == .voter && others.isEmpty ? .lastVoter(node) : nil
+            let others = members.filter { $0.votingRole == .voter && $0.transition != .leaving && $0.id != node }
+            return entry.votingRole == .voter && others.isEmpty ? .lastVoter(node) : nil
         case .drain(let node), .undrain(let node): return self[node] == nil ? .notMember(node) : nil
         }
     }
 
     /// Returns the reason why leadership cannot be transferred to `target`, or nil if it can. A nil `target` means any
     /// other voter.
-    package func objection(toLeader target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberRefusal? {
-        let voters = members.filter { $0.standing == .voter && $0.transition != .leaving }.map(\.id)
+    package func refusal(forTransferTo target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberRefusal? {
+        let voters = members.filter { $0.votingRole == .voter && $0.transition != .leaving }.map(\.id)
         guard let target else { return voters.contains { $0 != leader } ? nil : .noOtherVoter }
         guard self[target] != nil else { return .notMember(target) }
         guard voters.contains(target) else { return .notVoter(target) }

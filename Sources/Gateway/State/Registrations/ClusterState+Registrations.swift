@@ -4,19 +4,19 @@ import Posix
 /// overlap, but an address that was resolved from DNS may also be registered.
 extension ClusterState {
     mutating func apply(_ change: RegistrationChange) -> CommandOutcome {
-        let present = registrations.entries[change.key]?.registration
-        if present == change.registration { return .unchanged }
+        let existing = registrations.entries[change.key]?.registration
+        if existing == change.registration { return .unchanged }
         let backend = BackendKey(upstream: change.key.upstream, address: change.registration.address)
         if let owner = registrations.key(of: backend.address, in: backend.upstream) {
-            if owner != change.key { return .refused(.registration(.taken(backend, by: owner.id))) }
-        } else if backends[backend] != nil, !names.contains(backend) {
-            return .refused(.registration(.configured(backend)))
+            if owner != change.key { return .refused(.registration(.alreadyRegistered(backend, by: owner.id))) }
+        } else if backends[backend] != nil, !resolvedBackends.contains(backend) {
+            return .refused(.registration(.alreadyConfigured(backend)))
         }
-        if present == nil, registrations.entries.count == Registrations.Limit.count {
+        if existing == nil, registrations.entries.count == Registrations.Limit.count {
             return .refused(.tooMany(what: "registrations", limit: Registrations.Limit.count))
         }
-        if let present, present.address != backend.address {
-            forget(BackendKey(upstream: backend.upstream, address: present.address))
+        if let existing, existing.address != backend.address {
+            removeBackendRecord(BackendKey(upstream: backend.upstream, address: existing.address))
         }
         registrations.set(change.registration, for: change.key)
         backends[backend] = backends[backend] ?? BackendRecord()
@@ -25,7 +25,7 @@ extension ClusterState {
     }
 
     mutating func apply(_ change: RegistrationRemoval) -> CommandOutcome {
-        guard let backend = withdraw(change.key) else { return .refused(.registration(.unknown(change.key))) }
+        guard let backend = removeRegistration(change.key) else { return .refused(.registration(.unknown(change.key))) }
         journal.append(.backendDeregistered(backend, id: change.key.id), at: change.at)
         return .applied
     }
@@ -33,18 +33,18 @@ extension ClusterState {
     /// Removes the registrations with the given serial numbers. A backend that has registered again since has a new
     /// serial and is kept, because the leader had not seen that registration when it proposed the expiry.
     mutating func expireRegistrations(_ serials: [UInt64], at time: WallTime) -> CommandOutcome {
-        let wanted = Set(serials)
-        let gone = registrations.entries.filter { wanted.contains($0.value.serial) }.keys.sorted()
-        for key in gone {
-            guard let backend = withdraw(key) else { continue }
+        let expiredSerials = Set(serials)
+        let expiredKeys = registrations.entries.filter { expiredSerials.contains($0.value.serial) }.keys.sorted()
+        for key in expiredKeys {
+            guard let backend = removeRegistration(key) else { continue }
             journal.append(.registrationExpired(backend, id: key.id), at: time)
         }
-        return gone.isEmpty ? .unchanged : .applied
+        return expiredKeys.isEmpty ? .unchanged : .applied
     }
 
     /// Removes the registrations whose address a new configuration lists, because the configured backend takes
     /// precedence.
-    mutating func withdrawRegistrations(configuredAs configured: [BackendKey]) {
+    mutating func removeRegistrations(configuredAs configured: [BackendKey]) {
         let configured = Set(configured)
         for (key, entry) in registrations.entries.sorted(by: { $0.key < $1.key })
         where configured.contains(BackendKey(upstream: key.upstream, address: entry.registration.address)) {
@@ -56,15 +56,15 @@ extension ClusterState {
         registrations.entries.map { BackendKey(upstream: $0.key.upstream, address: $0.value.registration.address) }
     }
 
-    private mutating func withdraw(_ key: RegistrationKey) -> BackendKey? {
+    private mutating func removeRegistration(_ key: RegistrationKey) -> BackendKey? {
         guard let registration = registrations.remove(key) else { return nil }
         let backend = BackendKey(upstream: key.upstream, address: registration.address)
-        forget(backend)
+        removeBackendRecord(backend)
         return backend
     }
 
-    private mutating func forget(_ backend: BackendKey) {
-        if !names.contains(backend) { backends[backend] = nil }
+    private mutating func removeBackendRecord(_ backend: BackendKey) {
+        if !resolvedBackends.contains(backend) { backends[backend] = nil }
     }
 }
 

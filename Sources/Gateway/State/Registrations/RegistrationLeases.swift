@@ -17,12 +17,12 @@ package struct RegistrationLeases: Sendable {
     ///
     /// - Parameter renewed: The serial numbers of recently renewed registrations. Those of removed or replaced
     ///   registrations are ignored.
-    package mutating func lead(
+    package mutating func updateAsLeader(
         in term: Term, _ registrations: Registrations, renewed: some Sequence<UInt64>, now: Instant
     ) {
         if self.term != term { self = RegistrationLeases() }
         self.term = term
-        if revision != registrations.revision { takeOver(registrations, now: now) }
+        if revision != registrations.revision { synchronize(registrations, now: now) }
         guard !deadlines.isEmpty else { return }
         let renewed = Set(renewed)
         if renewed.isEmpty { return }
@@ -32,12 +32,12 @@ package struct RegistrationLeases: Sendable {
     }
 
     /// Discards all deadlines. Call this while this node is not the leader.
-    package mutating func follow() { self = RegistrationLeases() }
+    package mutating func reset() { self = RegistrationLeases() }
 
     /// Returns the serial numbers of the expired registrations in ascending order.
     package func expired(at now: Instant) -> [UInt64] { deadlines.filter { $0.value <= now }.keys.sorted() }
 
-    private mutating func takeOver(_ registrations: Registrations, now: Instant) {
+    private mutating func synchronize(_ registrations: Registrations, now: Instant) {
         revision = registrations.revision
         let before = deadlines
         deadlines = [:]
@@ -55,22 +55,24 @@ extension Registration {
 /// reports, so that the loss of one report is harmless.
 package struct RecentRenewals: Sendable {
     /// How long a renewal is repeated in reports. A registration can outlive its TTL by this much.
-    package static let span = Nanoseconds.seconds(2)
+    package static let retention = Nanoseconds.seconds(2)
 
-    private var heard: [UInt64: Instant] = [:]
+    private var renewedAt: [UInt64: Instant] = [:]
 
     package init() {}
 
-    package mutating func note(_ serial: UInt64, now: Instant) {
-        if heard.count >= Registrations.Limit.count { forget(now) }
-        if heard.count < Registrations.Limit.count || heard[serial] != nil { heard[serial] = now }
+    package mutating func record(_ serial: UInt64, now: Instant) {
+        if renewedAt.count >= Registrations.Limit.count { removeExpired(now) }
+        if renewedAt.count < Registrations.Limit.count || renewedAt[serial] != nil { renewedAt[serial] = now }
     }
 
     /// Returns the serial numbers of the recent renewals in ascending order.
     package mutating func serials(at now: Instant) -> [UInt64] {
-        forget(now)
-        return heard.keys.sorted()
+        removeExpired(now)
+        return renewedAt.keys.sorted()
     }
 
-    private mutating func forget(_ now: Instant) { heard = heard.filter { now - $0.value <= Self.span } }
+    private mutating func removeExpired(_ now: Instant) {
+        renewedAt = renewedAt.filter { now - $0.value <= Self.retention }
+    }
 }

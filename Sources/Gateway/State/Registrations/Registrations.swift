@@ -47,10 +47,10 @@ package struct Registrations: Equatable, Sendable {
         package static let count = 1_000
         /// The number of registrations that each upstream is guaranteed regardless of the others. It is reduced if the
         /// reservations would exceed half of `count`.
-        static let share = 20
+        static let reservedPerUpstream = 20
     }
 
-    package static let timesToLive = 5...3600
+    package static let ttlRange = 5...3600
 
     package internal(set) var entries: [RegistrationKey: Entry] = [:]
     /// The number of changes to the registrations so far.
@@ -65,15 +65,18 @@ package struct Registrations: Equatable, Sendable {
     /// Returns a refusal if the remaining capacity is reserved for other upstreams, and nil otherwise. This check runs
     /// before the command is proposed instead of when it is applied, because all versions must apply a command
     /// identically.
-    package func shortage(for key: RegistrationKey, among upstreams: [String]) -> CommandRefusal? {
+    package func capacityRefusal(for key: RegistrationKey, among upstreams: [String]) -> CommandRefusal? {
         guard entries[key] == nil else { return nil }
-        let share = min(Limit.share, Limit.count / 2 / max(upstreams.count, 1))
+        let reservedPerUpstream = min(Limit.reservedPerUpstream, Limit.count / 2 / max(upstreams.count, 1))
         var counts: [String: Int] = [:]
         for other in entries.keys { counts[other.upstream, default: 0] += 1 }
-        let own = counts[key.upstream] ?? 0
-        let kept = upstreams.reduce(0) { $0 + max(0, share - (counts[$1] ?? 0)) }
-        guard own >= share, kept > 0, entries.count + kept >= Limit.count else { return nil }
-        return .tooMany(what: "registrations in \(key.upstream); the rest is kept for the other upstreams", limit: own)
+        let upstreamCount = counts[key.upstream] ?? 0
+        let reserved = upstreams.reduce(0) { $0 + max(0, reservedPerUpstream - (counts[$1] ?? 0)) }
+        guard upstreamCount >= reservedPerUpstream, reserved > 0, entries.count + reserved >= Limit.count else {
+            return nil
+        }
+        return .tooMany(
+            what: "registrations in \(key.upstream); the rest is kept for the other upstreams", limit: upstreamCount)
     }
 
     mutating func set(_ registration: Registration, for key: RegistrationKey) {
@@ -89,15 +92,15 @@ package struct Registrations: Equatable, Sendable {
 }
 
 package enum RegistrationRefusal: Error, Equatable, Sendable, CustomStringConvertible {
-    case configured(BackendKey)
-    case taken(BackendKey, by: String)
+    case alreadyConfigured(BackendKey)
+    case alreadyRegistered(BackendKey, by: String)
     case unknown(RegistrationKey)
 
     package var description: String {
         switch self {
-        case .configured(let backend):
+        case .alreadyConfigured(let backend):
             "\(backend.address) is already in the configuration of upstream \(backend.upstream)"
-        case .taken(let backend, let id):
+        case .alreadyRegistered(let backend, let id):
             "\(backend.address) is already registered in \(backend.upstream) as \(id); use that name, or deregister it first"
         case .unknown(let key): "upstream \(key.upstream) has no registration \(key.id)"
         }
@@ -106,21 +109,23 @@ package enum RegistrationRefusal: Error, Equatable, Sendable, CustomStringConver
 
 extension GatewayConfiguration {
     /// Returns the configuration with each upstream's registered backends appended to its configured ones.
-    package func joined(by registrations: Registrations) -> GatewayConfiguration {
-        var joined = self
-        for index in joined.upstreams.indices {
-            let name = joined.upstreams[index].name
-            let configured = Set(joined.upstreams[index].backends.map(\.address))
-            let others = registrations.entries.filter { $0.key.upstream == name }.map(\.value.registration)
-                .filter { !configured.contains($0.address) }.sorted { BackendKey.areInOrder($0.address, $1.address) }
-            joined.upstreams[index].backends += others.map { Backend(address: $0.address, weight: $0.weight) }
+    package func merged(with registrations: Registrations) -> GatewayConfiguration {
+        var merged = self
+        for index in merged.upstreams.indices {
+            let name = merged.upstreams[index].name
+            let configuredAddresses = Set(merged.upstreams[index].backends.map(\.address))
+            let registered = registrations.entries.filter { $0.key.upstream == name }.map(\.value.registration)
+                .filter { !configuredAddresses.contains($0.address) }.sorted {
+                    BackendKey.areInOrder($0.address, $1.address)
+                }
+            merged.upstreams[index].backends += registered.map { Backend(address: $0.address, weight: $0.weight) }
         }
-        return joined
+        return merged
     }
 
     /// Returns the configuration with `secret` as the sticky session secret of each upstream that does not configure
     /// its own.
-    package func sticking(by secret: String?) -> GatewayConfiguration {
+    package func applying(stickySecret secret: String?) -> GatewayConfiguration {
         var configuration = self
         for index in configuration.upstreams.indices where configuration.upstreams[index].sticky?.secret == nil {
             configuration.upstreams[index].sticky?.secret = secret

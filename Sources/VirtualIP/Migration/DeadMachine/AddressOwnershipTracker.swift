@@ -8,7 +8,7 @@ package struct AddressOwnershipTracker: Sendable {
     package init() {}
 
     /// Sets the addresses that this node holds and returns the newly gained ones.
-    package mutating func hold(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
+    package mutating func setHeld(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
         defer { held = addresses }
         lost = lost.union(held).subtracting(addresses)
         return addresses.subtracting(held)

@@ -16,11 +16,11 @@ import Posix
 /// resets the clients.
 package struct ConnectionRebuild: Sendable {
     package enum Action: Equatable, Sendable {
-        case ask(ConnectionRecord)
+        case probe(ConnectionRecord)
         /// Restore the connection on this node. The client has yet to retransmit the given number of bytes.
-        case restore(TCPConnectionImage, unheard: Int)
+        case restore(TCPConnectionImage, unacknowledged: Int)
         /// Turn off the reset filter, and reset the given connections.
-        case unmute(ending: [ConnectionRecord])
+        case allowResets(ending: [ConnectionRecord])
     }
 
     package struct Outcome: Sendable {
@@ -36,145 +36,148 @@ package struct ConnectionRebuild: Sendable {
 
     package enum Limit {
         /// The number of clients that are probed before their responses are read.
-        package static let burst = 256
-        package static let questions = 6
-        package static let patience = Nanoseconds.milliseconds(120)
-        package static let whole = Nanoseconds.milliseconds(800)
+        package static let burstSize = 256
+        package static let maxProbes = 6
+        package static let probeTimeout = Nanoseconds.milliseconds(120)
+        package static let totalTimeout = Nanoseconds.milliseconds(800)
     }
 
     private struct PendingConnection {
         let record: ConnectionRecord
-        let rest: ConnectionRecord.IdleState
-        var questions = 0
+        let idleState: ConnectionRecord.IdleState
+        var probesSent = 0
     }
 
     /// The receive window of a restored connection. The dead machine may have advertised more, but the client has not
     /// used it.
     private static let receiveWindow: UInt32 = 65_535
 
-    package private(set) var tally = Outcome()
-    package private(set) var isOver = false
-    private var waiting: [ConnectionRecord.Flow: PendingConnection] = [:]
-    private var unasked: ArraySlice<ConnectionRecord.Flow>
+    package private(set) var outcome = Outcome()
+    package private(set) var isFinished = false
+    private var pending: [ConnectionRecord.Flow: PendingConnection] = [:]
+    private var unprobed: ArraySlice<ConnectionRecord.Flow>
     /// The probes that were sent, oldest first.
-    private var asked: ArraySlice<(flow: ConnectionRecord.Flow, at: Instant)> = []
+    private var probed: ArraySlice<(flow: ConnectionRecord.Flow, at: Instant)> = []
     private var ended: [ConnectionRecord] = []
     private let deadline: Instant
 
     package init(_ records: [ConnectionRecord], at now: Instant) {
         for record in records {
-            if let rest = record.rest { waiting[record.flow] = PendingConnection(record: record, rest: rest) }
+            if let idleState = record.idleState {
+                pending[record.flow] = PendingConnection(record: record, idleState: idleState)
+            }
         }
-        unasked = waiting.keys.map(\.self)[...]
-        deadline = now + Limit.whole
-        ended = records.filter { $0.rest == nil }
-        tally.ended = ended.count
+        unprobed = pending.keys.map(\.self)[...]
+        deadline = now + Limit.totalTimeout
+        ended = records.filter { $0.idleState == nil }
+        outcome.ended = ended.count
     }
 
     package var nextDeadline: Instant? {
-        if isOver { return nil }
-        if waiting.isEmpty || !unasked.isEmpty { return .zero }
-        return min(deadline, asked.first.map { $0.at + Limit.patience } ?? .zero)
+        if isFinished { return nil }
+        if pending.isEmpty || !unprobed.isEmpty { return .zero }
+        return min(deadline, probed.first.map { $0.at + Limit.probeTimeout } ?? .zero)
     }
 
     /// Returns the actions that are due. Call it repeatedly, and pass incoming segments to `handleSegment` in between.
     package mutating func turn(at now: Instant) -> [Action] {
-        if isOver { return [] }
-        if waiting.isEmpty || now >= deadline { return finish() }
-        var actions = askAgain(at: now)
-        for flow in unasked.prefix(Limit.burst) { actions += ask(flow, at: now) }
-        unasked = unasked.dropFirst(Limit.burst)
-        return waiting.isEmpty ? finish() : actions
+        if isFinished { return [] }
+        if pending.isEmpty || now >= deadline { return finish() }
+        var actions = retryProbes(at: now)
+        for flow in unprobed.prefix(Limit.burstSize) { actions += probe(flow, at: now) }
+        unprobed = unprobed.dropFirst(Limit.burstSize)
+        return pending.isEmpty ? finish() : actions
     }
 
     /// Handles a segment that arrived at `local` from `peer`. Returns a `restore` action if the connection can
     /// continue.
-    package mutating func take(_ segment: TCPSegment, at local: IPAddress, from peer: IPAddress) -> Action? {
+    package mutating func handleSegment(_ segment: TCPSegment, at local: IPAddress, from peer: IPAddress) -> Action? {
         let flow = ConnectionRecord.Flow(
             local: SocketAddress(ip: local, port: segment.destinationPort),
             peer: SocketAddress(ip: peer, port: segment.sourcePort))
-        guard !isOver, let client = waiting[flow], client.questions > 0 else { return nil }
-        switch judge(segment, client.rest) {
-        case .nothing: return nil
+        guard !isFinished, let client = pending[flow], client.probesSent > 0 else { return nil }
+        switch evaluate(segment, client.idleState) {
+        case .ignore: return nil
         case .gone:
-            waiting[flow] = nil
-            tally.gone += 1
+            pending[flow] = nil
+            outcome.gone += 1
             return nil
         case .end:
-            waiting[flow] = nil
-            end(client.record)
+            pending[flow] = nil
+            markEnded(client.record)
             return nil
-        case .goOn(let unheard):
-            waiting[flow] = nil
-            tally.restored += 1
-            return .restore(image(client.record, client.rest, segment), unheard: unheard)
+        case .resume(let unacknowledged):
+            pending[flow] = nil
+            outcome.restored += 1
+            return .restore(makeImage(client.record, client.idleState, segment), unacknowledged: unacknowledged)
         }
     }
 
     private enum Verdict {
-        case nothing, gone, end
-        case goOn(unheard: Int)
+        case ignore, gone, end
+        case resume(unacknowledged: Int)
     }
 
-    private func judge(_ segment: TCPSegment, _ rest: ConnectionRecord.IdleState) -> Verdict {
+    private func evaluate(_ segment: TCPSegment, _ idleState: ConnectionRecord.IdleState) -> Verdict {
         if !segment.flags.isDisjoint(with: [.reset, .syn]) { return .gone }
         // A data segment does not reveal what the client sent before or after it. Only the pure ACK that answers the
         // probe does.
-        guard segment.flags.contains(.acknowledgement), segment.payloadCount == 0 else { return .nothing }
-        if segment.flags.contains(.fin) || segment.acknowledgement != rest.sendSequence { return .end }
-        if rest.options.timestamp != nil, segment.timestamps == nil { return .end }
-        let unheard = Int(Int32(bitPattern: segment.sequence &- rest.receiveSequence))
-        return 0...RetransmittedRequest.limit ~= unheard ? .goOn(unheard: unheard) : .end
+        guard segment.flags.contains(.acknowledgement), segment.payloadLength == 0 else { return .ignore }
+        if segment.flags.contains(.fin) || segment.acknowledgement != idleState.sendSequence { return .end }
+        if idleState.options.timestamp != nil, segment.timestamps == nil { return .end }
+        let unacknowledged = Int(Int32(bitPattern: segment.sequence &- idleState.receiveSequence))
+        return 0...RetransmittedRequest.maxBytes ~= unacknowledged ? .resume(unacknowledged: unacknowledged) : .end
     }
 
-    private func image(
-        _ record: ConnectionRecord, _ rest: ConnectionRecord.IdleState, _ answer: TCPSegment
+    private func makeImage(
+        _ record: ConnectionRecord, _ idleState: ConnectionRecord.IdleState, _ response: TCPSegment
     ) -> TCPConnectionImage {
-        var options = rest.options
+        var options = idleState.options
         // The echoed timestamp is the newest that the client has seen from the dead machine, so continue right after
         // it.
-        if let timestamps = answer.timestamps, options.timestamp != nil { options.timestamp = timestamps.echo &+ 1 }
-        let window = UInt32(answer.window) << UInt32(options.windowScales?.sending ?? 0)
+        if let timestamps = response.timestamps, options.timestamp != nil { options.timestamp = timestamps.echo &+ 1 }
+        let window = UInt32(response.window) << UInt32(options.windowScales?.sending ?? 0)
         return TCPConnectionImage(
             local: record.local, peer: record.peer, options: options,
             windows: .init(
-                sendWL1: rest.receiveSequence, send: window, largest: max(window, 1), receive: Self.receiveWindow,
-                receiveUpdatedAt: rest.receiveSequence),
-            sendSequence: rest.sendSequence, unacknowledged: [], unsentCount: 0,
-            receiveSequence: rest.receiveSequence, unread: [])
+                sendWL1: idleState.receiveSequence, send: window, maxWindow: max(window, 1),
+                receive: Self.receiveWindow,
+                receiveUpdatedAt: idleState.receiveSequence),
+            sendSequence: idleState.sendSequence, unacknowledged: [], unsentCount: 0,
+            receiveSequence: idleState.receiveSequence, unread: [])
     }
 
-    private mutating func ask(_ flow: ConnectionRecord.Flow, at now: Instant) -> [Action] {
-        guard let record = waiting[flow]?.record else { return [] }
-        waiting[flow]?.questions += 1
-        asked.append((flow, now))
-        return [.ask(record)]
+    private mutating func probe(_ flow: ConnectionRecord.Flow, at now: Instant) -> [Action] {
+        guard let record = pending[flow]?.record else { return [] }
+        pending[flow]?.probesSent += 1
+        probed.append((flow, now))
+        return [.probe(record)]
     }
 
-    private mutating func askAgain(at now: Instant) -> [Action] {
+    private mutating func retryProbes(at now: Instant) -> [Action] {
         var actions: [Action] = []
-        while let (flow, at) = asked.first, at + Limit.patience <= now {
-            asked.removeFirst()
-            guard let client = waiting[flow] else { continue }
-            if client.questions < Limit.questions {
-                actions += ask(flow, at: now)
+        while let (flow, at) = probed.first, at + Limit.probeTimeout <= now {
+            probed.removeFirst()
+            guard let client = pending[flow] else { continue }
+            if client.probesSent < Limit.maxProbes {
+                actions += probe(flow, at: now)
             } else {
-                waiting[flow] = nil
-                end(client.record)
+                pending[flow] = nil
+                markEnded(client.record)
             }
         }
         return actions
     }
 
-    private mutating func end(_ record: ConnectionRecord) {
+    private mutating func markEnded(_ record: ConnectionRecord) {
         ended.append(record)
-        tally.ended += 1
+        outcome.ended += 1
     }
 
     private mutating func finish() -> [Action] {
-        for client in waiting.values { end(client.record) }
-        waiting = [:]
-        isOver = true
-        return [.unmute(ending: ended)]
+        for client in pending.values { markEnded(client.record) }
+        pending = [:]
+        isFinished = true
+        return [.allowResets(ending: ended)]
     }
 }

@@ -7,25 +7,25 @@ import Posix
 struct ConnectionRebuildDriver: ~Copyable {
     /// How long to wait for a client to retransmit its unacknowledged bytes. A later retransmission would be too late
     /// to be useful.
-    private static let hearingLimit = Nanoseconds.milliseconds(300)
-    private static let pauseMilliseconds: Int32 = 2
+    private static let retransmissionTimeout = Nanoseconds.milliseconds(300)
+    private static let pollMilliseconds: Int32 = 2
     /// The maximum size of an IPv4 header plus a TCP header.
-    private static let headerBytes = 120
+    private static let maxHeaderBytes = 120
 
     private struct PendingRetransmission {
         var connection: MigratedConnection
         var record: ConnectionRecord
-        var unheard: Int
+        var unacknowledged: Int
         var deadline: Instant
     }
 
     private(set) var outcome = ConnectionRebuild.Outcome()
     private let host: any MigrationHost
-    private var core: ConnectionRebuild
+    private var rebuild: ConnectionRebuild
     private var sockets: [IPAddress: RawTCPSocket] = [:]
-    private var hearing: [PendingRetransmission] = []
+    private var awaitingData: [PendingRetransmission] = []
     private var ready: [MigratedConnection] = []
-    private var buffer = [UInt8](repeating: 0, count: headerBytes)
+    private var buffer = [UInt8](repeating: 0, count: maxHeaderBytes)
 
     init(_ records: [ConnectionRecord], _ host: any MigrationHost) {
         self.host = host
@@ -35,96 +35,100 @@ struct ConnectionRebuildDriver: ~Copyable {
             }
         }
         let sockets = sockets
-        core = ConnectionRebuild(records.filter { sockets[$0.local.ip] != nil }, at: .now())
+        rebuild = ConnectionRebuild(records.filter { sockets[$0.local.ip] != nil }, at: .now())
     }
 
     /// Runs the rebuild to completion. `allowResets` must turn off the reset filter. Connections that cannot continue
     /// are added to `resetter`.
-    mutating func finish(_ endings: inout ConnectionResetter, unmute: () -> Void) {
-        while !core.isOver || !hearing.isEmpty {
-            for action in core.turn(at: .now()) {
+    mutating func run(_ resetter: inout ConnectionResetter, allowResets: () -> Void) {
+        while !rebuild.isFinished || !awaitingData.isEmpty {
+            for action in rebuild.turn(at: .now()) {
                 switch action {
-                case .ask(let record): sockets[record.local.ip]?.ask(record)
+                case .probe(let record): sockets[record.local.ip]?.sendProbe(record)
                 case .restore: preconditionFailure("only an answer restores a connection")
-                case .unmute(let ending):
-                    unmute()
-                    endings.add(ending)
+                case .allowResets(let ending):
+                    allowResets()
+                    resetter.add(ending)
                 }
             }
-            takeSegments(&endings)
-            hear(&endings)
-            host.takeIn(ready)
+            receiveSegments(&resetter)
+            checkRetransmissions(&resetter)
+            host.adopt(ready)
             ready = []
-            endings.turn()
-            wait(atMostUntil: endings.nextDeadline)
+            resetter.turn()
+            wait(atMostUntil: resetter.nextDeadline)
         }
-        outcome.ended += core.tally.ended
-        outcome.gone += core.tally.gone
+        outcome.ended += rebuild.outcome.ended
+        outcome.gone += rebuild.outcome.gone
     }
 
-    private mutating func takeSegments(_ endings: inout ConnectionResetter) {
+    private mutating func receiveSegments(_ resetter: inout ConnectionResetter) {
         for (address, socket) in sockets {
             while let (bytes, total, peer) = socket.receive(&buffer) {
                 guard let segment = TCPSegment(parsing: buffer[bytes], total: total),
-                    case .restore(let image, let unheard) = core.take(segment, at: address, from: peer)
+                    case .restore(let image, let unacknowledged) = rebuild.handleSegment(
+                        segment, at: address, from: peer)
                 else { continue }
-                restore(image, unheard, &endings)
+                restore(image, unacknowledged, &resetter)
             }
         }
     }
 
-    private mutating func restore(_ image: TCPConnectionImage, _ unheard: Int, _ endings: inout ConnectionResetter) {
+    private mutating func restore(
+        _ image: TCPConnectionImage, _ unacknowledged: Int, _ resetter: inout ConnectionResetter
+    ) {
         do throws(SystemError) {
             let connection = try MigratedConnection(resuming: TCPRepairSocket.restored(image))
-            if unheard == 0 {
+            if unacknowledged == 0 {
                 ready.append(connection)
                 outcome.restored += 1
             } else {
-                hearing.append(
+                awaitingData.append(
                     PendingRetransmission(
-                        connection: connection, record: ConnectionRecord(image, place: 0), unheard: unheard,
-                        deadline: .now() + Self.hearingLimit))
+                        connection: connection, record: ConnectionRecord(image, slot: 0),
+                        unacknowledged: unacknowledged,
+                        deadline: .now() + Self.retransmissionTimeout))
             }
         } catch {
             // If the client has opened a new connection from the same port, the reset probes do not disturb it.
             Log.debug("vip: cannot take over the connection from \(image.peer): \(error)")
-            endings.add([ConnectionRecord(image, place: 0)])
+            resetter.add([ConnectionRecord(image, slot: 0)])
             outcome.ended += 1
         }
     }
 
     /// Resumes the connections whose retransmitted bytes are safe to process. The others are closed only after the
     /// reset filter is off, and are also probed, because a single RST can be lost.
-    private mutating func hear(_ endings: inout ConnectionResetter) {
+    private mutating func checkRetransmissions(_ resetter: inout ConnectionResetter) {
         let now = Instant.now()
-        var rest: [PendingRetransmission] = []
-        for one in hearing {
-            let raw = one.connection.socket.descriptor
-            var bytes = [UInt8](repeating: 0, count: one.unheard)
+        var stillWaiting: [PendingRetransmission] = []
+        for pending in awaitingData {
+            let raw = pending.connection.socket.descriptor
+            var bytes = [UInt8](repeating: 0, count: pending.unacknowledged)
             let count = recv(raw, &bytes, bytes.count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
-            if count == one.unheard, RetransmittedRequest.mayBeTaken(bytes) {
-                ready.append(one.connection)
+            if count == pending.unacknowledged, RetransmittedRequest.isSafeToProcess(bytes) {
+                ready.append(pending.connection)
                 outcome.restored += 1
-            } else if core.isOver, count == one.unheard || now >= one.deadline {
-                Socket.resetWhenClosed(raw)
+            } else if rebuild.isFinished, count == pending.unacknowledged || now >= pending.deadline {
+                Socket.resetOnClose(raw)
                 close(raw)
-                endings.add([one.record])
+                resetter.add([pending.record])
                 outcome.ended += 1
             } else {
-                rest.append(one)
+                stillWaiting.append(pending)
             }
         }
-        hearing = rest
+        awaitingData = stillWaiting
     }
 
     /// Blocks until a segment arrives or a deadline is due. While retransmissions are awaited, it waits only for a
     /// short polling interval.
     private func wait(atMostUntil other: Instant?) {
-        var pause = Self.pauseMilliseconds
-        if hearing.isEmpty, let deadline = core.nextDeadline {
-            pause = Int32((min(deadline, other ?? deadline) - .now()).milliseconds.rounded(.up))
+        var timeout = Self.pollMilliseconds
+        if awaitingData.isEmpty, let deadline = rebuild.nextDeadline {
+            timeout = Int32((min(deadline, other ?? deadline) - .now()).milliseconds.rounded(.up))
         }
         var polls = sockets.values.map { pollfd(fd: $0.raw, events: Int16(POLLIN), revents: 0) }
-        _ = poll(&polls, nfds_t(polls.count), pause)
+        _ = poll(&polls, nfds_t(polls.count), timeout)
     }
 }

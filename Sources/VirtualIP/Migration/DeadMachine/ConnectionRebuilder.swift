@@ -9,7 +9,7 @@ final class ConnectionRebuilder: Sendable {
         case shared([UInt8], NodeID)
         case moved(MigrationOffer, NodeID)
         case abandoned([UInt8], NodeID)
-        case carried([ConnectionRecord], NodeID)
+        case handedOver([ConnectionRecord], NodeID)
         case stayed(Set<IPAddress>)
         case orphaned(NodeID)
         case imported(Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow])
@@ -21,20 +21,20 @@ final class ConnectionRebuilder: Sendable {
     private static let mailboxCapacity = 4096
 
     private let host: any MigrationHost
-    private let tally: RebuildStats
+    private let stats: RebuildStats
     /// The filter for outgoing RSTs. If nil, the kernel may reset clients before their connections are rebuilt.
-    private let mute: ResetFilter?
+    private let resetFilter: ResetFilter?
     private let mailbox: Mailbox<Message>
     private let thread = Mutex<Posix.Thread?>(nil)
     /// A copy of the reset schedule as of the end of the rebuild thread's last turn.
-    private let endings = Mutex(ConnectionResetSchedule())
+    private let resetSchedule = Mutex(ConnectionResetSchedule())
     /// The values of the previous `turn` call, for detecting changes. Used only by the consensus thread.
-    private let noticed = Mutex((isLeaderless: false, held: [IPAddress]()))
+    private let lastTurn = Mutex((isLeaderless: false, held: [IPAddress]()))
 
-    init(_ host: any MigrationHost, mute: ResetFilter?, tally: RebuildStats) throws(SystemError) {
+    init(_ host: any MigrationHost, resetFilter: ResetFilter?, stats: RebuildStats) throws(SystemError) {
         self.host = host
-        self.mute = mute
-        self.tally = tally
+        self.resetFilter = resetFilter
+        self.stats = stats
         mailbox = try Mailbox(capacity: Self.mailboxCapacity)
         let started = try Posix.Thread(name: "rebuild", stackBytes: 512 << 10) { [self] in run() }
         thread.withLock { $0 = started }
@@ -51,8 +51,8 @@ final class ConnectionRebuilder: Sendable {
 
     /// Retains records of the connections handed to `nextHolder`, whose machine may die before it gets their addresses
     /// and shares them itself.
-    func carried(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
-        mailbox.post(.carried(ConnectionRecord.all(of: images), nextHolder))
+    func handedOver(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
+        mailbox.post(.handedOver(ConnectionRecord.all(of: images), nextHolder))
     }
 
     /// Reports that a move was cancelled and the connections to `addresses` stay on this node.
@@ -70,44 +70,44 @@ final class ConnectionRebuilder: Sendable {
     /// Passes on the held addresses and whether this node is campaigning for leadership. Call it on the consensus
     /// thread.
     func turn(held: [IPAddress], isLeaderless: Bool) {
-        noticed.withLock { noticed in
-            if isLeaderless, !noticed.isLeaderless { mailbox.post(.leaderless) }
-            if held != noticed.held { mailbox.post(.held(Set(held))) }
-            noticed = (isLeaderless, held)
+        lastTurn.withLock { lastTurn in
+            if isLeaderless, !lastTurn.isLeaderless { mailbox.post(.leaderless) }
+            if held != lastTurn.held { mailbox.post(.held(Set(held))) }
+            lastTurn = (isLeaderless, held)
         }
     }
 
     /// Returns the connections to `addresses` whose clients this node is still resetting. Once the addresses move, only
     /// their new holder can continue that.
-    func endings(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
-        endings.withLock { $0 }.pending(to: addresses)
+    func pendingResets(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
+        resetSchedule.withLock { $0 }.pending(to: addresses)
     }
 
     func stop() {
-        mailbox.insist(on: .stop)
+        mailbox.post(blocking: .stop)
         thread.withLock { $0.take() }?.join()
     }
 
     private func run() {
-        var own = RebuildThreadState(host, mute: mute, tally: tally)
+        var state = RebuildThreadState(host, resetFilter: resetFilter, stats: stats)
         while true {
-            mailbox.wait(until: own.nextDeadline ?? .distantFuture)
+            mailbox.wait(until: state.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {
                 switch message {
-                case .shared(let records, let node): own.shared(records, by: node)
-                case .moved(let offer, let node): own.moved(offer, by: node)
-                case .abandoned(let records, let node): own.abandoned(records, by: node)
-                case .carried(let records, let nextHolder): own.take(records, from: nextHolder)
-                case .stayed(let addresses): own.stayed(at: addresses)
-                case .orphaned(let node): own.orphaned(by: node)
-                case .imported(let flows, let ended): own.imported(flows, ended: ended)
-                case .leaderless: own.leaderless()
-                case .held(let addresses): own.hold(addresses)
-                case .stop: return own.stop()
+                case .shared(let records, let node): state.shared(records, by: node)
+                case .moved(let offer, let node): state.moved(offer, by: node)
+                case .abandoned(let records, let node): state.abandoned(records, by: node)
+                case .handedOver(let records, let nextHolder): state.store(records, from: nextHolder)
+                case .stayed(let addresses): state.stayed(at: addresses)
+                case .orphaned(let node): state.orphaned(by: node)
+                case .imported(let flows, let ended): state.imported(flows, ended: ended)
+                case .leaderless: state.leaderless()
+                case .held(let addresses): state.setHeld(addresses)
+                case .stop: return state.stop()
                 }
             }
-            own.turn()
-            endings.withLock { $0 = own.endings.core }
+            state.turn()
+            resetSchedule.withLock { $0 = state.resetter.schedule }
         }
     }
 }

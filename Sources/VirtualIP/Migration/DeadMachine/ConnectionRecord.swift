@@ -24,18 +24,18 @@ package struct ConnectionRecord: Hashable, Sendable {
 
     /// The connection's slot on the sharing node. A slot has one connection at a time, so a newer record for it
     /// replaces the older one.
-    package var place: UInt32
+    package var slot: UInt32
     package var local: SocketAddress
     package var peer: SocketAddress
     /// The TCP state, or nil if the connection was busy. A busy connection cannot be rebuilt, but its client must be
     /// reset actively: while it waits for a response, it sends nothing that would trigger an RST.
-    package var rest: IdleState?
+    package var idleState: IdleState?
 
-    package init(place: UInt32, local: SocketAddress, peer: SocketAddress, rest: IdleState?) {
-        self.place = place
+    package init(slot: UInt32, local: SocketAddress, peer: SocketAddress, idleState: IdleState?) {
+        self.slot = slot
         self.local = local
         self.peer = peer
-        self.rest = rest
+        self.idleState = idleState
     }
 
     package var flow: Flow { Flow(local: local, peer: peer) }
@@ -55,24 +55,24 @@ package struct ConnectionRecord: Hashable, Sendable {
 extension ConnectionRecord {
     /// Creates the record of a connection from its TCP_REPAIR image. The connection counts as idle only if it has no
     /// unread or unacknowledged bytes.
-    package init(_ image: TCPConnectionImage, place: UInt32) {
-        let isAtRest = image.unread.isEmpty && image.unacknowledged.isEmpty
-        let rest = IdleState(
+    package init(_ image: TCPConnectionImage, slot: UInt32) {
+        let isIdle = image.unread.isEmpty && image.unacknowledged.isEmpty
+        let idleState = IdleState(
             options: image.options, sendSequence: image.sendSequence, receiveSequence: image.receiveSequence)
-        self.init(place: place, local: image.local, peer: image.peer, rest: isAtRest ? rest : nil)
+        self.init(slot: slot, local: image.local, peer: image.peer, idleState: isIdle ? idleState : nil)
     }
 
     /// Creates records for connections that belong to no worker. Their slots count down from `UInt32.max`, so they
     /// cannot collide with real slots.
     package static func all(of images: [TCPConnectionImage]) -> [ConnectionRecord] {
-        images.enumerated().map { ConnectionRecord($1, place: .max - UInt32($0)) }
+        images.enumerated().map { ConnectionRecord($1, slot: .max - UInt32($0)) }
     }
 
     /// Creates records without TCP state for connections of which only the 4-tuple is known. Their slots count down
     /// from `UInt32.max`.
     package static func all(of flows: some Sequence<Flow>) -> [ConnectionRecord] {
-        flows.enumerated().map { number, flow in
-            ConnectionRecord(place: .max - UInt32(number), local: flow.local, peer: flow.peer, rest: nil)
+        flows.enumerated().map { index, flow in
+            ConnectionRecord(slot: .max - UInt32(index), local: flow.local, peer: flow.peer, idleState: nil)
         }
     }
 }
@@ -83,7 +83,7 @@ extension TCPConnectionImage {
 
 package struct ConnectionRecordBatch: Equatable, Sendable {
     /// The maximum number of records in one message. A record takes about 60 bytes.
-    package static let limit = 4096
+    package static let maxRecords = 4096
     private static let version: UInt8 = 2
 
     package var records: [ConnectionRecord]
@@ -91,9 +91,9 @@ package struct ConnectionRecordBatch: Equatable, Sendable {
     package init(_ records: [ConnectionRecord]) { self.records = records }
 
     /// Creates as many batches as needed for connections of which only the 4-tuple is known.
-    package static func notes(of flows: [ConnectionRecord.Flow]) -> [ConnectionRecordBatch] {
+    package static func batches(of flows: [ConnectionRecord.Flow]) -> [ConnectionRecordBatch] {
         let records = ConnectionRecord.all(of: flows.prefix(ConnectionRecordTable.capacity))
-        return records.pieces(of: limit).map { ConnectionRecordBatch(Array($0)) }
+        return records.chunks(of: maxRecords).map { ConnectionRecordBatch(Array($0)) }
     }
 
     package func encoded() -> [UInt8] {
@@ -106,23 +106,23 @@ package struct ConnectionRecordBatch: Equatable, Sendable {
     package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.version)
-        records = try reader.readList("connections", limit: Self.limit)
+        records = try reader.readList("connections", limit: Self.maxRecords)
         try reader.finish()
     }
 }
 
 extension ConnectionRecord: BinaryCodable {
     package func write(to writer: inout BinaryWriter) {
-        writer.write(place)
+        writer.write(slot)
         writer.write(flow)
-        writer.write(optional: rest)
+        writer.write(optional: idleState)
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        place = try reader.read()
+        slot = try reader.read()
         let flow = try reader.read(Flow.self)
         (local, peer) = (flow.local, flow.peer)
-        rest = try reader.readOptional("idle state")
+        idleState = try reader.readOptional("idle state")
     }
 }
 
@@ -135,7 +135,7 @@ extension ConnectionRecord.Flow: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         (local, peer) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
-            throw .invalid(what: "pair of addresses", offset: reader.offset)
+            throw .invalid(label: "pair of addresses", offset: reader.offset)
         }
     }
 }

@@ -4,12 +4,12 @@ import Synchronization
 /// Publishes the workers' records of client connections to the other nodes. Shared between the workers and the
 /// consensus thread, which knows the peers.
 package final class ConnectionRecordPublisher: Sendable {
-    package static let interval = Nanoseconds.milliseconds(100)
+    package static let scanInterval = Nanoseconds.milliseconds(100)
     /// Each record is sent again after this time, because a node may have missed it or joined since.
-    package static let renewal = Nanoseconds.seconds(5)
+    package static let resendInterval = Nanoseconds.seconds(5)
     /// The maximum number of records (about 60 bytes each) that all workers together send per scan. The rest wait for
     /// the next scan.
-    private static let recordsInInterval = 2048
+    private static let maxRecordsPerScan = 2048
 
     package typealias Send = @Sendable ([ConnectionRecord]) -> Void
 
@@ -18,39 +18,41 @@ package final class ConnectionRecordPublisher: Sendable {
         var send: Send
     }
 
-    private let order = Mutex<Subscription?>(nil)
+    private let subscription = Mutex<Subscription?>(nil)
     /// Lets a worker see that sharing is off without taking the lock.
-    private let hasOrder = Atomic(false)
+    private let hasSubscription = Atomic(false)
     private let sent = Atomic<UInt64>(0)
-    private let orders = Atomic<UInt32>(0)
+    private let subscriptionCount = Atomic<UInt32>(0)
 
     package init() {}
 
     /// Starts sharing the connections to `addresses`, which another node could take over. `send` is called on the
     /// worker threads.
     package func share(connectionsTo addresses: Set<IPAddress>, _ send: @escaping Send) {
-        order.withLock { $0 = Subscription(addresses: addresses, send: send) }
-        orders.add(1, ordering: .relaxed)
-        hasOrder.store(true, ordering: .relaxed)
+        subscription.withLock { $0 = Subscription(addresses: addresses, send: send) }
+        subscriptionCount.add(1, ordering: .relaxed)
+        hasSubscription.store(true, ordering: .relaxed)
     }
 
     package func stop() {
-        hasOrder.store(false, ordering: .relaxed)
-        order.withLock { $0 = nil }
+        hasSubscription.store(false, ordering: .relaxed)
+        subscription.withLock { $0 = nil }
     }
 
-    var count: UInt64 { sent.load(ordering: .relaxed) }
+    var sentCount: UInt64 { sent.load(ordering: .relaxed) }
 
-    package var isOn: Bool { hasOrder.load(ordering: .relaxed) }
+    package var isEnabled: Bool { hasSubscription.load(ordering: .relaxed) }
     /// A counter that changes whenever a peer may have received no records yet, so that workers share everything again.
-    package var round: UInt32 { orders.load(ordering: .relaxed) }
+    package var generation: UInt32 { subscriptionCount.load(ordering: .relaxed) }
 
-    package func shares(_ address: IPAddress) -> Bool { order.withLock { $0?.addresses.contains(address) == true } }
+    package func shares(_ address: IPAddress) -> Bool {
+        subscription.withLock { $0?.addresses.contains(address) == true }
+    }
 
-    package static func recordsInInterval(ofEach workers: Int) -> Int { max(recordsInInterval / workers, 16) }
+    package static func recordsPerWorker(among workers: Int) -> Int { max(maxRecordsPerScan / workers, 16) }
 
     package func publish(_ records: [ConnectionRecord]) {
-        guard let send = order.withLock({ $0?.send }) else { return }
+        guard let send = subscription.withLock({ $0?.send }) else { return }
         sent.add(UInt64(records.count), ordering: .relaxed)
         send(records)
     }

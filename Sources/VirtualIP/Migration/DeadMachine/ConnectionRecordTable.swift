@@ -10,24 +10,24 @@ package struct ConnectionRecordTable: Sendable {
     package static let capacity = 65_536
     /// A record that is not refreshed within this time belongs to a closed connection and expires.
     package static let lifetime = Nanoseconds.seconds(15)
-    private static let purgePause = Nanoseconds.seconds(1)
+    private static let purgeInterval = Nanoseconds.seconds(1)
 
     private struct Key: Hashable {
         var node: NodeID
-        var place: UInt32
+        var slot: UInt32
     }
 
     private struct Entry {
         var record: ConnectionRecord
-        var heardAt: Instant
+        var receivedAt: Instant
         var isOrphaned = false
 
-        var canGoOn: Bool { record.rest != nil && !isOrphaned }
+        var isRebuildable: Bool { record.idleState != nil && !isOrphaned }
     }
 
     private var entries: [Key: Entry] = [:]
     /// The number of connections that could be rebuilt here, because they were idle when they were last shared.
-    package private(set) var resting = 0
+    package private(set) var idleCount = 0
     private var nextPurge = Instant.zero
 
     package init() {}
@@ -35,43 +35,43 @@ package struct ConnectionRecordTable: Sendable {
     package var count: Int { entries.count }
 
     /// Inserts or refreshes the records, and returns how many were dropped because the table is full.
-    package mutating func take(_ records: [ConnectionRecord], from node: NodeID, at now: Instant) -> Int {
+    package mutating func insert(_ records: [ConnectionRecord], from node: NodeID, at now: Instant) -> Int {
         if now >= nextPurge {
-            keep { $0.heardAt + Self.lifetime > now }
-            nextPurge = now + Self.purgePause
+            retain { $0.receivedAt + Self.lifetime > now }
+            nextPurge = now + Self.purgeInterval
         }
         var refused = 0
         for record in records {
-            let key = Key(node: node, place: record.place)
-            let former = entries[key]
-            guard former != nil || entries.count < Self.capacity else {
+            let key = Key(node: node, slot: record.slot)
+            let previous = entries[key]
+            guard previous != nil || entries.count < Self.capacity else {
                 refused += 1
                 continue
             }
-            let entry = Entry(record: record, heardAt: now)
+            let entry = Entry(record: record, receivedAt: now)
             entries[key] = entry
-            resting += (entry.canGoOn ? 1 : 0) - (former?.canGoOn == true ? 1 : 0)
+            idleCount += (entry.isRebuildable ? 1 : 0) - (previous?.isRebuildable == true ? 1 : 0)
         }
         return refused
     }
 
-    private mutating func keep(_ isKept: (Entry) -> Bool) {
-        entries = entries.filter { isKept($0.value) }
-        countResting()
+    private mutating func retain(_ isRetained: (Entry) -> Bool) {
+        entries = entries.filter { isRetained($0.value) }
+        recountIdle()
     }
 
-    private mutating func countResting() { resting = entries.values.count { $0.canGoOn } }
+    private mutating func recountIdle() { idleCount = entries.values.count { $0.isRebuildable } }
 
     /// Removes all nodes' records for `addresses`, because those connections continue without a rebuild.
-    package mutating func forget(to addresses: Set<IPAddress>) {
-        keep { !addresses.contains($0.record.local.ip) }
+    package mutating func removeRecords(for addresses: Set<IPAddress>) {
+        retain { !addresses.contains($0.record.local.ip) }
     }
 
     /// Marks the records of a node whose gateway was killed. Its guard hands over the connections that can survive, and
     /// the rest are reset.
-    package mutating func orphan(from node: NodeID) {
+    package mutating func markOrphaned(from node: NodeID) {
         for key in entries.keys where key.node == node { entries[key]?.isOrphaned = true }
-        countResting()
+        recountIdle()
     }
 
     package struct TakenRecords {
@@ -81,15 +81,15 @@ package struct ConnectionRecordTable: Sendable {
     }
 
     /// Removes the records for `addresses`, and returns the latest unexpired record of each connection.
-    package mutating func take(to addresses: Set<IPAddress>, at now: Instant) -> TakenRecords {
+    package mutating func takeRecords(for addresses: Set<IPAddress>, at now: Instant) -> TakenRecords {
         var latest: [ConnectionRecord.Flow: Entry] = [:]
         for (key, entry) in entries where addresses.contains(entry.record.local.ip) {
             entries[key] = nil
-            guard entry.heardAt + Self.lifetime > now else { continue }
-            if let other = latest[entry.record.flow], other.heardAt >= entry.heardAt { continue }
+            guard entry.receivedAt + Self.lifetime > now else { continue }
+            if let other = latest[entry.record.flow], other.receivedAt >= entry.receivedAt { continue }
             latest[entry.record.flow] = entry
         }
-        countResting()
+        recountIdle()
         var taken = TakenRecords()
         for entry in latest.values {
             if entry.isOrphaned { taken.orphaned.append(entry.record) } else { taken.records.append(entry.record) }

@@ -14,7 +14,7 @@ final class ConnectionRecovery: Sendable {
     let rebuilder: ConnectionRebuilder
     private let host: any MigrationHost
     private let sharing: ConnectionRecordPublisher
-    private let sight = Mutex(SharingInputs())
+    private let inputs = Mutex(SharingInputs())
 
     init(_ host: any MigrationHost, _ sharing: ConnectionRecordPublisher, _ rebuilder: ConnectionRebuilder) {
         self.host = host
@@ -35,18 +35,18 @@ final class ConnectionRecovery: Sendable {
             case .follower, .leader: false
             }
         rebuilder.turn(held: held, isLeaderless: isLeaderless)
-        let isNews = sight.withLock { sight in
-            let before = sight
-            sight = SharingInputs(held: held, connected: turn.connected, openedConnections: turn.openedConnections)
-            return before != sight
+        let hasChanged = inputs.withLock { inputs in
+            let before = inputs
+            inputs = SharingInputs(held: held, connected: turn.connected, openedConnections: turn.openedConnections)
+            return before != inputs
         }
-        if isNews { share(connectionsTo: held, with: turn.connected) }
+        if hasChanged { share(connectionsTo: held, with: turn.connected) }
     }
 
-    private func share(connectionsTo held: [IPAddress], with others: [NodeID]) {
-        if held.isEmpty || others.isEmpty { return sharing.stop() }
+    private func share(connectionsTo held: [IPAddress], with peers: [NodeID]) {
+        if held.isEmpty || peers.isEmpty { return sharing.stop() }
         sharing.share(connectionsTo: Set(held)) { [host] records in
-            host.send(.shared(ConnectionRecordBatch(records).encoded()), to: others)
+            host.send(.shared(ConnectionRecordBatch(records).encoded()), to: peers)
         }
     }
 }

@@ -13,10 +13,10 @@ package struct ConnectionResetSchedule: Sendable {
     package enum Limit {
         /// The delays between successive probes of a client. TCP stacks answer a SYN on an open connection at most once
         /// every half second.
-        package static let pauses = [60, 600, 600, 1_200, 2_400, 4_800, 4_800].map { Nanoseconds.milliseconds($0) }
+        package static let retryDelays = [60, 600, 600, 1_200, 2_400, 4_800, 4_800].map { Nanoseconds.milliseconds($0) }
         /// The number of clients that are probed at a time, once per `burstInterval`.
-        package static let burst = 256
-        package static let burstPause = Nanoseconds.milliseconds(1)
+        package static let burstSize = 256
+        package static let burstInterval = Nanoseconds.milliseconds(1)
         /// The maximum number of connections being probed. The oldest, which were probed most often, are evicted first.
         package static let capacity = ConnectionRecordTable.capacity
     }
@@ -24,7 +24,7 @@ package struct ConnectionResetSchedule: Sendable {
     private struct Batch {
         var records: [ConnectionRecord]
         var nextAt: Instant
-        var asked = 0
+        var probesSent = 0
     }
 
     /// The batches of connections to probe, oldest first.
@@ -39,9 +39,9 @@ package struct ConnectionResetSchedule: Sendable {
         let records = records.prefix(Limit.capacity)
         while count + records.count > Limit.capacity { batches.removeFirst() }
         var at = now
-        for piece in records.pieces(of: Limit.burst) {
-            batches.append(Batch(records: Array(piece), nextAt: at))
-            at = at + Limit.burstPause
+        for chunk in records.chunks(of: Limit.burstSize) {
+            batches.append(Batch(records: Array(chunk), nextAt: at))
+            at = at + Limit.burstInterval
         }
     }
 
@@ -51,21 +51,21 @@ package struct ConnectionResetSchedule: Sendable {
     }
 
     /// Stops probing connections to any address outside `addresses`, because their new holders reset them.
-    package mutating func keep(to addresses: Set<IPAddress>) {
+    package mutating func retain(for addresses: Set<IPAddress>) {
         for index in batches.indices { batches[index].records.removeAll { !addresses.contains($0.local.ip) } }
         batches.removeAll { $0.records.isEmpty }
     }
 
     package mutating func turn(at now: Instant) -> [ConnectionRecord] {
         var due: [ConnectionRecord] = []
-        for index in batches.indices where batches[index].nextAt <= now && due.count < Limit.burst {
+        for index in batches.indices where batches[index].nextAt <= now && due.count < Limit.burstSize {
             due += batches[index].records
-            if batches[index].asked < Limit.pauses.count {
-                batches[index].nextAt = now + Limit.pauses[batches[index].asked]
+            if batches[index].probesSent < Limit.retryDelays.count {
+                batches[index].nextAt = now + Limit.retryDelays[batches[index].probesSent]
             }
-            batches[index].asked += 1
+            batches[index].probesSent += 1
         }
-        batches.removeAll { $0.asked > Limit.pauses.count }
+        batches.removeAll { $0.probesSent > Limit.retryDelays.count }
         return due
     }
 }

@@ -50,13 +50,13 @@ package final class RebuildStats: Sendable {
         gone.add(UInt64(outcome.gone), ordering: .relaxed)
     }
 
-    package func known(_ count: Int) { known.store(UInt64(count), ordering: .relaxed) }
-    package func refused(_ count: Int) { refused.add(UInt64(count), ordering: .relaxed) }
+    package func setKnown(_ count: Int) { known.store(UInt64(count), ordering: .relaxed) }
+    package func addRefused(_ count: Int) { refused.add(UInt64(count), ordering: .relaxed) }
 
-    package func counts(_ sharing: ConnectionRecordPublisher?) -> RebuiltConnectionCounts {
+    package func snapshot(_ sharing: ConnectionRecordPublisher?) -> RebuiltConnectionCounts {
         RebuiltConnectionCounts(
             here: here.load(ordering: .relaxed), ended: ended.load(ordering: .relaxed),
             gone: gone.load(ordering: .relaxed), known: known.load(ordering: .relaxed),
-            refused: refused.load(ordering: .relaxed), shared: sharing?.count ?? 0)
+            refused: refused.load(ordering: .relaxed), shared: sharing?.sentCount ?? 0)
     }
 }

@@ -4,7 +4,7 @@
 /// the request is treated as if it had already been sent to a backend once.
 package enum RetransmittedRequest {
     /// A connection with more unacknowledged request bytes than this is reset.
-    package static let limit = 64 << 10
+    package static let maxBytes = 64 << 10
 
     private static let headEnd = Array("\r\n\r\n".utf8)
     private static let idempotentMethods = ["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"].map {
@@ -13,15 +13,15 @@ package enum RetransmittedRequest {
 
     /// Returns true for exactly one idempotent request head (RFC 9110, section 9.2.2), or for an incomplete head, on
     /// which no node can have acted.
-    package static func mayBeTaken(_ bytes: [UInt8]) -> Bool {
+    package static func isSafeToProcess(_ bytes: [UInt8]) -> Bool {
         guard let end = firstHeadEnd(bytes) else { return true }
         return end == bytes.count && idempotentMethods.contains { bytes.starts(with: $0) }
     }
 
     private static func firstHeadEnd(_ bytes: [UInt8]) -> Int? {
         guard bytes.count >= headEnd.count else { return nil }
-        let start = (0...bytes.count - headEnd.count).first { place in
-            bytes[place] == headEnd[0] && bytes[place..<place + headEnd.count].elementsEqual(headEnd)
+        let start = (0...bytes.count - headEnd.count).first { offset in
+            bytes[offset] == headEnd[0] && bytes[offset..<offset + headEnd.count].elementsEqual(headEnd)
         }
         return start.map { $0 + headEnd.count }
     }

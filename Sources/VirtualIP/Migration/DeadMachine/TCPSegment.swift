@@ -39,11 +39,11 @@ package struct TCPSegment: Equatable, Sendable {
     /// The window field as it is on the wire, before window scaling.
     package var window: UInt16
     package var timestamps: Timestamps?
-    package var payloadCount: Int
+    package var payloadLength: Int
 
     package init(
         from sourcePort: UInt16, to destinationPort: UInt16, sequence: UInt32, acknowledgement: UInt32,
-        flags: Flags = .acknowledgement, window: UInt16 = .max, timestamps: Timestamps? = nil, payloadCount: Int = 0
+        flags: Flags = .acknowledgement, window: UInt16 = .max, timestamps: Timestamps? = nil, payloadLength: Int = 0
     ) {
         self.sourcePort = sourcePort
         self.destinationPort = destinationPort
@@ -52,7 +52,7 @@ package struct TCPSegment: Equatable, Sendable {
         self.flags = flags
         self.window = window
         self.timestamps = timestamps
-        self.payloadCount = payloadCount
+        self.payloadLength = payloadLength
     }
 
     /// Creates a probe that makes the client respond with its current sequence numbers.
@@ -61,12 +61,13 @@ package struct TCPSegment: Equatable, Sendable {
     /// 9293, section 3.10.7.4); TCP stacks rate-limit their responses to empty segments. For a busy connection, no
     /// sequence number is known to be safe, so the probe is a SYN. The client never accepts it, and sends a challenge
     /// ACK about twice a second at most (RFC 5961, section 4.2).
-    package init(asking record: ConnectionRecord) {
+    package init(probing record: ConnectionRecord) {
         let (source, destination) = (record.local.port, record.peer.port)
-        if let rest = record.rest {
+        if let idleState = record.idleState {
             self.init(
-                from: source, to: destination, sequence: rest.sendSequence &- 1, acknowledgement: rest.receiveSequence,
-                timestamps: rest.options.timestamp.map { Timestamps(value: $0, echo: 0) }, payloadCount: 1)
+                from: source, to: destination, sequence: idleState.sendSequence &- 1,
+                acknowledgement: idleState.receiveSequence,
+                timestamps: idleState.options.timestamp.map { Timestamps(value: $0, echo: 0) }, payloadLength: 1)
         } else {
             self.init(from: source, to: destination, sequence: 0, acknowledgement: 0, flags: .syn)
         }
@@ -77,36 +78,38 @@ package struct TCPSegment: Equatable, Sendable {
     package init?(parsing bytes: ArraySlice<UInt8>, total: Int) {
         guard bytes.count >= Self.headerBytes else { return nil }
         let start = bytes.startIndex
-        func number(_ place: Int) -> UInt16 { UInt16(bytes[start + place]) << 8 | UInt16(bytes[start + place + 1]) }
-        func word(_ place: Int) -> UInt32 { UInt32(number(place)) << 16 | UInt32(number(place + 2)) }
-        let headerCount = Int(bytes[start + 12] >> 4) * 4
-        guard headerCount >= Self.headerBytes, headerCount <= bytes.count, headerCount <= total else { return nil }
+        func readUInt16(_ offset: Int) -> UInt16 {
+            UInt16(bytes[start + offset]) << 8 | UInt16(bytes[start + offset + 1])
+        }
+        func readUInt32(_ offset: Int) -> UInt32 { UInt32(readUInt16(offset)) << 16 | UInt32(readUInt16(offset + 2)) }
+        let headerLength = Int(bytes[start + 12] >> 4) * 4
+        guard headerLength >= Self.headerBytes, headerLength <= bytes.count, headerLength <= total else { return nil }
         self.init(
-            from: number(0), to: number(2), sequence: word(4), acknowledgement: word(8),
-            flags: Flags(rawValue: bytes[start + 13]), window: number(14), payloadCount: total - headerCount)
-        var place = Self.headerBytes
-        while place < headerCount, bytes[start + place] != Option.end {
-            if bytes[start + place] == Option.noOperation {
-                place += 1
+            from: readUInt16(0), to: readUInt16(2), sequence: readUInt32(4), acknowledgement: readUInt32(8),
+            flags: Flags(rawValue: bytes[start + 13]), window: readUInt16(14), payloadLength: total - headerLength)
+        var offset = Self.headerBytes
+        while offset < headerLength, bytes[start + offset] != Option.end {
+            if bytes[start + offset] == Option.noOperation {
+                offset += 1
                 continue
             }
-            guard place + 1 < headerCount else { return nil }
-            let count = Int(bytes[start + place + 1])
-            guard count >= 2, place + count <= headerCount else { return nil }
-            if bytes[start + place] == Option.timestamps, count == 10 {
-                timestamps = Timestamps(value: word(place + 2), echo: word(place + 6))
+            guard offset + 1 < headerLength else { return nil }
+            let count = Int(bytes[start + offset + 1])
+            guard count >= 2, offset + count <= headerLength else { return nil }
+            if bytes[start + offset] == Option.timestamps, count == 10 {
+                timestamps = Timestamps(value: readUInt32(offset + 2), echo: readUInt32(offset + 6))
             }
-            place += count
+            offset += count
         }
     }
 
     /// Encodes the segment with its checksum and a payload of zeros.
     package func encoded(from source: IPAddress, to destination: IPAddress) -> [UInt8] {
         let optionBytes = timestamps == nil ? 0 : 12
-        let count = Self.headerBytes + optionBytes + payloadCount
+        let count = Self.headerBytes + optionBytes + payloadLength
         var bytes: [UInt8] = []
         bytes.reserveCapacity(count + 1)
-        func append(_ number: some FixedWidthInteger) { withUnsafeBytes(of: number.bigEndian) { bytes += $0 } }
+        func append(_ value: some FixedWidthInteger) { withUnsafeBytes(of: value.bigEndian) { bytes += $0 } }
         append(sourcePort)
         append(destinationPort)
         append(sequence)
@@ -120,7 +123,7 @@ package struct TCPSegment: Equatable, Sendable {
             append(timestamps.value)
             append(timestamps.echo)
         }
-        bytes += [UInt8](repeating: 0, count: payloadCount)
+        bytes += [UInt8](repeating: 0, count: payloadLength)
         let pseudoHeader =
             source.networkBytes + destination.networkBytes + [0, Self.tcp, UInt8(count >> 8), UInt8(count & 0xff)]
         let padding: [UInt8] = count % 2 == 0 ? [] : [0]

@@ -5,76 +5,77 @@ import Synchronization
 /// the next holder of their address. Shared between the workers, which store connections, and the guard's supervisor.
 package final class DescriptorStore: Sendable {
     /// The maximum number of descriptors that are passed to the guard in one datagram.
-    package static let batch = 64
+    package static let batchSize = 64
     /// The maximum number of stored connections across all workers.
     package static let capacity = 65_536
 
     /// Identifies a stored connection. One entry accompanies each descriptor that is passed to the guard.
     package struct Entry: Sendable {
-        package var place: UInt32
+        package var slot: UInt32
         package var generation: UInt64
 
-        package init(place: UInt32, generation: UInt64) {
-            self.place = place
+        package init(slot: UInt32, generation: UInt64) {
+            self.slot = slot
             self.generation = generation
         }
     }
 
     package let table: DescriptorStoreTable
-    private let mute: ResetFilter?
+    private let resetFilter: ResetFilter?
     private let channel = Mutex<GuardChannel?>(nil)
-    private let guardsBegun = Atomic<UInt64>(0)
-    private let present = Atomic<UInt64>(0)
-    private let ownAddresses = Mutex<Set<IPAddress>>([])
+    private let guardCount = Atomic<UInt64>(0)
+    private let currentGuard = Atomic<UInt64>(0)
+    private let storedAddresses = Mutex<Set<IPAddress>>([])
 
     /// Creates the store. The guard also gets a duplicate of the socket of `resetFilter`, so that closing it does not
     /// delay this process's exit.
-    package init(_ mute: ResetFilter? = nil) throws(SystemError) {
+    package init(_ resetFilter: ResetFilter? = nil) throws(SystemError) {
         table = try DescriptorStoreTable(capacity: Self.capacity)
-        self.mute = mute
+        self.resetFilter = resetFilter
     }
 
     /// A number that identifies the guard that currently accepts connections, or 0 while there is none.
-    package var presentGuard: UInt64 { present.load(ordering: .acquiring) }
+    package var guardGeneration: UInt64 { currentGuard.load(ordering: .acquiring) }
 
     /// The virtual addresses whose connections are stored.
     package var addresses: Set<IPAddress> {
-        get { ownAddresses.withLock { $0 } }
-        set { ownAddresses.withLock { $0 = newValue } }
+        get { storedAddresses.withLock { $0 } }
+        set { storedAddresses.withLock { $0 = newValue } }
     }
 
     /// Opens a channel for a new guard, and returns the descriptors that must be passed to that guard.
-    package func begin() throws(SystemError) -> DescriptorStoreEndpoint {
+    package func connect() throws(SystemError) -> DescriptorStoreEndpoint {
         let ends = try GuardChannel.pair()
-        let end = DescriptorStoreEndpoint(channel: FileDescriptor(owning: ends.guard), table: table, mute: mute)
+        let endpoint = DescriptorStoreEndpoint(
+            channel: FileDescriptor(owning: ends.guard), table: table, resetFilter: resetFilter)
         channel.withLock { $0 = GuardChannel(owning: ends.gateway) }
-        present.store(guardsBegun.add(1, ordering: .relaxed).newValue, ordering: .releasing)
-        return end
+        currentGuard.store(guardCount.add(1, ordering: .relaxed).newValue, ordering: .releasing)
+        return endpoint
     }
 
     /// Closes the channel after the guard has exited or was handed to a new process.
-    package func end() {
-        present.store(0, ordering: .releasing)
+    package func disconnect() {
+        currentGuard.store(0, ordering: .releasing)
         channel.withLock { $0 = nil }
     }
 
     /// Passes the descriptors to the guard with SCM_RIGHTS. Returns false if the guard cannot accept them now.
-    package func entrust(_ descriptors: [Int32], _ entries: [Entry]) -> Bool {
+    package func store(_ descriptors: [Int32], _ entries: [Entry]) -> Bool {
         var writer = BinaryWriter(reserving: entries.count * 12)
         for entry in entries {
-            writer.write(entry.place)
+            writer.write(entry.slot)
             writer.write(entry.generation)
         }
         guard let channel = channel.withLock({ $0 }) else { return false }
         return channel.send(writer.bytes, passing: descriptors)
     }
 
-    static func entries(_ bytes: [UInt8]) -> [Entry]? {
+    static func decodeEntries(_ bytes: [UInt8]) -> [Entry]? {
         var reader = BinaryReader(bytes)
         var entries: [Entry] = []
         do throws(BinaryDecodingError) {
             while reader.offset < bytes.count {
-                entries.append(Entry(place: try reader.read(), generation: try reader.read()))
+                entries.append(Entry(slot: try reader.read(), generation: try reader.read()))
             }
             return entries
         } catch { return nil }
@@ -85,15 +86,15 @@ package final class DescriptorStore: Sendable {
 package final class DescriptorStoreEndpoint {
     private let channel: FileDescriptor
     private let table: DescriptorStoreTable
-    private let mute: ResetFilter?
+    private let resetFilter: ResetFilter?
 
-    init(channel: consuming FileDescriptor, table: DescriptorStoreTable, mute: ResetFilter?) {
+    init(channel: consuming FileDescriptor, table: DescriptorStoreTable, resetFilter: ResetFilter?) {
         self.channel = channel
         self.table = table
-        self.mute = mute
+        self.resetFilter = resetFilter
     }
 
     /// The channel, the shared table and the optional reset filter socket. They are valid for the lifetime of this
     /// object.
-    package var descriptors: [Int32] { [channel.raw, table.raw] + (mute.map { [$0.socket] } ?? []) }
+    package var descriptors: [Int32] { [channel.raw, table.raw] + (resetFilter.map { [$0.socket] } ?? []) }
 }

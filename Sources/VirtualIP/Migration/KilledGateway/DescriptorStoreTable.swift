@@ -17,11 +17,11 @@ package final class DescriptorStoreTable: @unchecked Sendable {
     private let descriptor: FileDescriptor
     private let entries: UnsafeMutablePointer<Entry>
 
-    private static let capacityLimit = 1 << 24
+    private static let maxCapacity = 1 << 24
 
     /// Creates a memfd for `capacity` connections. Pages that are never touched use no memory.
     package convenience init(capacity: Int) throws(SystemError) {
-        precondition(1...Self.capacityLimit ~= capacity, "capacity out of range")
+        precondition(1...Self.maxCapacity ~= capacity, "capacity out of range")
         let raw = clinux_memfd("gwnode-custody")
         guard raw >= 0 else { throw SystemError("create shared memory") }
         let memory = FileDescriptor(owning: raw)
@@ -36,7 +36,7 @@ package final class DescriptorStoreTable: @unchecked Sendable {
         var status = stat()
         guard fstat(memory.raw, &status) == 0 else { throw SystemError("map shared memory") }
         capacity = Int(status.st_size) / MemoryLayout<Entry>.stride
-        guard 1...Self.capacityLimit ~= capacity else { throw SystemError("map shared memory", code: EINVAL) }
+        guard 1...Self.maxCapacity ~= capacity else { throw SystemError("map shared memory", code: EINVAL) }
         let bytes = capacity * MemoryLayout<Entry>.stride
         let address = mmap(nil, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, memory.raw, 0)
         guard let address, address != MAP_FAILED else { throw SystemError("map shared memory") }
@@ -50,15 +50,15 @@ package final class DescriptorStoreTable: @unchecked Sendable {
     package var raw: Int32 { descriptor.raw }
 
     /// Records that the connection is idle after `consumed` bytes in total have been read from its socket.
-    package func rest(_ place: Int, generation: UInt64, consumed: UInt64) {
-        entries[place].consumed.store(consumed, ordering: .relaxed)
-        entries[place].generation.store(generation, ordering: .releasing)
+    package func markIdle(_ slot: Int, generation: UInt64, consumed: UInt64) {
+        entries[slot].consumed.store(consumed, ordering: .relaxed)
+        entries[slot].generation.store(generation, ordering: .releasing)
     }
 
     /// Withdraws the connection in `slot` from the descriptor store.
-    package func clear(_ place: Int) { entries[place].generation.store(0, ordering: .releasing) }
+    package func clear(_ slot: Int) { entries[slot].generation.store(0, ordering: .releasing) }
 
-    package func generation(_ place: Int) -> UInt64 { entries[place].generation.load(ordering: .acquiring) }
+    package func generation(_ slot: Int) -> UInt64 { entries[slot].generation.load(ordering: .acquiring) }
 
-    package func consumed(_ place: Int) -> UInt64 { entries[place].consumed.load(ordering: .relaxed) }
+    package func consumed(_ slot: Int) -> UInt64 { entries[slot].consumed.load(ordering: .relaxed) }
 }

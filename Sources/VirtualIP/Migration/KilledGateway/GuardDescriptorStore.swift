@@ -18,7 +18,7 @@ package final class GuardDescriptorStore: Sendable {
 
     private let table: DescriptorStoreTable
     private let channel: GuardChannel
-    private let held = Mutex<[UInt32: StoredSocket]>([:])
+    private let stored = Mutex<[UInt32: StoredSocket]>([:])
     private let isStopping = Atomic(false)
     private let thread = Mutex<Thread?>(nil)
 
@@ -29,60 +29,60 @@ package final class GuardDescriptorStore: Sendable {
         thread.withLock { $0 = started }
     }
 
-    deinit { held.withLock { $0.values.forEach { close($0.descriptor) } } }
+    deinit { stored.withLock { $0.values.forEach { close($0.descriptor) } } }
 
     private func run() {
         while !isStopping.load(ordering: .acquiring) {
-            var waiting = pollfd(fd: channel.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&waiting, 1, held.withLock { $0.isEmpty } ? -1 : Self.sweepMilliseconds)
-            let goesOn = held.withLock { held in
-                let goesOn = take(&held)
-                if goesOn { sweep(&held) }
-                return goesOn
+            var pollEntry = pollfd(fd: channel.raw, events: Int16(POLLIN), revents: 0)
+            _ = poll(&pollEntry, 1, stored.withLock { $0.isEmpty } ? -1 : Self.sweepMilliseconds)
+            let isConnected = stored.withLock { stored in
+                let isConnected = receiveDescriptors(&stored)
+                if isConnected { sweep(&stored) }
+                return isConnected
             }
-            if !goesOn { return }
+            if !isConnected { return }
         }
     }
 
     /// Stores all descriptors that are waiting on the channel. Returns false if the gateway has closed the channel.
-    private func take(_ held: inout [UInt32: StoredSocket]) -> Bool {
+    private func receiveDescriptors(_ stored: inout [UInt32: StoredSocket]) -> Bool {
         while true {
             switch channel.receive() {
-            case .nothing: return true
-            case .end: return false
+            case .wouldBlock: return true
+            case .closed: return false
             case .datagram(let bytes, let descriptors):
-                guard let entries = DescriptorStore.entries(bytes), entries.count == descriptors.count else {
+                guard let entries = DescriptorStore.decodeEntries(bytes), entries.count == descriptors.count else {
                     Log.error("guard: cannot identify the connections that the gateway passed")
                     descriptors.forEach { close($0) }
                     continue
                 }
                 for (entry, descriptor) in zip(entries, descriptors) {
                     let connection = StoredSocket(descriptor: descriptor, generation: entry.generation)
-                    guard entry.place < table.capacity else {
+                    guard entry.slot < table.capacity else {
                         close(descriptor)
                         continue
                     }
-                    if let former = held.updateValue(connection, forKey: entry.place) { close(former.descriptor) }
+                    if let previous = stored.updateValue(connection, forKey: entry.slot) { close(previous.descriptor) }
                 }
             }
         }
     }
 
-    private func sweep(_ held: inout [UInt32: StoredSocket]) {
-        for (place, connection) in held where table.generation(Int(place)) != connection.generation {
+    private func sweep(_ stored: inout [UInt32: StoredSocket]) {
+        for (slot, connection) in stored where table.generation(Int(slot)) != connection.generation {
             close(connection.descriptor)
-            held[place] = nil
+            stored[slot] = nil
         }
     }
 
     /// Immediately closes the duplicates of the connections that the gateway has withdrawn from the store.
-    package func letGo() { held.withLock { sweep(&$0) } }
+    package func sweepNow() { stored.withLock { sweep(&$0) } }
 
     /// The number of stored connections, including busy ones.
     package var count: Int {
-        held.withLock { held in
-            _ = take(&held)
-            return held.count
+        stored.withLock { stored in
+            _ = receiveDescriptors(&stored)
+            return stored.count
         }
     }
 
@@ -91,37 +91,37 @@ package final class GuardDescriptorStore: Sendable {
     ///
     /// - Returns: The idle descriptors, which the caller now owns, and the flows of all connections to the addresses.
     ///   The flows are needed because an RST can be lost, and the kernel forgets a connection once it is reset.
-    package func sortOut(_ addresses: Set<IPAddress>) -> (atRest: [Int32], all: [ConnectionRecord.Flow]) {
+    package func takeIdleConnections(_ addresses: Set<IPAddress>) -> (atRest: [Int32], all: [ConnectionRecord.Flow]) {
         defer { stop() }
-        return held.withLock { held in
-            _ = take(&held)
-            sweep(&held)
-            var atRest: [Int32] = []
+        return stored.withLock { stored in
+            _ = receiveDescriptors(&stored)
+            sweep(&stored)
+            var idle: [Int32] = []
             var all: [ConnectionRecord.Flow] = []
-            for (place, connection) in held {
-                let own = Socket.localAddress(of: connection.descriptor)
-                let isOurs = own.map { addresses.contains($0.ip) } == true
-                if isOurs, let own, let peer = Socket.peerAddress(of: connection.descriptor) {
-                    all.append(ConnectionRecord.Flow(local: own, peer: peer))
+            for (slot, connection) in stored {
+                let local = Socket.localAddress(of: connection.descriptor)
+                let matchesAddress = local.map { addresses.contains($0.ip) } == true
+                if matchesAddress, let local, let peer = Socket.peerAddress(of: connection.descriptor) {
+                    all.append(ConnectionRecord.Flow(local: local, peer: peer))
                 }
-                if isOurs, isAtRest(connection.descriptor, place) {
-                    atRest.append(connection.descriptor)
+                if matchesAddress, isIdle(connection.descriptor, slot) {
+                    idle.append(connection.descriptor)
                 } else {
                     // The address is no longer assigned here, so sending the RST from it needs IP_TRANSPARENT.
-                    try? Socket.setTransparent(connection.descriptor, isIPv4: own?.ip.isIPv4 != false)
+                    try? Socket.setTransparent(connection.descriptor, isIPv4: local?.ip.isIPv4 != false)
                     Socket.abort(connection.descriptor)
                     close(connection.descriptor)
                 }
             }
-            held = [:]
-            return (atRest, all)
+            stored = [:]
+            return (idle, all)
         }
     }
 
     /// Returns whether the gateway has read nothing from the socket since it marked the connection as idle. Checks
     /// three times, because data that arrives during the check can cause a false negative.
-    private func isAtRest(_ descriptor: Int32, _ place: UInt32) -> Bool {
-        (0..<3).contains { _ in clinux_consumed_bytes(descriptor) == table.consumed(Int(place)) }
+    private func isIdle(_ descriptor: Int32, _ slot: UInt32) -> Bool {
+        (0..<3).contains { _ in clinux_consumed_bytes(descriptor) == table.consumed(Int(slot)) }
     }
 
     /// Stops the thread. The stored connections stay open as long as another process has descriptors for them.

@@ -4,17 +4,17 @@ import Posix
 
 /// The UDP sockets, one per address family, on which a guard sends release notices and receives replies.
 final class GuardNoticeSocket: Sendable {
-    private let four: FileDescriptor
+    private let ipv4: FileDescriptor
     /// The IPv6 socket, or nil if the machine has no IPv6.
-    private let six: Int32?
+    private let ipv6: Int32?
 
     init() throws(SystemError) {
-        four = try Self.open(AF_INET)
-        six = (try? Self.open(AF_INET6))?.take()
+        ipv4 = try Self.open(AF_INET)
+        ipv6 = (try? Self.open(AF_INET6))?.take()
     }
 
     deinit {
-        if let six { close(six) }
+        if let ipv6 { close(ipv6) }
     }
 
     private static func open(_ family: Int32) throws(SystemError) -> FileDescriptor {
@@ -26,18 +26,18 @@ final class GuardNoticeSocket: Sendable {
 
     /// Sends a datagram on a best-effort basis, ignoring errors.
     func send(_ bytes: [UInt8], to receiver: SocketAddress) {
-        guard let raw = receiver.ip.isIPv4 ? four.raw : six else { return }
+        guard let raw = receiver.ip.isIPv4 ? ipv4.raw : ipv6 else { return }
         _ = receiver.withSockaddr { sendto(raw, bytes, bytes.count, Int32(MSG_NOSIGNAL), $0, $1) }
     }
 
     /// Blocks until one of the UDP sockets or `others` is readable, or `timeout` elapses.
-    func wait(within limit: Nanoseconds, or others: [Int32]) {
-        var polls = ([four.raw, six ?? -1] + others).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        _ = poll(&polls, nfds_t(polls.count), Int32(limit.milliseconds.rounded(.up)))
+    func wait(within timeout: Nanoseconds, or others: [Int32]) {
+        var polls = ([ipv4.raw, ipv6 ?? -1] + others).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+        _ = poll(&polls, nfds_t(polls.count), Int32(timeout.milliseconds.rounded(.up)))
     }
 
     func receive() -> ([UInt8], SocketAddress)? {
-        DatagramReceiver.receive(four.raw) ?? six.flatMap { DatagramReceiver.receive($0) }
+        DatagramReceiver.receive(ipv4.raw) ?? ipv6.flatMap { DatagramReceiver.receive($0) }
     }
 }
 
@@ -45,7 +45,7 @@ enum DatagramReceiver {
     /// Returns the next pending datagram and its sender without blocking, or nil. The datagram is truncated to
     /// `OrphanMessage.maxDatagramBytes`.
     static func receive(_ raw: Int32) -> ([UInt8], SocketAddress)? {
-        withUnsafeTemporaryAllocation(byteCount: OrphanMessage.datagramLimit, alignment: 8) { buffer in
+        withUnsafeTemporaryAllocation(byteCount: OrphanMessage.maxDatagramBytes, alignment: 8) { buffer in
             var storage = sockaddr_storage()
             var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
             let count = withUnsafeMutablePointer(to: &storage) { pointer in

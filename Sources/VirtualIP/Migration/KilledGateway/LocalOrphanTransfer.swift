@@ -10,16 +10,16 @@ import Synchronization
 /// Each side checks that its peer runs as the same user or as root. If an untrusted process has bound the name, the
 /// guard listens on a variant of it (see `AbstractSocketLock`).
 enum LocalOrphanTransfer {
-    static let question: [UInt8] = [1]
-    static let answer: [UInt8] = [2]
-    static let endedCount = 64
+    static let request: [UInt8] = [1]
+    static let response: [UInt8] = [2]
+    static let maxFlowsPerDatagram = 64
 
     fileprivate static func name(_ interface: String) -> String { "gwnode-left-\(interface)" }
 
     /// Connects to the abstract socket `name`. Returns nil unless a trusted process listens there.
-    fileprivate static func visit(_ name: String) -> FileDescriptor? {
-        guard let socket = try? open(), AbstractUnixAddress(name).with({ connect(socket.raw, $0, $1) }) == 0,
-            isOneOfUs(socket.raw)
+    fileprivate static func connectToGuard(_ name: String) -> FileDescriptor? {
+        guard let socket = try? open(), AbstractUnixAddress(name).withSockaddr({ connect(socket.raw, $0, $1) }) == 0,
+            isTrustedPeer(socket.raw)
         else { return nil }
         return socket
     }
@@ -31,75 +31,76 @@ enum LocalOrphanTransfer {
         return FileDescriptor(owning: raw)
     }
 
-    fileprivate static func isOneOfUs(_ raw: Int32) -> Bool { [0, geteuid()].contains(clinux_peer_uid(raw)) }
+    fileprivate static func isTrustedPeer(_ raw: Int32) -> Bool { [0, geteuid()].contains(clinux_peer_uid(raw)) }
 }
 
 /// The socket on which a killed gateway's guard offers the orphaned connections to a restarted gateway on the same
 /// machine.
 final class LocalOrphanServer: Sendable {
-    private static let sendLimitMilliseconds: Int32 = 1000
+    private static let sendTimeoutMilliseconds: Int32 = 1000
 
-    private let listening: FileDescriptor
-    private let visitor = Mutex<GuardChannel?>(nil)
+    private let listener: FileDescriptor
+    private let client = Mutex<GuardChannel?>(nil)
 
     /// Starts listening for a restarted gateway. Throws if another guard is already listening for this interface.
     init(of interface: String) throws(SystemError) {
         let socket = try LocalOrphanTransfer.open()
         let name = LocalOrphanTransfer.name(interface)
-        var isBound = AbstractUnixAddress(name).with { bind(socket.raw, $0, $1) } == 0
-        if !isBound, LocalOrphanTransfer.visit(name) == nil {
-            isBound = AbstractUnixAddress(AbstractSocketLock.variant(of: name)).with { bind(socket.raw, $0, $1) } == 0
+        var isBound = AbstractUnixAddress(name).withSockaddr { bind(socket.raw, $0, $1) } == 0
+        if !isBound, LocalOrphanTransfer.connectToGuard(name) == nil {
+            isBound =
+                AbstractUnixAddress(AbstractSocketLock.variant(of: name)).withSockaddr { bind(socket.raw, $0, $1) } == 0
         }
         guard isBound, listen(socket.raw, 4) == 0 else {
             throw SystemError("listen for a restarted gateway on", interface)
         }
-        listening = socket
+        listener = socket
     }
 
     /// The descriptors to poll for readability.
-    var descriptors: [Int32] { [listening.raw] + visitor.withLock { $0.map { [$0.raw] } ?? [] } }
+    var descriptors: [Int32] { [listener.raw] + client.withLock { $0.map { [$0.raw] } ?? [] } }
 
     /// Accepts pending connections and returns whether a gateway has requested the orphans. Only the most recent client
     /// is kept.
-    func isAsked() -> Bool {
+    func pollForRequest() -> Bool {
         while true {
-            let raw = clinux_accept(listening.raw, nil, nil)
+            let raw = clinux_accept(listener.raw, nil, nil)
             if raw < 0 { break }
             let channel = GuardChannel(owning: raw)
-            if LocalOrphanTransfer.isOneOfUs(raw) { visitor.withLock { $0 = channel } }
+            if LocalOrphanTransfer.isTrustedPeer(raw) { client.withLock { $0 = channel } }
         }
-        return visitor.withLock { visitor in
-            switch visitor?.receive() {
+        return client.withLock { client in
+            switch client?.receive() {
             case .datagram(let bytes, let descriptors):
                 descriptors.forEach { close($0) }
-                return bytes == LocalOrphanTransfer.question
-            case .end:
-                visitor = nil
+                return bytes == LocalOrphanTransfer.request
+            case .closed:
+                client = nil
                 return false
-            case .nothing, nil: return false
+            case .wouldBlock, nil: return false
             }
         }
     }
 
     /// Passes the descriptors to the requesting gateway with SCM_RIGHTS. Returns false if it does not accept them.
-    func pass(_ descriptors: [Int32]) -> Bool {
-        descriptors.pieces(of: Int(CLINUX_PASSED)).allSatisfy { say(LocalOrphanTransfer.answer, passing: Array($0)) }
+    func sendDescriptors(_ descriptors: [Int32]) -> Bool {
+        descriptors.chunks(of: Int(CLINUX_PASSED)).allSatisfy { send(LocalOrphanTransfer.response, passing: Array($0)) }
     }
 
-    func tell(of ended: [ConnectionRecord.Flow]) -> Bool {
-        ended.pieces(of: LocalOrphanTransfer.endedCount).allSatisfy { piece in
+    func sendEnded(flows ended: [ConnectionRecord.Flow]) -> Bool {
+        ended.chunks(of: LocalOrphanTransfer.maxFlowsPerDatagram).allSatisfy { batch in
             var writer = BinaryWriter()
-            writer.write(list: Array(piece))
-            return say(writer.bytes, passing: [])
+            writer.write(list: Array(batch))
+            return send(writer.bytes, passing: [])
         }
     }
 
-    private func say(_ bytes: [UInt8], passing descriptors: [Int32]) -> Bool {
-        guard let visitor = visitor.withLock({ $0 }) else { return false }
-        while !visitor.send(bytes, passing: descriptors) {
-            var waiting = pollfd(fd: visitor.raw, events: Int16(POLLOUT), revents: 0)
-            let isReady = errno == EAGAIN && poll(&waiting, 1, Self.sendLimitMilliseconds) == 1
-            guard isReady, Int32(waiting.revents) & POLLOUT != 0 else { return false }
+    private func send(_ bytes: [UInt8], passing descriptors: [Int32]) -> Bool {
+        guard let client = client.withLock({ $0 }) else { return false }
+        while !client.send(bytes, passing: descriptors) {
+            var pollEntry = pollfd(fd: client.raw, events: Int16(POLLOUT), revents: 0)
+            let isReady = errno == EAGAIN && poll(&pollEntry, 1, Self.sendTimeoutMilliseconds) == 1
+            guard isReady, Int32(pollEntry.revents) & POLLOUT != 0 else { return false }
         }
         return true
     }
@@ -109,7 +110,7 @@ final class LocalOrphanServer: Sendable {
 /// connections.
 package struct LocalOrphanClient: ~Copyable {
     /// The time after which the previous guard has certainly exited.
-    package static let patience = OrphanExporter.patience + .seconds(1)
+    package static let timeout = OrphanExporter.timeout + .seconds(1)
 
     package struct RecoveredConnections {
         package var connections: [MigratedConnection] = []
@@ -117,13 +118,13 @@ package struct LocalOrphanClient: ~Copyable {
     }
 
     private let channel: GuardChannel
-    private var hasAsked = false
-    private var left = RecoveredConnections()
+    private var hasSentRequest = false
+    private var recovered = RecoveredConnections()
 
     package init?(on interface: String) {
         let name = LocalOrphanTransfer.name(interface)
         for name in [name] + AbstractSocketLock.variants(of: name) {
-            guard let socket = LocalOrphanTransfer.visit(name) else { continue }
+            guard let socket = LocalOrphanTransfer.connectToGuard(name) else { continue }
             channel = GuardChannel(owning: socket.take())
             return
         }
@@ -132,26 +133,26 @@ package struct LocalOrphanClient: ~Copyable {
 
     /// Requests the orphans on the first call, and returns them once all have arrived. Call it repeatedly after this
     /// node has claimed the addresses.
-    package mutating func take() -> RecoveredConnections? {
-        if !hasAsked {
-            hasAsked = true
-            guard channel.send(LocalOrphanTransfer.question) else { return RecoveredConnections() }
+    package mutating func receive() -> RecoveredConnections? {
+        if !hasSentRequest {
+            hasSentRequest = true
+            guard channel.send(LocalOrphanTransfer.request) else { return RecoveredConnections() }
         }
         while true {
             switch channel.receive() {
-            case .nothing: return nil
-            case .end: return left
+            case .wouldBlock: return nil
+            case .closed: return recovered
             case .datagram(let bytes, let descriptors):
-                left.connections += descriptors.compactMap(Self.connection)
-                if descriptors.isEmpty { left.ended += Self.ended(bytes) }
+                recovered.connections += descriptors.compactMap(Self.connection)
+                if descriptors.isEmpty { recovered.ended += Self.decodeEnded(bytes) }
             }
         }
     }
 
-    private static func ended(_ bytes: [UInt8]) -> [ConnectionRecord.Flow] {
+    private static func decodeEnded(_ bytes: [UInt8]) -> [ConnectionRecord.Flow] {
         var reader = BinaryReader(bytes)
         do throws(BinaryDecodingError) {
-            return try reader.readList("ended connections", limit: LocalOrphanTransfer.endedCount)
+            return try reader.readList("ended connections", limit: LocalOrphanTransfer.maxFlowsPerDatagram)
         } catch {
             Log.error("vip: cannot read the connections of the previous guard: \(error)")
             return []

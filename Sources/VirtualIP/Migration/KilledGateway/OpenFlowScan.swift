@@ -5,7 +5,7 @@ import Synchronization
 /// connections that takes milliseconds, which must not delay the removal.
 final class OpenFlowScan: Sendable {
     private let addresses: Set<IPAddress>
-    private let early = Mutex<Set<ConnectionRecord.Flow>>([])
+    private let firstScan = Mutex<Set<ConnectionRecord.Flow>>([])
     private let thread = Mutex<Thread?>(nil)
 
     /// Starts the scan. Create it while the addresses are still assigned, because the kernel forgets the connections
@@ -14,8 +14,8 @@ final class OpenFlowScan: Sendable {
         self.addresses = addresses
         do throws(SystemError) {
             let started = try Thread(name: "census", stackBytes: 256 << 10) { [self] in
-                let flows = ask()
-                early.withLock { $0 = flows }
+                let flows = scan()
+                firstScan.withLock { $0 = flows }
             }
             thread.withLock { $0 = started }
         } catch { Log.warning("guard: cannot list closing connections: \(error)") }
@@ -23,10 +23,10 @@ final class OpenFlowScan: Sendable {
 
     /// Returns the flows of the first scan and of a second one, which finds clients that connected in between. Call it
     /// once, after the addresses have become unreachable.
-    func all() -> Set<ConnectionRecord.Flow> {
+    func finish() -> Set<ConnectionRecord.Flow> {
         thread.withLock { $0.take() }?.join()
-        return early.withLock { $0 }.union(ask())
+        return firstScan.withLock { $0 }.union(scan())
     }
 
-    private func ask() -> Set<ConnectionRecord.Flow> { Set(SocketDiagnostics.knownFlows(to: addresses)) }
+    private func scan() -> Set<ConnectionRecord.Flow> { Set(SocketDiagnostics.knownFlows(to: addresses)) }
 }

@@ -10,15 +10,15 @@ import Synchronization
 final class OrphanExporter: Sendable {
     /// How long the guard waits for the next holder. Another node asks within milliseconds, but restarting a gateway
     /// takes longer. After this time the connections are lost, and clients get an RST when they next send.
-    static let patience = Nanoseconds.seconds(10)
+    static let timeout = Nanoseconds.seconds(10)
 
     private let socket: GuardNoticeSocket
     /// The listener for a restarted gateway, or nil if another guard is already listening.
-    private let door: LocalOrphanServer?
+    private let localServer: LocalOrphanServer?
     private let node: NodeID
     private let term: Term
     private let key: NoticeSigningKey
-    private let taken: @Sendable () -> Void
+    private let onTaken: @Sendable () -> Void
     private let thread = Mutex<Thread?>(nil)
 
     /// Starts the export. Call it only after the addresses are removed from the interface.
@@ -28,26 +28,27 @@ final class OrphanExporter: Sendable {
     ///   - term: The term in which the addresses were held.
     ///   - onTaken: Called when another node has restored the connections.
     init(
-        _ keeper: GuardDescriptorStore, of addresses: Set<IPAddress>, open: OpenFlowScan, on interface: String,
-        by witnesses: NoticePeers, term: Term, through socket: GuardNoticeSocket, taken: @escaping @Sendable () -> Void
+        _ store: GuardDescriptorStore, of addresses: Set<IPAddress>, open: OpenFlowScan, on interface: String,
+        by noticePeers: NoticePeers, term: Term, through socket: GuardNoticeSocket,
+        onTaken: @escaping @Sendable () -> Void
     ) throws(SystemError) {
-        self.taken = taken
+        self.onTaken = onTaken
         self.socket = socket
         self.term = term
-        (node, key) = (witnesses.node, witnesses.key)
-        do throws(SystemError) { door = try LocalOrphanServer(of: interface) } catch {
+        (node, key) = (noticePeers.node, noticePeers.key)
+        do throws(SystemError) { localServer = try LocalOrphanServer(of: interface) } catch {
             Log.warning("guard: cannot offer the open connections to a restarted gateway: \(error)")
-            door = nil
+            localServer = nil
         }
         let started = try Thread(name: "orphans", stackBytes: 256 << 10) { [self] in
-            let (atRest, all) = keeper.sortOut(addresses)
-            let left = CapturedSockets(atRest)
-            let list = OrphanList(left.images, open: open.all().union(all))
+            let (idle, all) = store.takeIdleConnections(addresses)
+            let captured = CapturedSockets(idle)
+            let list = OrphanList(captured.images, open: open.finish().union(all))
             Log.info(
                 "guard: keeping \(list.images.count) open connections for the next holder of their addresses, "
                     + "\(list.ended.count) cannot be kept")
-            serve(left, list)
-            withExtendedLifetime(left) {}
+            serve(captured, list)
+            withExtendedLifetime(captured) {}
         }
         thread.withLock { $0 = started }
     }
@@ -55,38 +56,43 @@ final class OrphanExporter: Sendable {
     /// Blocks until the connections have been taken over or the timeout has elapsed.
     func wait() { thread.withLock { $0.take() }?.join() }
 
-    private func serve(_ left: CapturedSockets, _ list: OrphanList) {
-        let description = list.encoded()
-        let deadline = Instant.now() + Self.patience
+    private func serve(_ captured: CapturedSockets, _ list: OrphanList) {
+        let encodedList = list.encoded()
+        let deadline = Instant.now() + Self.timeout
         var nextHolder: NodeID?
         while true {
             let timeLeft = deadline - Instant.now()
             guard timeLeft > .zero else { break }
-            socket.wait(within: timeLeft, or: door?.descriptors ?? [])
-            if nextHolder == nil, let door, door.isAsked() { return giveBack(left, list.ended, through: door) }
+            socket.wait(within: timeLeft, or: localServer?.descriptors ?? [])
+            if nextHolder == nil, let localServer, localServer.pollForRequest() {
+                return passToRestartedGateway(captured, list.ended, through: localServer)
+            }
             while let (datagram, sender) = socket.receive() {
-                guard let note = OrphanMessage(datagram, key: { $0 == node ? key : nil }), note.term == term else {
+                guard let message = OrphanMessage(datagram, key: { $0 == node ? key : nil }), message.term == term
+                else {
                     continue
                 }
-                switch note.content {
-                case .ask(let holder, let itsTerm, let offset, let count):
-                    guard itsTerm > term, nextHolder == nil || nextHolder == holder else { continue }
+                switch message.content {
+                case .request(let holder, let holderTerm, let offset, let count):
+                    guard holderTerm > term, nextHolder == nil || nextHolder == holder else { continue }
                     nextHolder = holder
-                    send(description, from: Int(offset), parts: min(count, OrphanMessage.window), to: sender)
-                case .taken(let holder):
+                    send(encodedList, from: Int(offset), chunks: min(count, OrphanMessage.chunksPerRequest), to: sender)
+                case .acknowledgement(let holder):
                     guard holder == nextHolder else { continue }
-                    taken()
+                    onTaken()
                     return Log.info("guard: node \(holder) took over the open connections")
-                case .part: continue
+                case .chunk: continue
                 }
             }
         }
         if !list.isEmpty { Log.warning("guard: no node took over the open connections in time") }
     }
 
-    private func giveBack(_ left: CapturedSockets, _ ended: [ConnectionRecord.Flow], through door: LocalOrphanServer) {
-        let descriptors = left.resume()
-        let isTaken = door.pass(descriptors) && door.tell(of: ended)
+    private func passToRestartedGateway(
+        _ captured: CapturedSockets, _ ended: [ConnectionRecord.Flow], through localServer: LocalOrphanServer
+    ) {
+        let descriptors = captured.resume()
+        let isTaken = localServer.sendDescriptors(descriptors) && localServer.sendEnded(flows: ended)
         descriptors.forEach { close($0) }
         if isTaken {
             Log.info("guard: the restarted gateway took over the open connections")
@@ -95,13 +101,13 @@ final class OrphanExporter: Sendable {
         }
     }
 
-    private func send(_ bytes: [UInt8], from start: Int, parts: UInt32, to receiver: SocketAddress) {
+    private func send(_ bytes: [UInt8], from start: Int, chunks: UInt32, to receiver: SocketAddress) {
         var offset = start
-        for _ in 0..<parts where offset < bytes.count {
-            let end = min(offset + OrphanMessage.partBytes, bytes.count)
-            let part = OrphanMessage.Content.part(
+        for _ in 0..<chunks where offset < bytes.count {
+            let end = min(offset + OrphanMessage.chunkBytes, bytes.count)
+            let chunk = OrphanMessage.Content.chunk(
                 offset: UInt32(offset), total: UInt32(bytes.count), Array(bytes[offset..<end]))
-            socket.send(OrphanMessage(node: node, term: term, part).encoded(key: key), to: receiver)
+            socket.send(OrphanMessage(node: node, term: term, chunk).encoded(key: key), to: receiver)
             offset = end
         }
     }
@@ -115,7 +121,7 @@ private final class CapturedSockets {
         var bytes = 0
         for descriptor in descriptors {
             let owned = FileDescriptor(owning: descriptor)
-            guard bytes < OrphanListReassembler.byteLimit / 2, let socket = try? TCPRepairSocket(capturing: owned) else {
+            guard bytes < OrphanListReassembler.maxBytes / 2, let socket = try? TCPRepairSocket(capturing: owned) else {
                 continue
             }
             bytes += socket.image.unread.count + socket.image.unacknowledged.count

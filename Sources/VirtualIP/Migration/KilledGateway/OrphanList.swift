@@ -19,7 +19,7 @@ package struct OrphanList: Equatable, Sendable {
 
     package var isEmpty: Bool { images.isEmpty && ended.isEmpty }
 
-    package func endings(goingOn flows: Set<ConnectionRecord.Flow>) -> [ConnectionRecord.Flow] {
+    package func flowsToReset(resumed flows: Set<ConnectionRecord.Flow>) -> [ConnectionRecord.Flow] {
         ended + images.lazy.map(\.flow).filter { !flows.contains($0) }
     }
 

@@ -9,17 +9,17 @@ package struct OrphanMessage: Equatable, Sendable {
     package enum Content: Equatable, Sendable {
         /// `holder`, which leads in `term` and holds the addresses, requests up to `count` chunks from byte `offset`
         /// on.
-        case ask(holder: NodeID, term: Term, offset: UInt32, count: UInt32)
+        case request(holder: NodeID, term: Term, offset: UInt32, count: UInt32)
         /// A chunk that starts at byte `offset` of an encoded list of `total` bytes.
-        case part(offset: UInt32, total: UInt32, [UInt8])
+        case chunk(offset: UInt32, total: UInt32, [UInt8])
         /// The next holder has received and restored all connections.
-        case taken(holder: NodeID)
+        case acknowledgement(holder: NodeID)
     }
 
     /// The payload size of one chunk, which is small enough to avoid IP fragmentation on any link.
-    package static let partBytes = 1200
-    package static let window: UInt32 = 64
-    package static let datagramLimit = partBytes + 128
+    package static let chunkBytes = 1200
+    package static let chunksPerRequest: UInt32 = 64
+    package static let maxDatagramBytes = chunkBytes + 128
     private static let format: UInt8 = 0xb1
 
     /// The node whose gateway was killed. `term` is the term in which it held the addresses.
@@ -34,23 +34,23 @@ package struct OrphanMessage: Equatable, Sendable {
     }
 
     package func encoded(key: NoticeSigningKey) -> [UInt8] {
-        var writer = BinaryWriter(reserving: Self.datagramLimit)
+        var writer = BinaryWriter(reserving: Self.maxDatagramBytes)
         writer.write(Self.format)
         writer.write(node.number)
         writer.write(term.number)
         switch content {
-        case .ask(let holder, let term, let offset, let count):
+        case .request(let holder, let term, let offset, let count):
             writer.write(UInt8(1))
             writer.write(holder.number)
             writer.write(term.number)
             writer.write(offset)
             writer.write(count)
-        case .part(let offset, let total, let bytes):
+        case .chunk(let offset, let total, let bytes):
             writer.write(UInt8(2))
             writer.write(offset)
             writer.write(total)
             writer.write(bytes: bytes)
-        case .taken(let holder):
+        case .acknowledgement(let holder):
             writer.write(UInt8(3))
             writer.write(holder.number)
         }
@@ -67,14 +67,14 @@ package struct OrphanMessage: Equatable, Sendable {
             term = Term(try reader.read())
             switch try reader.read(UInt8.self) {
             case 1:
-                content = .ask(
+                content = .request(
                     holder: NodeID(try reader.read()), term: Term(try reader.read()), offset: try reader.read(),
                     count: try reader.read())
             case 2:
-                content = .part(
+                content = .chunk(
                     offset: try reader.read(), total: try reader.read(),
-                    try reader.readBytes("part", limit: Self.partBytes))
-            case 3: content = .taken(holder: NodeID(try reader.read()))
+                    try reader.readBytes("part", limit: Self.chunkBytes))
+            case 3: content = .acknowledgement(holder: NodeID(try reader.read()))
             case _: return nil
             }
             let signature = try reader.read(UInt64.self)

@@ -8,24 +8,24 @@ package final class DepartingConnections: Sendable {
     package let addresses: Set<IPAddress>
     /// Whether all connections move to the new process of an upgrade on this machine. Those that cannot move then stay
     /// with the old process.
-    package let areForNewProcess: Bool
+    package let isUpgrade: Bool
     private let sockets = Mutex<[DetachedSocket]>([])
-    private let awaited = Atomic(0)
-    private let unasked: Atomic<Int>
+    private let pendingRequests = Atomic(0)
+    private let pendingWorkers: Atomic<Int>
 
     /// Creates a collection for a move to another node. `workers` is the number of workers that will report their
     /// in-flight requests.
     package init(addresses: Set<IPAddress>, workers: Int) {
         self.addresses = addresses
-        areForNewProcess = false
-        unasked = Atomic(workers)
+        isUpgrade = false
+        pendingWorkers = Atomic(workers)
     }
 
     /// Creates a collection for an upgrade, in which all connections move to a new process on this machine.
     package init() {
         addresses = []
-        areForNewProcess = true
-        unasked = Atomic(0)
+        isUpgrade = true
+        pendingWorkers = Atomic(0)
     }
 
     deinit {
@@ -33,8 +33,8 @@ package final class DepartingConnections: Sendable {
     }
 
     /// Whether all requests that were in flight when the move was announced have completed.
-    package var areAnswered: Bool {
-        unasked.load(ordering: .acquiring) == 0 && awaited.load(ordering: .acquiring) == 0
+    package var isDrained: Bool {
+        pendingWorkers.load(ordering: .acquiring) == 0 && pendingRequests.load(ordering: .acquiring) == 0
     }
 
     /// The number of sockets that the workers have detached and that have not been taken yet.
@@ -54,10 +54,10 @@ package final class DepartingConnections: Sendable {
     package func add(_ socket: DetachedSocket) { sockets.withLock { $0.append(socket) } }
 
     /// Records one worker's number of in-flight requests. Each worker calls this exactly once.
-    package func await(_ requests: Int) {
-        awaited.add(requests, ordering: .acquiringAndReleasing)
-        unasked.subtract(1, ordering: .acquiringAndReleasing)
+    package func addInFlight(_ requests: Int) {
+        pendingRequests.add(requests, ordering: .acquiringAndReleasing)
+        pendingWorkers.subtract(1, ordering: .acquiringAndReleasing)
     }
 
-    package func answered() { awaited.subtract(1, ordering: .acquiringAndReleasing) }
+    package func requestCompleted() { pendingRequests.subtract(1, ordering: .acquiringAndReleasing) }
 }

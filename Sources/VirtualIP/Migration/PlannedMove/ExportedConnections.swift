@@ -13,7 +13,7 @@ package struct ExportedConnections {
     package mutating func add(_ socket: TCPRepairSocket, unread: [UInt8]) {
         captured.append((socket, unread))
         var image = socket.image
-        image.putBack(unread)
+        image.prependUnread(unread)
         images.append(image)
     }
 
@@ -25,11 +25,11 @@ package struct ExportedConnections {
 
     /// Resumes the connections on this node after a cancelled move. Those with unprocessed bytes are reset: the other
     /// node has these bytes too, and would process them again if this node died before the withdrawal arrived.
-    package func takeBack() -> [MigratedConnection] {
+    package func resumeLocally() -> [MigratedConnection] {
         captured.compactMap { socket, unread in
             guard let descriptor = try? socket.resume() else { return nil }
             if !unread.isEmpty || !socket.image.unread.isEmpty {
-                Socket.resetWhenClosed(descriptor.raw)
+                Socket.resetOnClose(descriptor.raw)
                 return nil
             }
             return MigratedConnection(

@@ -6,7 +6,7 @@ import Raft
 /// addresses.
 package struct ImportedConnections {
     private struct Move {
-        var number: UInt64
+        var moveID: UInt64
         var node: NodeID
         var offeredAt: Instant
         var count = 0
@@ -15,11 +15,11 @@ package struct ImportedConnections {
     }
 
     /// How long restored connections wait for their address before they are dropped.
-    private static let patience = Nanoseconds.seconds(3)
+    private static let addressTimeout = Nanoseconds.seconds(3)
     /// A node's report that arrives within this time after an offer may describe the state before the offer.
-    private static let delay = Nanoseconds.milliseconds(100)
-    private static let connectionLimit = 200_000
-    private static let moveLimit = 64
+    private static let maxReportAge = Nanoseconds.milliseconds(100)
+    private static let maxConnections = 200_000
+    private static let maxMoves = 64
 
     private var moves: [Move] = []
 
@@ -30,37 +30,37 @@ package struct ImportedConnections {
     /// Restores the connections of a move. Earlier offers for the same addresses are discarded, because the sender of
     /// the new offer still held those addresses.
     package mutating func add(
-        _ images: [TCPConnectionImage], to addresses: Set<IPAddress>, of number: UInt64, by node: NodeID,
+        _ images: [TCPConnectionImage], to addresses: Set<IPAddress>, of moveID: UInt64, by node: NodeID,
         at now: Instant
     ) {
-        for index in moves.indices where moves[index].number != number || moves[index].node != node {
+        for index in moves.indices where moves[index].moveID != moveID || moves[index].node != node {
             for address in addresses { moves[index].waiting[address] = nil }
         }
-        let room = Self.connectionLimit - moves.reduce(0) { $0 + $1.count }
-        let sockets = TCPRepairSocket.restored(images.prefix(max(room, 0)))
-        let index = index(of: number, by: node, at: now)
+        let remainingCapacity = Self.maxConnections - moves.reduce(0) { $0 + $1.count }
+        let sockets = TCPRepairSocket.restored(images.prefix(max(remainingCapacity, 0)))
+        let index = index(of: moveID, by: node, at: now)
         moves[index].count += sockets.count
         for socket in sockets { moves[index].waiting[socket.image.local.ip, default: []].append(socket) }
     }
 
-    private mutating func index(of number: UInt64, by node: NodeID, at now: Instant) -> Int {
-        if let index = moves.firstIndex(where: { $0.number == number && $0.node == node }) { return index }
-        if moves.count == Self.moveLimit { moves.removeFirst() }
-        moves.append(Move(number: number, node: node, offeredAt: now))
+    private mutating func index(of moveID: UInt64, by node: NodeID, at now: Instant) -> Int {
+        if let index = moves.firstIndex(where: { $0.moveID == moveID && $0.node == node }) { return index }
+        if moves.count == Self.maxMoves { moves.removeFirst() }
+        moves.append(Move(moveID: moveID, node: node, offeredAt: now))
         return moves.count - 1
     }
 
     /// Returns how many connections of a move were restored.
-    package func count(of number: UInt64, by node: NodeID) -> Int {
-        moves.first { $0.number == number && $0.node == node }?.count ?? 0
+    package func count(of moveID: UInt64, by node: NodeID) -> Int {
+        moves.first { $0.moveID == moveID && $0.node == node }?.count ?? 0
     }
 
     /// Discards the connections of a move, because they stay on `node`.
-    mutating func drop(_ number: UInt64, by node: NodeID) {
-        moves.removeAll { $0.number == number && $0.node == node }
+    mutating func drop(_ moveID: UInt64, by node: NodeID) {
+        moves.removeAll { $0.moveID == moveID && $0.node == node }
     }
 
-    package mutating func take(to held: Set<IPAddress>) -> [TCPRepairSocket] {
+    package mutating func takeSockets(for held: Set<IPAddress>) -> [TCPRepairSocket] {
         var arrived: [TCPRepairSocket] = []
         for index in moves.indices {
             for address in moves[index].waiting.keys where held.contains(address) {
@@ -76,18 +76,20 @@ package struct ImportedConnections {
     ///   given time.
     /// - Returns: The dropped flows.
     package mutating func expire(
-        at now: Instant, _ isElsewhere: (IPAddress, _ but: NodeID, _ since: Instant) -> Bool
+        at now: Instant, _ isHeldElsewhere: (IPAddress, _ but: NodeID, _ since: Instant) -> Bool
     ) -> [ConnectionRecord.Flow] {
-        var late: [ConnectionRecord.Flow] = []
+        var expired: [ConnectionRecord.Flow] = []
         for index in moves.indices {
             let (node, offeredAt) = (moves[index].node, moves[index].offeredAt)
             for address in moves[index].waiting.keys
-            where now >= offeredAt + Self.patience || isElsewhere(address, node, offeredAt + Self.delay) {
-                late += moves[index].waiting.removeValue(forKey: address)?.map(\.image.flow) ?? []
+            where now >= offeredAt + Self.addressTimeout
+                || isHeldElsewhere(address, node, offeredAt + Self.maxReportAge)
+            {
+                expired += moves[index].waiting.removeValue(forKey: address)?.map(\.image.flow) ?? []
             }
         }
-        moves.removeAll { now >= $0.offeredAt + Self.patience }
-        return late
+        moves.removeAll { now >= $0.offeredAt + Self.addressTimeout }
+        return expired
     }
 }
 
@@ -107,7 +109,7 @@ extension TCPRepairSocket {
         do throws(SystemError) { return try TCPRepairSocket(restoring: image) } catch {
             guard error.code == EADDRNOTAVAIL else { throw error }
         }
-        try SocketDiagnostics().clear(image.flow, .goesOn)
+        try SocketDiagnostics().destroyStaleSocket(image.flow, .resuming)
         return try TCPRepairSocket(restoring: image)
     }
 }

@@ -6,16 +6,16 @@ import Posix
 /// loopback interface, and so bypass the gate on the real one. No call blocks.
 struct LocalPacketInjector: ~Copyable, Sendable {
     /// The raw sockets. A descriptor is negative if its socket could not be opened.
-    private let four, six: Int32
+    private let ipv4, ipv6: Int32
 
     /// Opens the raw sockets. Without CAP_NET_RAW that fails silently, and nothing is delivered.
     init() {
-        four = Self.open(AF_INET)
-        six = Self.open(AF_INET6)
+        ipv4 = Self.open(AF_INET)
+        ipv6 = Self.open(AF_INET6)
     }
 
     deinit {
-        for raw in [four, six] where raw >= 0 { close(raw) }
+        for raw in [ipv4, ipv6] where raw >= 0 { close(raw) }
     }
 
     private static func open(_ family: Int32) -> Int32 {
@@ -28,8 +28,8 @@ struct LocalPacketInjector: ~Copyable, Sendable {
         guard let target = TCPPacket(packet)?.destination else { return }
         let raw =
             switch packet.version {
-            case .four: four
-            case .six: six
+            case .ipv4: ipv4
+            case .ipv6: ipv6
             }
         _ = SocketAddress(ip: target, port: 0).withSockaddr { address, length in
             sendto(raw, packet.bytes, packet.bytes.count, Int32(MSG_NOSIGNAL), address, length)

@@ -4,7 +4,7 @@ import Posix
 package enum MigrationMessage: Equatable, Sendable {
     case offer(MigrationOffer)
     /// Acknowledges the last offer of a move. The sender will resume `count` connections once it holds their addresses.
-    case taken(move: UInt64, count: Int)
+    case acknowledgement(move: UInt64, count: Int)
     /// Cancels a move, whose connections stay with the sender.
     case withdrawn(move: UInt64)
     /// An encoded `ConnectionRecordBatch` for rebuilding the sender's connections if its machine dies. It stays encoded
@@ -14,7 +14,7 @@ package enum MigrationMessage: Equatable, Sendable {
     /// addresses. That holder either continues them or resets their clients.
     case abandoned([UInt8])
 
-    private static let recordsLimit = 512 << 10
+    private static let maxRecordBytes = 512 << 10
     private static let version: UInt8 = 5
 
     package func encoded() -> [UInt8] {
@@ -24,7 +24,7 @@ package enum MigrationMessage: Equatable, Sendable {
         case .offer(let offer):
             writer.write(UInt8(1))
             writer.write(offer)
-        case .taken(let move, let count):
+        case .acknowledgement(let move, let count):
             writer.write(UInt8(2))
             writer.write(move)
             writer.write(UInt32(clamping: count))
@@ -46,11 +46,11 @@ package enum MigrationMessage: Equatable, Sendable {
         try reader.expectVersion(Self.version)
         switch try reader.read(UInt8.self) {
         case 1: self = .offer(try reader.read())
-        case 2: self = .taken(move: try reader.read(), count: Int(try reader.read(UInt32.self)))
-        case 3: self = .shared(try reader.readBytes("records", limit: Self.recordsLimit))
+        case 2: self = .acknowledgement(move: try reader.read(), count: Int(try reader.read(UInt32.self)))
+        case 3: self = .shared(try reader.readBytes("records", limit: Self.maxRecordBytes))
         case 4: self = .withdrawn(move: try reader.read())
-        case 5: self = .abandoned(try reader.readBytes("records", limit: Self.recordsLimit))
-        case _: throw .invalid(what: "message kind", offset: reader.offset - 1)
+        case 5: self = .abandoned(try reader.readBytes("records", limit: Self.maxRecordBytes))
+        case _: throw .invalid(label: "message kind", offset: reader.offset - 1)
         }
         try reader.finish()
     }

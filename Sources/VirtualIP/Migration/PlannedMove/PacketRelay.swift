@@ -23,7 +23,7 @@ package final class PacketRelay: Sendable {
     }
 
     private let socket: PacketSocket
-    private let delivery = LocalPacketInjector()
+    private let injector = LocalPacketInjector()
     private let interface: UInt32
     private let state = Mutex(State())
     private let wake: WakeEvent
@@ -35,7 +35,7 @@ package final class PacketRelay: Sendable {
         wake = try WakeEvent()
         self.interface = interface
         // Enlarge the receive buffer. The kernel charges more than a packet's length against it.
-        try? Socket.enlarge(socket.raw, .receiving, toHold: PacketRelayBuffer.Limit.bytes)
+        try? Socket.enlarge(socket.raw, .receiving, toHold: PacketRelayBuffer.Limit.maxBytes)
         var on: Int32 = 1
         setsockopt(socket.raw, SOL_PACKET, PACKET_IGNORE_OUTGOING, &on, socklen_t(MemoryLayout<Int32>.size))
         let started = try Thread(name: "relay", stackBytes: 256 << 10) { [self] in run() }
@@ -45,10 +45,10 @@ package final class PacketRelay: Sendable {
     /// Starts buffering packets for `addresses`, in addition to any current ones. A nil `scope` keeps the current
     /// scope, which is initially new connections. With `awaitsConnections`, segments of established connections are
     /// forwarded only after `connectionsRestored`.
-    package func begin(
+    package func start(
         _ addresses: Set<IPAddress>, _ scope: PacketRelayBuffer.Scope? = nil, awaitsConnections: Bool = false
     ) {
-        guard !socket.hardware.isEmpty else { return }
+        guard !socket.macAddress.isEmpty else { return }
         state.withLock { state in
             let wasIdle = state.addresses.isEmpty
             state.addresses.formUnion(addresses)
@@ -58,7 +58,7 @@ package final class PacketRelay: Sendable {
             state.endsAt = .now() + Self.duration
             do throws(SystemError) {
                 try socket.attach(filter: RelayBPFFilter.program(state.scope, for: state.addresses))
-                if wasIdle { try socket.hear(ETH_P_ALL) }
+                if wasIdle { try socket.startCapture(ETH_P_ALL) }
             } catch {
                 Log.warning("vip: packets that arrive during the move are lost: \(error)")
             }
@@ -68,72 +68,72 @@ package final class PacketRelay: Sendable {
 
     /// Delivers the buffered SYNs for `addresses` to the local stack, because this machine keeps the addresses after
     /// all.
-    package func letIn(_ addresses: Set<IPAddress>) {
-        let isMeant = state.withLock { state in
+    package func deliverLocally(_ addresses: Set<IPAddress>) {
+        let hasWork = state.withLock { state in
             state.returning.formUnion(addresses.intersection(state.addresses))
             return !state.returning.isEmpty
         }
-        if isMeant { wake.signal() }
+        if hasWork { wake.signal() }
     }
 
     /// Signals that the next holder has restored the open connections, so their segments can be forwarded.
-    package func connectionsAreThere() {
+    package func connectionsRestored() {
         state.withLock { $0.awaitsConnections = false }
         wake.signal()
     }
 
     /// Tells the thread to stop once the current relay period is over. Does not wait for it.
     package func stop() {
-        endSoon()
+        stopWithoutWaiting()
         thread.withLock { $0.take() }?.join()
     }
 
     /// Detaches the thread, which exits once the current relay period is over.
-    func endSoon() {
-        tellToEnd()
+    func stopWithoutWaiting() {
+        requestStop()
         thread.withLock { $0.take() }?.detach()
     }
 
-    private func tellToEnd() {
+    private func requestStop() {
         state.withLock { $0.isStopping = true }
         wake.signal()
     }
 
     private func run() {
-        var arrivals = noArrivals()
+        var relayBuffer = makeBuffer()
         // The buffer fits the largest possible IP packet.
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
-        while let left = timeLeft(&arrivals) {
+        while let remaining = timeLeft(&relayBuffer) {
             var polls = [socket.raw, wake.raw].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            _ = poll(&polls, nfds_t(polls.count), left == .zero ? -1 : Int32(left.milliseconds.rounded(.up)))
+            _ = poll(&polls, nfds_t(polls.count), remaining == .zero ? -1 : Int32(remaining.milliseconds.rounded(.up)))
             if polls[1].revents != 0 { wake.clear() }
             // Reload the state on every wakeup, because a packet may arrive before the wake event of a new relay
             // period.
             let state = state.withLock { state in
-                defer { Self.endReturning(&state) }
+                defer { Self.finishReturning(&state) }
                 return state
             }
-            if arrivals.addresses.isEmpty, !state.addresses.isEmpty { arrivals = noArrivals() }
-            (arrivals.addresses, arrivals.scope) = (state.addresses, state.scope)
-            if arrivals.awaitsConnections, !state.awaitsConnections {
-                arrivals.connectionsAreThere().forEach(send)
+            if relayBuffer.addresses.isEmpty, !state.addresses.isEmpty { relayBuffer = makeBuffer() }
+            (relayBuffer.addresses, relayBuffer.scope) = (state.addresses, state.scope)
+            if relayBuffer.awaitsConnections, !state.awaitsConnections {
+                relayBuffer.connectionsRestored().forEach(send)
             }
-            arrivals.awaitsConnections = state.awaitsConnections
+            relayBuffer.awaitsConnections = state.awaitsConnections
             while let (bytes, protocolNumber, sender) = socket.receive(into: &buffer) {
-                arrivals.take(bytes, protocolNumber: protocolNumber, from: sender).forEach(send)
+                relayBuffer.handlePacket(bytes, protocolNumber: protocolNumber, from: sender).forEach(send)
             }
-            for packet in arrivals.letIn(state.returning) { delivery.deliver(packet) }
+            for packet in relayBuffer.takeForLocalDelivery(state.returning) { injector.deliver(packet) }
         }
     }
 
     /// Creates an empty buffer for a new relay period. The link's MAC address or MTU may have changed since the last
     /// one.
-    private func noArrivals() -> PacketRelayBuffer {
-        PacketRelayBuffer(own: socket.hardware, packetBytes: Self.packetBytes(socket.raw, interface))
+    private func makeBuffer() -> PacketRelayBuffer {
+        PacketRelayBuffer(localMAC: socket.macAddress, mtu: Self.mtu(socket.raw, interface))
     }
 
     /// Stops buffering for the addresses that stay on this machine, and ends the relay period if no others remain.
-    private static func endReturning(_ state: inout State) {
+    private static func finishReturning(_ state: inout State) {
         if state.returning.isEmpty { return }
         let others = state.addresses.subtracting(state.returning)
         state.returning = []
@@ -141,16 +141,16 @@ package final class PacketRelay: Sendable {
     }
 
     /// Returns the time left in the current relay period, zero if the relay is idle, or nil if the thread should exit.
-    private func timeLeft(_ arrivals: inout PacketRelayBuffer) -> Nanoseconds? {
+    private func timeLeft(_ relayBuffer: inout PacketRelayBuffer) -> Nanoseconds? {
         state.withLock { state -> Nanoseconds? in
             guard !state.addresses.isEmpty else { return state.isStopping ? nil : .zero }
-            let left = state.endsAt - Instant.now()
-            if left > .zero { return left }
-            try? socket.hear(0)
+            let remaining = state.endsAt - Instant.now()
+            if remaining > .zero { return remaining }
+            try? socket.startCapture(0)
             state.addresses = []
             state.scope = .newConnections
             state.awaitsConnections = false
-            arrivals = noArrivals()
+            relayBuffer = makeBuffer()
             return state.isStopping ? nil : .zero
         }
     }
@@ -159,14 +159,14 @@ package final class PacketRelay: Sendable {
     private func send(_ forward: PacketRelayBuffer.Forward) {
         let protocolNumber =
             switch forward.packet.version {
-            case .four: ETH_P_IP
-            case .six: ETH_P_IPV6
+            case .ipv4: ETH_P_IP
+            case .ipv6: ETH_P_IPV6
             }
         try? socket.send("a relayed packet", forward.packet.bytes, protocolNumber, to: forward.target)
     }
 
     /// Returns the interface's MTU, or 1500 if it cannot be read.
-    private static func packetBytes(_ raw: Int32, _ interface: UInt32) -> Int {
+    private static func mtu(_ raw: Int32, _ interface: UInt32) -> Int {
         var request = ifreq()
         let isNamed = withUnsafeMutableBytes(of: &request) {
             if_indextoname(interface, $0.baseAddress!.assumingMemoryBound(to: CChar.self)) != nil

@@ -27,7 +27,7 @@ package struct PacketRelayBuffer: Sendable {
     }
 
     package enum IPVersion: Equatable, Sendable {
-        case four, six
+        case ipv4, ipv6
     }
 
     package struct Forward: Sendable {
@@ -37,14 +37,14 @@ package struct PacketRelayBuffer: Sendable {
 
     /// The capacity of the relay buffer. Packets that exceed it are dropped.
     package enum Limit {
-        package static let packets = 4096
-        package static let bytes = 8 << 20
+        package static let maxPackets = 4096
+        package static let maxBytes = 8 << 20
     }
 
     private struct BufferedPacket: Equatable, Sendable {
         var address: IPAddress
         var packet: Packet
-        var asksForConnection: Bool
+        var isSYN: Bool
     }
 
     package var addresses: Set<IPAddress> = []
@@ -52,86 +52,86 @@ package struct PacketRelayBuffer: Sendable {
     /// Whether segments of established connections stay buffered because the next holder has not restored the
     /// connections yet.
     package var awaitsConnections = false
-    private let own: MACAddress
-    private let packetBytes: Int
-    private var held: [BufferedPacket] = []
-    private var heldBytes = 0
+    private let localMAC: MACAddress
+    private let mtu: Int
+    private var buffered: [BufferedPacket] = []
+    private var bufferedBytes = 0
     /// The MAC address of the machine that announced each address.
     private var nextHolders: [IPAddress: MACAddress] = [:]
 
     /// Creates an empty buffer. Announcements from `localMAC` are this machine's own and are ignored.
-    package init(own: MACAddress, packetBytes: Int) {
-        self.own = own
-        self.packetBytes = packetBytes
+    package init(localMAC: MACAddress, mtu: Int) {
+        self.localMAC = localMAC
+        self.mtu = mtu
     }
 
     /// Handles a packet from the MAC address `sender`, and returns the packets to forward now.
-    package mutating func take(_ bytes: [UInt8], protocolNumber: Int32, from sender: MACAddress) -> [Forward] {
+    package mutating func handlePacket(_ bytes: [UInt8], protocolNumber: Int32, from sender: MACAddress) -> [Forward] {
         switch protocolNumber {
-        case ETH_P_IP: return takeSegment(Packet(bytes, .four))
+        case ETH_P_IP: return handleSegment(Packet(bytes, .ipv4))
         case ETH_P_IPV6:
-            if let address = NeighbourPacket.advertised(bytes) { return announced(address, by: sender) }
-            return takeSegment(Packet(bytes, .six))
+            if let address = NeighbourPacket.advertisedTarget(bytes) { return handleAnnouncement(address, by: sender) }
+            return handleSegment(Packet(bytes, .ipv6))
         case ETH_P_ARP:
             guard let address = NeighbourPacket.arpSender(bytes) else { return [] }
-            return announced(address, by: sender)
+            return handleAnnouncement(address, by: sender)
         default: return []
         }
     }
 
-    private mutating func takeSegment(_ packet: Packet) -> [Forward] {
+    private mutating func handleSegment(_ packet: Packet) -> [Forward] {
         guard let segment = TCPPacket(packet), addresses.contains(segment.destination) else { return [] }
         switch scope {
-        case .newConnections: if !segment.asksForConnection { return [] }
+        case .newConnections: if !segment.isSYN { return [] }
         case .everything: break
         }
-        let waits = awaitsConnections && !segment.asksForConnection
-        if !waits, let nextHolder = nextHolders[segment.destination] { return forwards(packet, to: nextHolder) }
-        guard held.count < Limit.packets, heldBytes + packet.bytes.count <= Limit.bytes else { return [] }
-        held.append(
-            BufferedPacket(address: segment.destination, packet: packet, asksForConnection: segment.asksForConnection))
-        heldBytes += packet.bytes.count
+        let mustWait = awaitsConnections && !segment.isSYN
+        if !mustWait, let nextHolder = nextHolders[segment.destination] { return forwards(packet, to: nextHolder) }
+        guard buffered.count < Limit.maxPackets, bufferedBytes + packet.bytes.count <= Limit.maxBytes else { return [] }
+        buffered.append(
+            BufferedPacket(address: segment.destination, packet: packet, isSYN: segment.isSYN))
+        bufferedBytes += packet.bytes.count
         return []
     }
 
-    private mutating func announced(_ address: IPAddress, by sender: MACAddress) -> [Forward] {
-        guard sender != own, addresses.contains(address) else { return [] }
+    private mutating func handleAnnouncement(_ address: IPAddress, by sender: MACAddress) -> [Forward] {
+        guard sender != localMAC, addresses.contains(address) else { return [] }
         nextHolders[address] = sender
-        return passOn { $0.address == address }
+        return flush { $0.address == address }
     }
 
     /// Records that the next holder has restored the open connections, and returns the packets to forward now.
-    package mutating func connectionsAreThere() -> [Forward] {
+    package mutating func connectionsRestored() -> [Forward] {
         awaitsConnections = false
-        return passOn { _ in true }
+        return flush { _ in true }
     }
 
     /// Returns the buffered SYNs, with valid checksums, for addresses that this machine keeps after all. Their other
     /// packets are dropped, and the clients retransmit them.
-    package mutating func letIn(_ addresses: Set<IPAddress>) -> [Packet] {
-        let returning = held.filter { addresses.contains($0.address) }
-        held.removeAll { addresses.contains($0.address) }
-        heldBytes = held.reduce(0) { $0 + $1.packet.bytes.count }
+    package mutating func takeForLocalDelivery(_ addresses: Set<IPAddress>) -> [Packet] {
+        let returning = buffered.filter { addresses.contains($0.address) }
+        buffered.removeAll { addresses.contains($0.address) }
+        bufferedBytes = buffered.reduce(0) { $0 + $1.packet.bytes.count }
         for address in addresses { nextHolders[address] = nil }
-        return returning.filter(\.asksForConnection).flatMap { pieces($0.packet) }
+        return returning.filter(\.isSYN).flatMap { resegment($0.packet) }
     }
 
     /// Removes and returns the selected packets that may be forwarded now and whose next holder is known.
-    private mutating func passOn(_ isMeant: @escaping (BufferedPacket) -> Bool) -> [Forward] {
-        let isDue = { [nextHolders, awaitsConnections] (held: BufferedPacket) in
-            isMeant(held) && nextHolders[held.address] != nil && (held.asksForConnection || !awaitsConnections)
+    private mutating func flush(_ isSelected: @escaping (BufferedPacket) -> Bool) -> [Forward] {
+        let isDue = { [nextHolders, awaitsConnections] (buffered: BufferedPacket) in
+            isSelected(buffered) && nextHolders[buffered.address] != nil && (buffered.isSYN || !awaitsConnections)
         }
-        let due = held.filter(isDue)
-        held.removeAll(where: isDue)
-        heldBytes = held.reduce(0) { $0 + $1.packet.bytes.count }
-        return due.flatMap { held in nextHolders[held.address].map { forwards(held.packet, to: $0) } ?? [] }
+        let due = buffered.filter(isDue)
+        buffered.removeAll(where: isDue)
+        bufferedBytes = buffered.reduce(0) { $0 + $1.packet.bytes.count }
+        return due.flatMap { buffered in nextHolders[buffered.address].map { forwards(buffered.packet, to: $0) } ?? [] }
     }
 
     private func forwards(_ packet: Packet, to nextHolder: MACAddress) -> [Forward] {
-        pieces(packet).map { Forward(packet: $0, target: nextHolder) }
+        resegment(packet).map { Forward(packet: $0, target: nextHolder) }
     }
 
-    private func pieces(_ packet: Packet) -> [Packet] {
-        TCPPacket(packet)?.pieces(ofAtMost: packetBytes).map { Packet($0, packet.version) } ?? []
+    private func resegment(_ packet: Packet) -> [Packet] {
+        TCPPacket(packet)?.resegment(toFit: mtu).map { Packet($0, packet.version) } ?? []
     }
 }

@@ -6,16 +6,16 @@ import Posix
 /// other traffic never reaches the socket. For IPv6 it compares only the last 32 bits of an address.
 struct RelayBPFFilter {
     private enum Label: Hashable {
-        case four, fourFlags, six, sixSegment, sixFlags, accept, drop
+        case ipv4, ipv4Flags, ipv6, ipv6Segment, ipv6Flags, accept, drop
     }
 
     private enum Instruction {
         case load(Int32, UInt32)
         /// A conditional jump on the accumulator, to `yes` if the test holds and otherwise to `no`. A nil label means
         /// the next instruction.
-        case test(Int32, UInt32, yes: Label?, no: Label?)
+        case jump(Int32, UInt32, yes: Label?, no: Label?)
         case mask(UInt32)
-        case answer(UInt32)
+        case ret(UInt32)
         case label(Label)
     }
 
@@ -31,23 +31,23 @@ struct RelayBPFFilter {
         let protocolField = UInt32(bitPattern: SKF_AD_OFF + SKF_AD_PROTOCOL)
         let head: [Instruction] = [
             .load(BPF_H | BPF_ABS, protocolField),
-            .test(BPF_JEQ, UInt32(ETH_P_ARP), yes: .accept, no: nil),
-            .test(BPF_JEQ, UInt32(ETH_P_IP), yes: .four, no: nil),
-            .test(BPF_JEQ, UInt32(ETH_P_IPV6), yes: .six, no: .drop),
+            .jump(BPF_JEQ, UInt32(ETH_P_ARP), yes: .accept, no: nil),
+            .jump(BPF_JEQ, UInt32(ETH_P_IP), yes: .ipv4, no: nil),
+            .jump(BPF_JEQ, UInt32(ETH_P_IPV6), yes: .ipv6, no: .drop),
         ]
-        let tail: [Instruction] = [.label(.accept), .answer(0xffff), .label(.drop), .answer(0)]
-        return assemble(head + four(scope, addresses) + six(scope, addresses) + tail)
+        let tail: [Instruction] = [.label(.accept), .ret(0xffff), .label(.drop), .ret(0)]
+        return assemble(head + ipv4(scope, addresses) + ipv6(scope, addresses) + tail)
     }
 
-    private static func four(_ scope: PacketRelayBuffer.Scope, _ addresses: Set<IPAddress>) -> [Instruction] {
+    private static func ipv4(_ scope: PacketRelayBuffer.Scope, _ addresses: Set<IPAddress>) -> [Instruction] {
         let words = addresses.filter(\.isIPv4).map(\.v4)
         return [
-            .label(.four), .load(BPF_B | BPF_ABS, 9), .test(BPF_JEQ, tcp, yes: nil, no: .drop),
+            .label(.ipv4), .load(BPF_B | BPF_ABS, 9), .jump(BPF_JEQ, tcp, yes: nil, no: .drop),
             // Drop IP fragments.
-            .load(BPF_H | BPF_ABS, 6), .test(BPF_JSET, 0x3fff, yes: .drop, no: nil),
+            .load(BPF_H | BPF_ABS, 6), .jump(BPF_JSET, 0x3fff, yes: .drop, no: nil),
             .load(BPF_W | BPF_ABS, 16),
-        ] + words.map { .test(BPF_JEQ, $0, yes: .fourFlags, no: nil) } + [
-            .answer(0), .label(.fourFlags),
+        ] + words.map { .jump(BPF_JEQ, $0, yes: .ipv4Flags, no: nil) } + [
+            .ret(0), .label(.ipv4Flags),
         ]
             + flags(
                 scope,
@@ -57,50 +57,51 @@ struct RelayBPFFilter {
                 ])
     }
 
-    private static func six(_ scope: PacketRelayBuffer.Scope, _ addresses: Set<IPAddress>) -> [Instruction] {
+    private static func ipv6(_ scope: PacketRelayBuffer.Scope, _ addresses: Set<IPAddress>) -> [Instruction] {
         let words = addresses.filter { !$0.isIPv4 }.map { UInt32(truncatingIfNeeded: $0.low) }
         return [
-            .label(.six), .load(BPF_B | BPF_ABS, 6), .test(BPF_JEQ, tcp, yes: .sixSegment, no: nil),
-            .test(BPF_JEQ, icmpv6, yes: nil, no: .drop),
-            .load(BPF_B | BPF_ABS, 40), .test(BPF_JEQ, neighbourAdvertisement, yes: .accept, no: .drop),
-            .label(.sixSegment), .load(BPF_W | BPF_ABS, 36),
-        ] + words.map { .test(BPF_JEQ, $0, yes: .sixFlags, no: nil) } + [
-            .answer(0), .label(.sixFlags),
+            .label(.ipv6), .load(BPF_B | BPF_ABS, 6), .jump(BPF_JEQ, tcp, yes: .ipv6Segment, no: nil),
+            .jump(BPF_JEQ, icmpv6, yes: nil, no: .drop),
+            .load(BPF_B | BPF_ABS, 40), .jump(BPF_JEQ, neighbourAdvertisement, yes: .accept, no: .drop),
+            .label(.ipv6Segment), .load(BPF_W | BPF_ABS, 36),
+        ] + words.map { .jump(BPF_JEQ, $0, yes: .ipv6Flags, no: nil) } + [
+            .ret(0), .label(.ipv6Flags),
         ] + flags(scope, [.load(BPF_B | BPF_ABS, 53)])
     }
 
     private static func flags(_ scope: PacketRelayBuffer.Scope, _ loading: [Instruction]) -> [Instruction] {
         switch scope {
-        case .everything: [.answer(0xffff)]
+        case .everything: [.ret(0xffff)]
         case .newConnections:
-            loading + [.mask(synAndAcknowledgement), .test(BPF_JEQ, syn, yes: .accept, no: .drop)]
+            loading + [.mask(synAndAcknowledgement), .jump(BPF_JEQ, syn, yes: .accept, no: .drop)]
         }
     }
 
-    private static func assemble(_ steps: [Instruction]) -> [sock_filter] {
-        var places: [Label: Int] = [:]
+    private static func assemble(_ instructions: [Instruction]) -> [sock_filter] {
+        var positions: [Label: Int] = [:]
         var count = 0
-        for step in steps {
-            if case .label(let label) = step { places[label] = count } else { count += 1 }
+        for instruction in instructions {
+            if case .label(let label) = instruction { positions[label] = count } else { count += 1 }
         }
         var program: [sock_filter] = []
-        func distance(to label: Label?) -> UInt8 {
-            label.flatMap { places[$0] }.map { UInt8($0 - program.count - 1) } ?? 0
+        func jumpOffset(to label: Label?) -> UInt8 {
+            label.flatMap { positions[$0] }.map { UInt8($0 - program.count - 1) } ?? 0
         }
-        for step in steps {
-            switch step {
+        for instruction in instructions {
+            switch instruction {
             case .label: break
             case .load(let code, let value):
                 // BPF_LD is zero, so the class is unchanged if `code` already contains BPF_LDX.
                 program.append(sock_filter(code: UInt16(BPF_LD | code), jt: 0, jf: 0, k: value))
             case .mask(let value):
                 program.append(sock_filter(code: UInt16(BPF_ALU | BPF_AND | BPF_K), jt: 0, jf: 0, k: value))
-            case .answer(let value):
+            case .ret(let value):
                 program.append(sock_filter(code: UInt16(BPF_RET | BPF_K), jt: 0, jf: 0, k: value))
-            case .test(let code, let value, let yes, let no):
+            case .jump(let code, let value, let yes, let no):
                 program.append(
                     sock_filter(
-                        code: UInt16(BPF_JMP | code | BPF_K), jt: distance(to: yes), jf: distance(to: no), k: value))
+                        code: UInt16(BPF_JMP | code | BPF_K), jt: jumpOffset(to: yes), jf: jumpOffset(to: no), k: value)
+                )
             }
         }
         return program

@@ -9,55 +9,57 @@ extension SocketDiagnostics {
     /// The fate of a connection for which the kernel may still have a stale socket.
     package enum ConnectionFate {
         /// The connection continued elsewhere and is being restored here, so any closing socket for it is outdated.
-        case goesOn
+        case resuming
         /// The connection has ended, and its client is being probed in order to reset it.
         case hasEnded
     }
 
     /// TCP_FIN_WAIT2 and TCP_TIME_WAIT (include/net/tcp_states.h), in which the client has acknowledged all data and
     /// the FIN.
-    private static let ended: Set<UInt8> = [5, 6]
+    private static let closedStates: Set<UInt8> = [5, 6]
     /// TCP_FIN_WAIT1, TCP_LAST_ACK and TCP_CLOSING, in which the client has not acknowledged the FIN.
-    private static let ending: Set<UInt8> = [4, 9, 11]
+    private static let closingStates: Set<UInt8> = [4, 9, 11]
     /// A closing socket counts as stale after this long without an ACK. The client is probed meanwhile, so it would
     /// have responded if it still used the connection.
-    private static let silenceMilliseconds: UInt32 = 500
+    private static let ackTimeoutMilliseconds: UInt32 = 500
 
     fileprivate struct SocketInfo {
         var message: inet_diag_msg
         /// The time since the client's last ACK (`tcpi_last_ack_recv`), or nil if the kernel does not report it.
-        var silentMilliseconds: UInt32?
+        var millisecondsSinceLastAck: UInt32?
     }
 
     /// Destroys the socket for `flow` with SOCK_DESTROY, unless it is open or is still closing with a responsive
     /// client. Has no effect on a kernel without CONFIG_INET_DIAG_DESTROY.
-    package borrowing func clear(_ flow: ConnectionRecord.Flow, _ leftover: ConnectionFate) throws(SystemError) {
+    package borrowing func destroyStaleSocket(_ flow: ConnectionRecord.Flow, _ fate: ConnectionFate) throws(SystemError)
+    {
         var request = inet_diag_req_v2()
         request.sdiag_family = UInt8(flow.local.family)
         request.sdiag_protocol = UInt8(IPPROTO_TCP)
         request.idiag_ext = 1 << UInt8(INET_DIAG_INFO - 1)
         request.id = inet_diag_sockid(flow)
-        guard let found = try answer(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST),
-            Self.isLeft(found, leftover)
+        guard let info = try response(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST),
+            Self.isStale(info, fate)
         else { return }
         // Use the returned ID, whose cookie ensures that a newer socket with the same 4-tuple is not destroyed.
-        request.id = found.message.id
-        request.sdiag_family = found.message.idiag_family
-        _ = try answer(to: request, SOCK_DESTROY, flags: NLM_F_REQUEST | NLM_F_ACK)
+        request.id = info.message.id
+        request.sdiag_family = info.message.idiag_family
+        _ = try response(to: request, SOCK_DESTROY, flags: NLM_F_REQUEST | NLM_F_ACK)
     }
 
-    private static func isLeft(_ found: SocketInfo, _ leftover: ConnectionFate) -> Bool {
-        if ended.contains(found.message.idiag_state) { return true }
-        guard ending.contains(found.message.idiag_state) else { return false }
-        return switch leftover {
-        case .goesOn: true
-        case .hasEnded: isGivenUp(found.message) || found.silentMilliseconds.map { $0 > silenceMilliseconds } == true
+    private static func isStale(_ info: SocketInfo, _ fate: ConnectionFate) -> Bool {
+        if closedStates.contains(info.message.idiag_state) { return true }
+        guard closingStates.contains(info.message.idiag_state) else { return false }
+        return switch fate {
+        case .resuming: true
+        case .hasEnded:
+            isUnresponsive(info.message) || info.millisecondsSinceLastAck.map { $0 > ackTimeoutMilliseconds } == true
         }
     }
 
     /// Sends a sock_diag request for one socket. Returns nil if the socket does not exist, or the kernel replies with
     /// only an acknowledgement or an error.
-    private borrowing func answer(
+    private borrowing func response(
         to request: inet_diag_req_v2, _ type: Int32, flags: Int32
     ) throws(SystemError) -> SocketInfo? {
         var message = NetlinkMessageBuilder(type: type, flags: flags, 1)
@@ -77,19 +79,19 @@ extension SocketDiagnostics {
 }
 
 extension SocketDiagnostics.SocketInfo {
-    private static let silenceOffset = MemoryLayout<tcp_info>.offset(of: \.tcpi_last_ack_recv)!
+    private static let lastAckOffset = MemoryLayout<tcp_info>.offset(of: \.tcpi_last_ack_recv)!
 
     /// Parses an `inet_diag_msg` and its attributes. Returns nil if the message is truncated.
     fileprivate init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= MemoryLayout<inet_diag_msg>.size else { return nil }
         message = bytes.loadUnaligned(as: inet_diag_msg.self)
-        var rest = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size))
-        while let attribute = rest.read(rtattr.self), attribute.rta_len >= MemoryLayout<rtattr>.size {
+        var remaining = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size))
+        while let attribute = remaining.read(rtattr.self), attribute.rta_len >= MemoryLayout<rtattr>.size {
             if attribute.rta_type == INET_DIAG_INFO {
-                silentMilliseconds = rest.prefix(Int(attribute.rta_len))
-                    .dropFirst(MemoryLayout<rtattr>.size + Self.silenceOffset).read(UInt32.self)
+                millisecondsSinceLastAck = remaining.prefix(Int(attribute.rta_len))
+                    .dropFirst(MemoryLayout<rtattr>.size + Self.lastAckOffset).read(UInt32.self)
             }
-            rest = rest.dropFirst(netlinkAligned(Int(attribute.rta_len)))
+            remaining = remaining.dropFirst(netlinkAligned(Int(attribute.rta_len)))
         }
     }
 }

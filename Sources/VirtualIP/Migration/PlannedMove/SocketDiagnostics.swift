@@ -5,11 +5,11 @@ import Posix
 /// Queries the kernel's TCP connections through sock_diag(7). Unlike the workers, the kernel also knows connections in
 /// the accept queue and closed ones with unacknowledged data.
 package struct SocketDiagnostics: ~Copyable {
-    private static let answerTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
+    private static let responseTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
     private static let bufferBytes = 64 << 10
     /// A bit mask of the TCP states (include/net/tcp_states.h) in which data may still be in flight. It excludes the
     /// states in which the client has acknowledged everything, including the FIN.
-    private static let states: UInt32 = [1, 3, 4, 8, 9, 11, 12].reduce(0) { $0 | 1 << $1 }
+    private static let activeStates: UInt32 = [1, 3, 4, 8, 9, 11, 12].reduce(0) { $0 | 1 << $1 }
 
     let descriptor: FileDescriptor
 
@@ -17,14 +17,14 @@ package struct SocketDiagnostics: ~Copyable {
         let raw = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_SOCK_DIAG)
         guard raw >= 0 else { throw SystemError("open a sock_diag socket") }
         descriptor = FileDescriptor(owning: raw)
-        var timeout = Self.answerTimeout
+        var timeout = Self.responseTimeout
         setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
     }
 
     /// Returns the number of unfinished client connections to `addresses`, ignoring unresponsive clients.
-    package borrowing func connections(to addresses: Set<IPAddress>) throws(SystemError) -> Int {
+    package borrowing func connectionCount(to addresses: Set<IPAddress>) throws(SystemError) -> Int {
         var count = 0
-        try forEach(to: addresses) { if !Self.isGivenUp($0) { count += 1 } }
+        try forEach(to: addresses) { if !Self.isUnresponsive($0) { count += 1 } }
         return count
     }
 
@@ -33,7 +33,7 @@ package struct SocketDiagnostics: ~Copyable {
     package borrowing func flows(to addresses: Set<IPAddress>) throws(SystemError) -> [ConnectionRecord.Flow] {
         var flows: [ConnectionRecord.Flow] = []
         try forEach(to: addresses) { message in
-            if !Self.isNew(message), let flow = ConnectionRecord.Flow(message) { flows.append(flow) }
+            if !Self.isHalfOpen(message), let flow = ConnectionRecord.Flow(message) { flows.append(flow) }
         }
         return flows
     }
@@ -60,7 +60,7 @@ package struct SocketDiagnostics: ~Copyable {
         var request = inet_diag_req_v2()
         request.sdiag_family = UInt8(family)
         request.sdiag_protocol = UInt8(IPPROTO_TCP)
-        request.idiag_states = Self.states
+        request.idiag_states = Self.activeStates
         var message = NetlinkMessageBuilder(
             type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST | NLM_F_DUMP, 1)
         message.append(request)
@@ -68,31 +68,31 @@ package struct SocketDiagnostics: ~Copyable {
         guard Glibc.send(descriptor.raw, bytes, bytes.count, 0) == bytes.count else {
             throw SystemError("list connections")
         }
-        while try !takeAnswer(addresses, body) {}
+        while try !receiveDump(addresses, body) {}
     }
 
     /// Reads one datagram of the socket dump and calls `body` for each matching socket. Returns true at NLMSG_DONE.
-    private borrowing func takeAnswer(
+    private borrowing func receiveDump(
         _ addresses: Set<IPAddress>, _ body: (inet_diag_msg) -> Void
     ) throws(SystemError) -> Bool {
         try withUnsafeTemporaryAllocation(byteCount: Self.bufferBytes, alignment: 8) { buffer throws(SystemError) in
             let count = retryingOnInterrupt { recv(descriptor.raw, buffer.baseAddress!, buffer.count, 0) }
             guard count > 0 else { throw SystemError("list connections") }
-            var rest = UnsafeRawBufferPointer(rebasing: buffer[..<count])
-            while rest.count >= MemoryLayout<nlmsghdr>.size {
-                let header = rest.loadUnaligned(as: nlmsghdr.self)
+            var remaining = UnsafeRawBufferPointer(rebasing: buffer[..<count])
+            while remaining.count >= MemoryLayout<nlmsghdr>.size {
+                let header = remaining.loadUnaligned(as: nlmsghdr.self)
                 let length = Int(header.nlmsg_len)
-                guard length >= MemoryLayout<nlmsghdr>.size, length <= rest.count else { break }
+                guard length >= MemoryLayout<nlmsghdr>.size, length <= remaining.count else { break }
                 if Int32(header.nlmsg_type) == NLMSG_DONE { return true }
                 if Int32(header.nlmsg_type) == NLMSG_ERROR {
                     throw SystemError("list connections", code: EPROTO)
                 }
-                let content = UnsafeRawBufferPointer(rebasing: rest[MemoryLayout<nlmsghdr>.size..<length])
+                let content = UnsafeRawBufferPointer(rebasing: remaining[MemoryLayout<nlmsghdr>.size..<length])
                 if content.count >= MemoryLayout<inet_diag_msg>.size {
                     let message = content.loadUnaligned(as: inet_diag_msg.self)
                     if let local = IPAddress(message, message.id.idiag_src), addresses.contains(local) { body(message) }
                 }
-                rest = UnsafeRawBufferPointer(rebasing: rest[min(netlinkAligned(length), rest.count)...])
+                remaining = UnsafeRawBufferPointer(rebasing: remaining[min(netlinkAligned(length), remaining.count)...])
             }
             return false
         }
@@ -100,12 +100,12 @@ package struct SocketDiagnostics: ~Copyable {
 
     /// Returns whether the client seems to be gone: the SYN-ACK was retransmitted (after a second), or data was
     /// retransmitted twice. Such sockets remain from the last time that this machine lost the address.
-    static func isGivenUp(_ message: inet_diag_msg) -> Bool {
-        message.idiag_retrans > (isNew(message) ? 0 : 1)
+    static func isUnresponsive(_ message: inet_diag_msg) -> Bool {
+        message.idiag_retrans > (isHalfOpen(message) ? 0 : 1)
     }
 
     /// Returns whether the socket is in SYN-RECEIVED, where the client has not acknowledged the SYN-ACK yet.
-    private static func isNew(_ message: inet_diag_msg) -> Bool { [3, 12].contains(message.idiag_state) }
+    private static func isHalfOpen(_ message: inet_diag_msg) -> Bool { [3, 12].contains(message.idiag_state) }
 }
 
 extension IPAddress {

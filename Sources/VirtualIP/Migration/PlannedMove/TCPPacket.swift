@@ -14,40 +14,40 @@ struct TCPPacket {
 
     private static let tcp: UInt8 = 6
     /// The smallest MTU that IPv6 allows (RFC 8200, section 5).
-    private static let shortestLimit = 1280
+    private static let minMTU = 1280
 
     let destination: IPAddress
     /// The packet without any link-layer padding.
     private let bytes: ArraySlice<UInt8>
     private let version: PacketRelayBuffer.IPVersion
     /// The byte range of the source and destination addresses in the IP header.
-    private let addresses: Range<Int>
-    private let segment: Int
-    private let payload: Int
+    private let addressRange: Range<Int>
+    private let tcpOffset: Int
+    private let payloadOffset: Int
 
     /// Returns nil unless the packet is a well-formed, unfragmented TCP packet.
     init?(_ packet: PacketRelayBuffer.Packet) {
         let bytes = packet.bytes
-        func number(_ place: Int) -> Int { Int(bytes[place]) << 8 | Int(bytes[place + 1]) }
+        func readUInt16(_ offset: Int) -> Int { Int(bytes[offset]) << 8 | Int(bytes[offset + 1]) }
         let total: Int
         let target: Range<Int>
         switch packet.version {
-        case .four:
+        case .ipv4:
             guard bytes.count >= 20 else { return nil }
-            segment = Int(bytes[0] & 0xf) * 4
-            total = number(2)
-            let isFragment = number(6) & 0x3fff != 0
-            guard bytes[9] == Self.tcp, !isFragment, segment >= 20 else { return nil }
-            (addresses, target) = (12..<20, 16..<20)
-        case .six:
+            tcpOffset = Int(bytes[0] & 0xf) * 4
+            total = readUInt16(2)
+            let isFragment = readUInt16(6) & 0x3fff != 0
+            guard bytes[9] == Self.tcp, !isFragment, tcpOffset >= 20 else { return nil }
+            (addressRange, target) = (12..<20, 16..<20)
+        case .ipv6:
             guard bytes.count >= 40, bytes[6] == Self.tcp else { return nil }
-            segment = 40
-            total = 40 + number(4)
-            (addresses, target) = (8..<40, 24..<40)
+            tcpOffset = 40
+            total = 40 + readUInt16(4)
+            (addressRange, target) = (8..<40, 24..<40)
         }
-        guard total <= bytes.count, segment + 20 <= total else { return nil }
-        payload = segment + Int(bytes[segment + 12] >> 4) * 4
-        guard payload >= segment + 20, payload <= total,
+        guard total <= bytes.count, tcpOffset + 20 <= total else { return nil }
+        payloadOffset = tcpOffset + Int(bytes[tcpOffset + 12] >> 4) * 4
+        guard payloadOffset >= tcpOffset + 20, payloadOffset <= total,
             let destination = IPAddress(networkBytes: bytes[target])
         else { return nil }
         self.destination = destination
@@ -55,47 +55,50 @@ struct TCPPacket {
         version = packet.version
     }
 
-    var asksForConnection: Bool { bytes[segment + 13] & (Flag.syn | Flag.acknowledgement) == Flag.syn }
+    var isSYN: Bool { bytes[tcpOffset + 13] & (Flag.syn | Flag.acknowledgement) == Flag.syn }
 
     /// Splits the packet into packets of at most `mtu` bytes each, with valid checksums.
-    func pieces(ofAtMost limit: Int) -> [[UInt8]] {
-        let room = max(limit, Self.shortestLimit) - payload
-        if bytes.count - payload <= room { return [piece(payload..<bytes.count)] }
-        return stride(from: payload, to: bytes.count, by: room).map { piece($0..<min($0 + room, bytes.count)) }
+    func resegment(toFit mtu: Int) -> [[UInt8]] {
+        let maxPayload = max(mtu, Self.minMTU) - payloadOffset
+        if bytes.count - payloadOffset <= maxPayload { return [makePacket(payloadOffset..<bytes.count)] }
+        return stride(from: payloadOffset, to: bytes.count, by: maxPayload).map {
+            makePacket($0..<min($0 + maxPayload, bytes.count))
+        }
     }
 
-    private func piece(_ range: Range<Int>) -> [UInt8] {
-        var piece = Array(bytes[..<payload] + bytes[range])
-        if range.count < bytes.count - payload { adapt(&piece, to: range) }
-        let length = piece.count - segment
+    private func makePacket(_ range: Range<Int>) -> [UInt8] {
+        var packet = Array(bytes[..<payloadOffset] + bytes[range])
+        if range.count < bytes.count - payloadOffset { adjustHeaders(&packet, to: range) }
+        let length = packet.count - tcpOffset
         let pseudoHeader =
-            piece[addresses] + [0, Self.tcp, UInt8(length >> 8 & 0xff), UInt8(truncatingIfNeeded: length)]
-        piece.replaceSubrange(segment + 16..<segment + 18, with: [0, 0])
+            packet[addressRange] + [0, Self.tcp, UInt8(length >> 8 & 0xff), UInt8(truncatingIfNeeded: length)]
+        packet.replaceSubrange(tcpOffset + 16..<tcpOffset + 18, with: [0, 0])
         let padding: [UInt8] = length % 2 == 0 ? [] : [0]
         Self.write(
-            NeighbourPacket.internetChecksum(pseudoHeader + piece[segment...] + padding), to: &piece, at: segment + 16)
-        return piece
+            NeighbourPacket.internetChecksum(pseudoHeader + packet[tcpOffset...] + padding), to: &packet,
+            at: tcpOffset + 16)
+        return packet
     }
 
     /// Adjusts the sequence number, length and IPv4 checksum for the part of the payload in `range`. Only the last
     /// packet keeps the FIN and PSH flags.
-    private func adapt(_ piece: inout [UInt8], to range: Range<Int>) {
-        let sequence = bytes[segment + 4..<segment + 8].reduce(0 as UInt32) { $0 << 8 | UInt32($1) }
-        let own = sequence &+ UInt32(range.lowerBound - payload)
-        Self.write(UInt16(own >> 16), to: &piece, at: segment + 4)
-        Self.write(UInt16(truncatingIfNeeded: own), to: &piece, at: segment + 6)
-        if range.upperBound < bytes.count { piece[segment + 13] &= ~(Flag.fin | Flag.push) }
+    private func adjustHeaders(_ packet: inout [UInt8], to range: Range<Int>) {
+        let sequence = bytes[tcpOffset + 4..<tcpOffset + 8].reduce(0 as UInt32) { $0 << 8 | UInt32($1) }
+        let newSequence = sequence &+ UInt32(range.lowerBound - payloadOffset)
+        Self.write(UInt16(newSequence >> 16), to: &packet, at: tcpOffset + 4)
+        Self.write(UInt16(truncatingIfNeeded: newSequence), to: &packet, at: tcpOffset + 6)
+        if range.upperBound < bytes.count { packet[tcpOffset + 13] &= ~(Flag.fin | Flag.push) }
         switch version {
-        case .four:
-            Self.write(UInt16(truncatingIfNeeded: piece.count), to: &piece, at: 2)
-            Self.write(0, to: &piece, at: 10)
-            Self.write(NeighbourPacket.internetChecksum(Array(piece[..<segment])), to: &piece, at: 10)
-        case .six: Self.write(UInt16(truncatingIfNeeded: piece.count - 40), to: &piece, at: 4)
+        case .ipv4:
+            Self.write(UInt16(truncatingIfNeeded: packet.count), to: &packet, at: 2)
+            Self.write(0, to: &packet, at: 10)
+            Self.write(NeighbourPacket.internetChecksum(Array(packet[..<tcpOffset])), to: &packet, at: 10)
+        case .ipv6: Self.write(UInt16(truncatingIfNeeded: packet.count - 40), to: &packet, at: 4)
         }
     }
 
-    private static func write(_ value: UInt16, to bytes: inout [UInt8], at place: Int) {
-        bytes[place] = UInt8(value >> 8)
-        bytes[place + 1] = UInt8(truncatingIfNeeded: value)
+    private static func write(_ value: UInt16, to bytes: inout [UInt8], at offset: Int) {
+        bytes[offset] = UInt8(value >> 8)
+        bytes[offset + 1] = UInt8(truncatingIfNeeded: value)
     }
 }

@@ -24,46 +24,48 @@ extension AddressMover {
     ///   - finish: Performs the rest of the handover after this kernel has discarded the connections.
     /// - Returns: False if the migration did not start or was rolled back before the handover. The caller must then
     ///   move the addresses without the connections.
-    func movesConnections(
-        _ addresses: Set<IPAddress>, to nextHolder: NodeID?, _ giveUp: (NodeID) -> HandoverOutcome,
-        leave: () -> Void = {}
+    func migrateConnections(
+        _ addresses: Set<IPAddress>, to nextHolder: NodeID?, _ commit: (NodeID) -> HandoverOutcome,
+        finish: () -> Void = {}
     ) -> Bool {
         guard let exporter, let nextHolder, let view = view.current, view.fence == .kernel,
             view.connected.contains(nextHolder)
         else { return false }
         let departing = workers.announceDeparture(from: addresses)
         defer { workers.endDeparture() }
-        _ = wait(until: .now() + timeout) { departing.areAnswered }
-        keepBack(.newConnections, for: addresses)
+        _ = wait(until: .now() + timeout) { departing.isDrained }
+        setHold(.newConnections, for: addresses)
         workers.depart(departing)
-        let isComplete = gather(departing)
-        guard keepBack(.everything, for: addresses) else {
-            takeBack(departing)
+        let isComplete = waitUntilIdle(departing)
+        guard setHold(.everything, for: addresses) else {
+            rollBack(departing)
             return false
         }
         let exported = exporter.export(departing)
-        let left = (isComplete ? [] : connections(to: addresses, beside: exported)) + exporter.endings(to: addresses)
-        guard exporter.offer(exported, left: left, to: nextHolder) else {
+        let abandoned =
+            (isComplete ? [] : abandonedFlows(to: addresses, excluding: exported))
+            + exporter.pendingResets(to: addresses)
+        guard exporter.offer(exported, flowsToReset: abandoned, to: nextHolder) else {
             exporter.withdraw(exported, from: nextHolder)
-            takeBack(exported, addresses)
+            rollBack(exported, addresses)
             return false
         }
-        exporter.remember(exported, at: nextHolder)
-        switch giveUp(nextHolder) {
-        case .begun:
-            exporter.forget(exported)
-            leave()
+        exporter.retainRecords(exported, at: nextHolder)
+        switch commit(nextHolder) {
+        case .started:
+            exporter.commit(exported)
+            finish()
         case .refused:
             exporter.withdraw(exported, from: nextHolder)
-            takeBack(exported, addresses)
+            rollBack(exported, addresses)
         }
         return true
     }
 
     /// Waits until the workers have released all connections and clients have acknowledged all data. Returns false on
     /// timeout.
-    private func gather(_ departing: DepartingConnections) -> Bool {
-        hasConnections(departing.addresses, until: .now() + Self.holdLimit) { open in
+    private func waitUntilIdle(_ departing: DepartingConnections) -> Bool {
+        waitForConnectionCount(departing.addresses, until: .now() + Self.maxHoldTime) { open in
             departing.count >= open && departing.descriptors.allSatisfy(Socket.isAllAcknowledged)
         }
     }
@@ -71,32 +73,35 @@ extension AddressMover {
     /// Returns the connections that were not exported and cannot continue on the next holder. The next holder must
     /// reset them: no packet leaves this machine any more, so their clients would otherwise wait for a response
     /// forever.
-    private func connections(to addresses: Set<IPAddress>, beside exported: ExportedConnections) -> [ConnectionRecord
+    private func abandonedFlows(to addresses: Set<IPAddress>, excluding exported: ExportedConnections)
+        -> [ConnectionRecord
         .Flow]
     {
         do throws(SystemError) {
-            let left = Set(try SocketDiagnostics().flows(to: addresses)).subtracting(exported.images.map(\.flow))
-            if !left.isEmpty {
-                Log.warning("vip: \(left.count) connections are still busy after \(timeout); closing them")
+            let abandoned = Set(try SocketDiagnostics().flows(to: addresses)).subtracting(exported.images.map(\.flow))
+            if !abandoned.isEmpty {
+                Log.warning("vip: \(abandoned.count) connections are still busy after \(timeout); closing them")
             }
-            return Array(left)
+            return Array(abandoned)
         } catch {
             Log.warning("vip: cannot list open connections: \(error)")
             return []
         }
     }
 
-    private func takeBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
-        keepBack(.newConnections, for: addresses)
+    private func rollBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
+        setHold(.newConnections, for: addresses)
         workers.endDeparture()
         // This process may have been stopped for so long that the addresses and their connections have moved to another
         // node.
-        if addresses.isSubset(of: view.current?.heldAddresses ?? []) { workers.takeIn(exported.takeBack()) }
+        if addresses.isSubset(of: view.current?.heldAddresses ?? []) {
+            workers.adoptConnections(exported.resumeLocally())
+        }
     }
 
-    private func takeBack(_ departing: DepartingConnections) {
+    private func rollBack(_ departing: DepartingConnections) {
         workers.endDeparture()
-        workers.takeIn(
+        workers.adoptConnections(
             departing.take().compactMap { socket in
                 guard let local = Socket.localAddress(of: socket.descriptor),
                     let peer = Socket.peerAddress(of: socket.descriptor)

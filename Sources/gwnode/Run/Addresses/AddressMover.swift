@@ -18,12 +18,12 @@ import VirtualIP
 final class AddressMover: Sendable {
     /// The longest time for which new connections are held back. It is well below the one second after which a client
     /// retransmits its SYN.
-    static let holdLimit = Nanoseconds.milliseconds(500)
+    static let maxHoldTime = Nanoseconds.milliseconds(500)
     /// The time to wait for the guard to execute an order to hold back packets.
-    private static let orderLimit = Nanoseconds.milliseconds(100)
+    private static let holdOrderTimeout = Nanoseconds.milliseconds(100)
     /// The time to wait for a handover to succeed or be abandoned.
-    private static let handoverLimit = Nanoseconds.seconds(1)
-    private static let pauseMilliseconds: Int32 = 1
+    private static let handoverTimeout = Nanoseconds.seconds(1)
+    private static let pollIntervalMilliseconds: Int32 = 1
 
     private let raft: RaftNode<ClusterHost>
     let workers: WorkerPool
@@ -68,88 +68,90 @@ final class AddressMover: Sendable {
     }
 
     private func endMove() {
-        keepBack(.nothing, for: [])
-        workers.retire([], endsIdle: false)
+        setHold(.nothing, for: [])
+        workers.retire([], closesIdle: false)
         isMoving.store(false, ordering: .releasing)
     }
 
     /// Prepares the node for shutdown: a leader hands over leadership, and a follower returns its borrowed addresses.
     /// Blocks until the move has succeeded or failed.
-    func leave() {
-        let deadline = Instant.now() + timeout + Self.holdLimit + Self.handoverLimit
+    func handOverBeforeShutdown() {
+        let deadline = Instant.now() + timeout + Self.maxHoldTime + Self.handoverTimeout
         let isFree = wait(until: deadline) { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
         guard isFree else { return }
-        isFollower ? giveBack() : move(to: nil)
+        isFollower ? returnBorrowedAddresses() : move(to: nil)
     }
 
     /// Returns the addresses that this node has borrowed, and blocks until another node holds them or the wait times
     /// out.
-    private func giveBack() {
+    private func returnBorrowedAddresses() {
         let addresses = Set(view.current?.heldAddresses ?? [])
         guard !addresses.isEmpty, isFollower else { return }
         let leave = { [self] in
-            raft.perform { $0.leave() }
-            _ = wait(until: .now() + Self.handoverLimit) {
-                let others = view.current?.sightings.values.flatMap(\.report.heldAddresses) ?? []
+            raft.perform { $0.stopBorrowing() }
+            _ = wait(until: .now() + Self.handoverTimeout) {
+                let others = view.current?.lastReports.values.flatMap(\.report.heldAddresses) ?? []
                 return view.current?.heldAddresses.isEmpty == true && addresses.isSubset(of: others)
             }
         }
-        let movesConnections = movesConnections(addresses, to: view.current?.raft.leader) { leader in
+        let didMigrate = migrateConnections(addresses, to: view.current?.raft.leader) { leader in
             guard view.current?.raft.leader == leader else { return .refused }
             leave()
-            return .begun
+            return .started
         }
-        if movesConnections, view.current?.heldAddresses.isEmpty == true { return }
-        prepare(addresses)
+        if didMigrate, view.current?.heldAddresses.isEmpty == true { return }
+        drainClients(addresses)
         leave()
     }
 
     /// Starts the departure that `departures` requests, on a new thread. The clients of its addresses are migrated or
     /// drained, and the addresses are then ready to be released.
-    func clearDepartures() {
-        guard let departure = departures.begin() else { return }
-        guard !isMoving.exchange(true, ordering: .acquiringAndReleasing) else { return departures.end() }
+    func startPendingDeparture() {
+        guard let departure = departures.start() else { return }
+        guard !isMoving.exchange(true, ordering: .acquiringAndReleasing) else { return departures.finish() }
         do throws(SystemError) {
             let thread = try Posix.Thread(name: "mover", stackBytes: 256 << 10) { [self] in
-                clear(departure)
-                departures.end()
+                performDeparture(departure)
+                departures.finish()
                 endMove()
             }
             thread.detach()
         } catch {
             Log.error("vip: cannot tell clients of \(departure.addresses) to reconnect before the move: \(error)")
-            departures.end()
+            departures.finish()
             isMoving.store(false, ordering: .releasing)
         }
     }
 
-    private func clear(_ departure: AddressDeparture) {
-        let movesConnections = movesConnections(departure.addresses, to: departure.nextHolder) { _ in
-            departures.isWanted(departure) ? .begun : .refused
-        } leave: {
-            leave(departure.addresses)
+    private func performDeparture(_ departure: AddressDeparture) {
+        let didMigrate = migrateConnections(departure.addresses, to: departure.nextHolder) { _ in
+            departures.isStillRequested(departure) ? .started : .refused
+        } finish: {
+            releaseAddresses(departure.addresses)
         }
-        if movesConnections { return }
-        prepare(departure.addresses)
-        leave(departure.addresses)
+        if didMigrate { return }
+        drainClients(departure.addresses)
+        releaseAddresses(departure.addresses)
     }
 
-    private func leave(_ addresses: Set<IPAddress>) {
-        departures.note(deserted: addresses)
+    private func releaseAddresses(_ addresses: Set<IPAddress>) {
+        departures.record(evacuated: addresses)
         raft.perform { _ in }
-        _ = wait(until: .now() + Self.handoverLimit) { departures.haveLeft }
+        _ = wait(until: .now() + Self.handoverTimeout) { departures.haveLeft }
     }
 
     /// Prevents moves from starting. Returns false if a move is already in progress.
-    func reserve() -> Bool { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
+    func tryReserve() -> Bool { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
 
-    func letGo() { isMoving.store(false, ordering: .releasing) }
+    func releaseReservation() { isMoving.store(false, ordering: .releasing) }
 
     private func move(to target: NodeID?) {
         let addresses = Set(view.current?.heldAddresses ?? [])
         if !addresses.isEmpty {
-            if movesConnections(addresses, to: target ?? view.current?.raft.nextLeader, { transfer(to: $0) }) { return }
-            prepare(addresses)
+            if migrateConnections(addresses, to: target ?? view.current?.raft.nextLeader, { transfer(to: $0) }) {
+                return
+            }
+            drainClients(addresses)
         }
         transfer(to: target)
     }
@@ -161,23 +163,23 @@ final class AddressMover: Sendable {
         let outcome = Mutex<HandoverOutcome?>(nil)
         raft.transferLeadership(to: target) { refusal in
             if let refusal { Log.warning("members: leadership transfer refused: \(refusal)") }
-            outcome.withLock { $0 = refusal == nil ? .begun : .refused }
+            outcome.withLock { $0 = refusal == nil ? .started : .refused }
         }
-        _ = wait(until: .now() + Self.handoverLimit) { outcome.withLock { $0 } == .refused || isFollower }
-        return outcome.withLock { $0 } ?? .begun
+        _ = wait(until: .now() + Self.handoverTimeout) { outcome.withLock { $0 } == .refused || isFollower }
+        return outcome.withLock { $0 } ?? .started
     }
 
     private var isFollower: Bool { view.current?.raft.role != .leader }
 
     /// Drains the clients of `addresses` before a move without connection migration. Returns when all connections have
     /// closed or the timeouts have expired.
-    private func prepare(_ addresses: Set<IPAddress>) {
-        workers.retire(addresses, endsIdle: false)
-        let isFree = hasNoConnections(addresses, until: .now() + timeout)
+    private func drainClients(_ addresses: Set<IPAddress>) {
+        workers.retire(addresses, closesIdle: false)
+        let isFree = waitForNoConnections(addresses, until: .now() + timeout)
         if view.current?.fence == .kernel {
-            keepBack(.newConnections, for: addresses)
-            workers.retire(addresses, endsIdle: true)
-            if hasNoConnections(addresses, until: .now() + Self.holdLimit) { return }
+            setHold(.newConnections, for: addresses)
+            workers.retire(addresses, closesIdle: true)
+            if waitForNoConnections(addresses, until: .now() + Self.maxHoldTime) { return }
         } else if isFree {
             return
         }
@@ -186,22 +188,24 @@ final class AddressMover: Sendable {
 
     /// Sets which packets for `addresses` are held back. Returns whether the setting took effect in time.
     @discardableResult
-    func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>) -> Bool {
-        raft.perform { $0.keepBack(hold, for: addresses) }
-        return wait(until: .now() + Self.orderLimit) { view.current?.onHold == hold }
+    func setHold(_ hold: IngressBlock, for addresses: Set<IPAddress>) -> Bool {
+        raft.perform { $0.setHold(hold, for: addresses) }
+        return wait(until: .now() + Self.holdOrderTimeout) { view.current?.onHold == hold }
     }
 
-    private func hasNoConnections(_ addresses: Set<IPAddress>, until deadline: Instant) -> Bool {
-        hasConnections(addresses, until: deadline) { $0 == 0 }
+    private func waitForNoConnections(_ addresses: Set<IPAddress>, until deadline: Instant) -> Bool {
+        waitForConnectionCount(addresses, until: deadline) { $0 == 0 }
     }
 
     /// Waits until `condition` holds for the number of connections to `addresses` in the kernel. Returns false on
     /// timeout or error.
-    func hasConnections(_ addresses: Set<IPAddress>, until deadline: Instant, _ condition: (Int) -> Bool) -> Bool {
+    func waitForConnectionCount(_ addresses: Set<IPAddress>, until deadline: Instant, _ condition: (Int) -> Bool)
+        -> Bool
+    {
         do throws(SystemError) {
-            let census = try SocketDiagnostics()
+            let diagnostics = try SocketDiagnostics()
             return try wait(until: deadline) { () throws(SystemError) in
-                condition(try census.connections(to: addresses))
+                condition(try diagnostics.connectionCount(to: addresses))
             }
         } catch {
             Log.warning("vip: cannot list open connections: \(error)")
@@ -214,14 +218,14 @@ final class AddressMover: Sendable {
     ) throws(Failure) -> Bool {
         while try !condition() {
             if Instant.now() >= deadline { return false }
-            _ = poll(nil, 0, Self.pauseMilliseconds)
+            _ = poll(nil, 0, Self.pollIntervalMilliseconds)
         }
         return true
     }
 }
 
 enum HandoverOutcome {
-    case begun
+    case started
     /// The handover was refused, and nothing has changed.
     case refused
 }

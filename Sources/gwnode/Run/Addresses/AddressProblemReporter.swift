@@ -5,24 +5,24 @@ import VirtualIP
 
 /// Publishes this node's problems with virtual addresses, both for `gwnode status` and for the choice of the holder.
 final class AddressProblemReporter: Sendable {
-    private static let subject = "virtual address "
+    private static let subjectPrefix = "virtual address "
 
     private let node: String
-    private let supplement: LocalReportExtension
+    private let reportExtension: LocalReportExtension
     /// The addresses that this node failed to claim on its last attempt. They are remembered because another node may
     /// be able to hold them.
     private let refused = Mutex<Set<IPAddress>>([])
 
-    init(node: String, _ supplement: LocalReportExtension) {
+    init(node: String, _ reportExtension: LocalReportExtension) {
         self.node = node
-        self.supplement = supplement
+        self.reportExtension = reportExtension
     }
 
     /// Replaces the reported problems with the complete current list. May be called from any thread.
-    func note(_ troubles: [AddressProblem]) {
-        refused.withLock { $0.formUnion(troubles.refused) }
-        let problems = troubles.map(describe)
-        supplement.change { $0.problems.replace(Self.subject, with: problems) }
+    func report(_ addressProblems: [AddressProblem]) {
+        refused.withLock { $0.formUnion(addressProblems.refused) }
+        let problems = addressProblems.map(describe)
+        reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
         publish()
     }
 
@@ -38,24 +38,25 @@ final class AddressProblemReporter: Sendable {
 
     private func publish() {
         let count = UInt16(clamping: refused.withLock { $0.count })
-        supplement.change { $0.refusedAddresses = count }
+        reportExtension.update { $0.refusedAddresses = count }
     }
 
-    private func describe(_ trouble: AddressProblem) -> Problem {
-        let address = trouble.address
-        return switch trouble.kind {
+    private func describe(_ problem: AddressProblem) -> Problem {
+        let address = problem.address
+        return switch problem.kind {
         case .refused:
             Problem(
-                "\(Self.subject)\(address)", .outage, what: "\(node) cannot hold \(address): \(trouble.detail)",
+                "\(Self.subjectPrefix)\(address)", .outage,
+                summary: "\(node) cannot hold \(address): \(problem.detail)",
                 effect: "clients of \(address) get no response", command: "ip address", since: .now())
-        case .takenAway:
+        case .removedExternally:
             Problem(
-                "\(Self.subject)\(address)", .outage, what: "\(node) lost \(address): \(trouble.detail)",
+                "\(Self.subjectPrefix)\(address)", .outage, summary: "\(node) lost \(address): \(problem.detail)",
                 effect: "clients of \(address) get no response until it returns", command: "ip address", since: .now())
         case .heldElsewhere:
             Problem(
-                "\(Self.subject)\(address)", .outage,
-                what: "another machine, \(trouble.detail), also answers for \(address)",
+                "\(Self.subjectPrefix)\(address)", .outage,
+                summary: "another machine, \(problem.detail), also answers for \(address)",
                 effect: "some clients reach that machine instead of \(node)", command: "ip neighbour", since: .now())
         }
     }

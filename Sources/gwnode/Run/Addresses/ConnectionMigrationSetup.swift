@@ -10,33 +10,35 @@ struct ConnectionMigrationSetup {
     /// addresses move.
     private let interface: String?
     /// Stores the descriptors of idle connections in the guard, so that they survive if this process is killed.
-    let custody: DescriptorStore?
+    let descriptorStore: DescriptorStore?
     /// Stops the kernel from resetting connections while they are being rebuilt on this node.
-    private let mute: ResetFilter?
+    private let resetFilter: ResetFilter?
     /// Shares connection records with other nodes, so that they can rebuild the connections if this machine dies.
     let sharing: ConnectionRecordPublisher?
 
     init(_ configuration: NodeConfiguration) throws(StartupError) {
-        let interface = Self.interface(configuration)
-        let rebuilding = configuration.rebuildsConnections ? interface : nil
-        let mute = rebuilding.flatMap(Self.mute(on:))
+        let interface = Self.migrationInterface(configuration)
+        let rebuildInterface = configuration.rebuildsConnections ? interface : nil
+        let resetFilter = rebuildInterface.flatMap(Self.makeResetFilter(on:))
         self.interface = interface
-        self.mute = mute
-        custody = try StartupError.wrap { () throws(SystemError) in interface == nil ? nil : try DescriptorStore(mute) }
-        sharing = rebuilding == nil ? nil : ConnectionRecordPublisher()
+        self.resetFilter = resetFilter
+        descriptorStore = try StartupError.wrap { () throws(SystemError) in
+            interface == nil ? nil : try DescriptorStore(resetFilter)
+        }
+        sharing = rebuildInterface == nil ? nil : ConnectionRecordPublisher()
     }
 
-    private static func interface(_ configuration: NodeConfiguration) -> String? {
+    private static func migrationInterface(_ configuration: NodeConfiguration) -> String? {
         guard configuration.movesConnections, case .netlink(let interface) = configuration.virtualAddress else {
             return nil
         }
-        guard let obstacle = TCPRepairSocket.obstacle() else { return interface }
+        guard let reason = TCPRepairSocket.unavailabilityReason() else { return interface }
         Log.warning(
-            "vip: open connections close when addresses move, because this process cannot hand them over: \(obstacle)")
+            "vip: open connections close when addresses move, because this process cannot hand them over: \(reason)")
         return nil
     }
 
-    private static func mute(on interface: String) -> ResetFilter? {
+    private static func makeResetFilter(on interface: String) -> ResetFilter? {
         do throws(SystemError) { return try ResetFilter(interface: interface) } catch {
             Log.warning(
                 "vip: clients of a failed machine may be reset before their connections are restored: \(error)")
@@ -45,13 +47,14 @@ struct ConnectionMigrationSetup {
     }
 
     /// Creates the connection migration service. Returns nil if migration is disabled or unsupported.
-    func migration(
+    func makeMigration(
         _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ view: SharedClusterView
     ) throws(StartupError) -> ConnectionMigration? {
         guard let interface else { return nil }
         return try StartupError.wrap { () throws(SystemError) in
             try ConnectionMigration(
-                on: interface, MigrationHostAdapter(raft: raft, workers: workers, cluster: view), sharing: sharing, mute: mute,
+                on: interface, MigrationHostAdapter(raft: raft, workers: workers, cluster: view), sharing: sharing,
+                resetFilter: resetFilter,
                 moves: workers.moves, rebuilds: workers.rebuilds)
         }
     }
@@ -64,18 +67,18 @@ struct ConnectionMigrationSetup {
         var view: MigrationView? {
             cluster.current.map { view in
                 MigrationView(
-                    raft: view.raft, loans: view.state.loans, connected: view.connected,
+                    raft: view.raft, loans: view.state.loans, connectedPeers: view.connected,
                     heldAddresses: view.heldAddresses,
-                    reports: view.sightings.mapValues { ($0.report.heldAddresses, $0.at) })
+                    reports: view.lastReports.mapValues { ($0.report.heldAddresses, $0.at) })
             }
         }
 
-        func send(_ note: MigrationMessage, to nodes: [NodeID]) {
-            let bytes = note.encoded()
-            for node in nodes { raft.send(note: bytes, to: node) }
+        func send(_ message: MigrationMessage, to nodes: [NodeID]) {
+            let bytes = message.encoded()
+            for node in nodes { raft.send(peerMessage: bytes, to: node) }
         }
 
-        func takeIn(_ connections: [MigratedConnection]) { workers.takeIn(connections) }
-        func abandon(_ addresses: Set<IPAddress>) { workers.abandon(addresses) }
+        func adopt(_ connections: [MigratedConnection]) { workers.adoptConnections(connections) }
+        func abandon(_ addresses: Set<IPAddress>) { workers.dropConnections(addresses) }
     }
 }

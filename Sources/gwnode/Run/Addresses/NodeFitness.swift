@@ -15,39 +15,43 @@ struct NodeFitness {
     private let directory: MemberDirectory
 
     /// Collects the nodes' fitness. `reach` must have been computed from the state in `view`.
-    init(of view: ClusterView, _ reach: UpstreamReachability, _ node: NodeConfiguration, _ serving: DataPlaneState, at now: Instant) {
+    init(
+        of view: ClusterView, _ reach: UpstreamReachability, _ node: NodeConfiguration, _ dataPlane: DataPlaneState,
+        at now: Instant
+    ) {
         directory = MemberDirectory(of: view, node)
-        let own = serving.supplement.current
-        eligibility = LeaderEligibility(of: view, own: own)
-        func note(_ id: NodeID, _ supplement: ReportExtension) {
+        let local = dataPlane.reportExtension.current
+        eligibility = LeaderEligibility(of: view, local: local)
+        func record(_ id: NodeID, _ reportExtension: ReportExtension) {
             nodes[id] = NodeImpairments(
-                closedPorts: Int(supplement.closedPorts),
-                lostUpstreams: reach.lost(by: id).count,
-                refusedAddresses: Int(supplement.refusedAddresses))
-            guard let member = directory[id], member.standing == .voter, member.transition != .leaving else { return }
-            if !member.isDrained && !reach.isUnknown(to: id) { voters.insert(id) }
+                closedPorts: Int(reportExtension.closedPorts),
+                unreachableUpstreams: reach.unreachableUpstreams(from: id).count,
+                refusedAddresses: Int(reportExtension.refusedAddresses))
+            guard let member = directory[id], member.votingRole == .voter, member.transition != .leaving else { return }
+            if !member.isDrained && !reach.hasPendingChecks(on: id) { voters.insert(id) }
         }
-        note(node.node.id, own)
+        record(node.node.id, local)
         for id in view.reachable(at: now) {
-            guard let sighting = view.sightings[id], sighting.supplement.newestLevel > FeatureLevel.released.rawValue
+            guard let lastReport = view.lastReports[id],
+                lastReport.reportExtension.newestLevel > FeatureLevel.released.rawValue
             else { continue }
-            note(id, sighting.supplement)
+            record(id, lastReport.reportExtension)
         }
     }
 
     /// Returns why leadership and the virtual addresses should not move to `target`, or nil if they may. The target is
     /// refused if it is ineligible or serves clients worse than `leader`. Earlier failures to claim an address are
     /// ignored, because only a new attempt shows whether they persist.
-    func objection(toLeader target: NodeID?, after leader: NodeID?) -> String? {
+    func refusalReason(toLeader target: NodeID?, after leader: NodeID?) -> String? {
         guard let target else {
-            let others = directory.members.filter { $0.standing == .voter && $0.id != leader }.map(\.id)
+            let others = directory.members.filter { $0.votingRole == .voter && $0.id != leader }.map(\.id)
             let reasons = others.compactMap(ineligibility)
             return reasons.count == others.count ? reasons.first : nil
         }
         if let reason = ineligibility(of: target) { return reason }
-        guard let leader, var present = nodes[leader], var next = nodes[target] else { return nil }
-        (present.refusedAddresses, next.refusedAddresses) = (0, 0)
-        guard present < next else { return nil }
+        guard let leader, var current = nodes[leader], var next = nodes[target] else { return nil }
+        (current.refusedAddresses, next.refusedAddresses) = (0, 0)
+        guard current < next else { return nil }
         return "\(name(target)) cannot serve clients as well as \(name(leader)): \(next); see `gwnode status`"
     }
 

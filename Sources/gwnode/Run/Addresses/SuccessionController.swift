@@ -20,8 +20,8 @@ final class SuccessionController {
         self.mover = mover
     }
 
-    func update(_ view: ClusterView, own: ReportExtension, at now: Instant) {
-        let current = LeaderEligibility(of: view, own: own)
+    func update(_ view: ClusterView, local: ReportExtension, at now: Instant) {
+        let current = LeaderEligibility(of: view, local: local)
         if current != eligibility, raft.perform({ $0.eligibility = current }) { eligibility = current }
         guard let leader = view.raft.leader, current.ineligible.contains(leader) else { return }
         if let lastAttempt, lastAttempt.term == view.raft.term, now - lastAttempt.at < Self.retryInterval { return }
@@ -37,16 +37,16 @@ final class SuccessionController {
             lastAttempt = (view.raft.term, now)
             Log.warning("members: node \(leader) leads but is below the cluster's feature level; asking to take over")
             let move = LeadershipTransferRequest(to: view.raft.id, author: node.node.name, at: .now())
-            raft.propose(ClusterCommand.moveLeadership(move).encoded(), timeout: Self.retryInterval) { _ in }
+            raft.propose(ClusterCommand.transferLeadership(move).encoded(), timeout: Self.retryInterval) { _ in }
         }
     }
 }
 
 extension LeaderEligibility {
-    init(of view: ClusterView, own: ReportExtension) {
-        var nodes = [view.raft.id: own.capabilities]
-        for (id, sighting) in view.sightings where view.raft.membership.contains(id) {
-            nodes[id] = sighting.capabilities
+    init(of view: ClusterView, local: ReportExtension) {
+        var nodes = [view.raft.id: local.capabilities]
+        for (id, lastReport) in view.lastReports where view.raft.membership.contains(id) {
+            nodes[id] = lastReport.capabilities
         }
         self.init(
             nodes, level: Int(view.state.level.rawValue),
@@ -57,6 +57,6 @@ extension LeaderEligibility {
 extension ClusterView {
     /// The peers that are connected and have reported recently.
     func reachable(at now: Instant) -> [NodeID] {
-        connected.filter { id in sightings[id].map { now - $0.at < StatusSources.silenceLimit } ?? false }
+        connected.filter { id in lastReports[id].map { now - $0.at < StatusSources.reportTimeout } ?? false }
     }
 }

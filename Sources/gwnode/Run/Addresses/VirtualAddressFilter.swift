@@ -5,62 +5,62 @@ import Raft
 /// Filters out configured virtual addresses that are also a member's own address, which older versions allowed into the
 /// configuration. Confined to the control thread.
 final class VirtualAddressFilter {
-    private static let subject = "address of a node "
+    private static let subjectPrefix = "address of a node "
 
     private let node: NodeConfiguration
     private let view: SharedClusterView
-    private let supplement: LocalReportExtension
+    private let reportExtension: LocalReportExtension
     private let serve: (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void
-    private var wanted: (addresses: [IPAddress], ports: [UInt16])?
+    private var configured: (addresses: [IPAddress], ports: [UInt16])?
     private var directory: MemberDirectory?
-    private var kept: [IPAddress] = []
+    private var accepted: [IPAddress] = []
 
     init(
-        node: NodeConfiguration, view: SharedClusterView, supplement: LocalReportExtension,
+        node: NodeConfiguration, view: SharedClusterView, reportExtension: LocalReportExtension,
         serve: @escaping (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void
     ) {
         self.node = node
         self.view = view
-        self.supplement = supplement
+        self.reportExtension = reportExtension
         self.serve = serve
     }
 
     /// Applies the virtual addresses and listener ports of a new configuration.
     func configure(_ addresses: [IPAddress], ports: [UInt16]) {
-        wanted = (addresses, ports)
+        configured = (addresses, ports)
         let directory = MemberDirectory(of: view.current, node)
         self.directory = directory
-        kept = judge(addresses, directory)
-        serve(kept, ports)
+        accepted = filterConflicts(addresses, directory)
+        serve(accepted, ports)
     }
 
     /// Filters the addresses again if the membership has changed. Call after every event.
     func update() {
-        guard let wanted, !wanted.addresses.isEmpty else { return }
+        guard let configured, !configured.addresses.isEmpty else { return }
         let directory = MemberDirectory(of: view.current, node)
         guard directory != self.directory else { return }
         self.directory = directory
-        let kept = judge(wanted.addresses, directory)
-        guard kept != self.kept else { return }
-        self.kept = kept
-        serve(kept, wanted.ports)
+        let accepted = filterConflicts(configured.addresses, directory)
+        guard accepted != self.accepted else { return }
+        self.accepted = accepted
+        serve(accepted, configured.ports)
     }
 
-    private func judge(_ addresses: [IPAddress], _ directory: MemberDirectory) -> [IPAddress] {
+    private func filterConflicts(_ addresses: [IPAddress], _ directory: MemberDirectory) -> [IPAddress] {
         var problems: [Problem] = []
-        let kept = addresses.filter { address in
-            guard let objection = node.objections(toVirtual: [address], members: directory).first else { return true }
+        let accepted = addresses.filter { address in
+            guard let conflict = node.conflicts(withVirtual: [address], members: directory).first else { return true }
             problems.append(
                 Problem(
-                    "\(Self.subject)\(address)", .degraded, what: objection, effect: "no node holds \(address)",
+                    "\(Self.subjectPrefix)\(address)", .degraded, summary: conflict, effect: "no node holds \(address)",
                     command: "gwnode config apply FILE", since: .now()))
             return false
         }
         for problem in problems
-        where !supplement.current.problems.all.contains(where: { $0.subject == problem.subject }) {
-            Log.error("vip: \(problem.what)")
+        where !reportExtension.current.problems.all.contains(where: { $0.subject == problem.subject }) {
+            Log.error("vip: \(problem.summary)")
         }
-        supplement.change { $0.problems.replace(Self.subject, with: problems) }
-        return kept
+        reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        return accepted
     }
 }

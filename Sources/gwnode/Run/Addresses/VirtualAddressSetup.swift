@@ -7,27 +7,29 @@ import VirtualIP
 enum VirtualAddressSetup {
     /// Creates the address controller for the configured provider. `onChange` is called from another thread when the
     /// controller needs a turn. `reportProblems` may be called from any thread.
-    static func keeper(
-        _ configuration: NodeConfiguration, _ workers: WorkerPool, _ custody: DescriptorStore?, inheriting passed: GuardHandoff?,
-        onChange: @escaping @Sendable () -> Void, noteTroubles: @escaping @Sendable ([AddressProblem]) -> Void
+    static func makeController(
+        _ configuration: NodeConfiguration, _ workers: WorkerPool, _ descriptorStore: DescriptorStore?,
+        inheriting inherited: GuardHandoff?,
+        onChange: @escaping @Sendable () -> Void, reportProblems: @escaping @Sendable ([AddressProblem]) -> Void
     ) throws(StartupError) -> any AddressController {
         switch configuration.virtualAddress {
         case .none: return VirtualIPManager(provider: NullAddressProvider())
         case .loopback:
             let provider = LoopbackProvider(listeners: LoopbackProvider.Listeners(of: workers))
-            return VirtualIPManager(provider: provider, noteTroubles: noteTroubles)
+            return VirtualIPManager(provider: provider, onProblemsChanged: reportProblems)
         case .exec(let hook):
             do throws(VirtualIPError) {
                 return try HookAddressController(
                     hook, cluster: configuration.cluster, node: configuration.node.id, name: configuration.node.name,
                     onChange: onChange,
-                    noteTroubles: noteTroubles)
+                    onProblemsChanged: reportProblems)
             } catch {
                 throw StartupError("\(error)")
             }
         case .netlink(let interface):
             do throws(VirtualIPError) {
-                return try onInterface(interface, custody, inheriting: passed, onChange, noteTroubles)
+                return try makeNetlinkController(
+                    interface, descriptorStore, inheriting: inherited, onChange, reportProblems)
             } catch {
                 throw StartupError("\(error)")
             }
@@ -36,54 +38,58 @@ enum VirtualAddressSetup {
 
     /// Creates the controller for the netlink provider. It uses a guard process, and falls back to managing addresses
     /// in this process if no guard can run. An error that the guard would also hit is thrown by the fallback.
-    private static func onInterface(
-        _ interface: String, _ custody: DescriptorStore?, inheriting passed: GuardHandoff?,
-        _ onChange: @escaping @Sendable () -> Void, _ noteTroubles: @escaping @Sendable ([AddressProblem]) -> Void
+    private static func makeNetlinkController(
+        _ interface: String, _ descriptorStore: DescriptorStore?, inheriting inherited: GuardHandoff?,
+        _ onChange: @escaping @Sendable () -> Void, _ reportProblems: @escaping @Sendable ([AddressProblem]) -> Void
     ) throws(VirtualIPError) -> any AddressController {
-        if let passed {
+        if let inherited {
             Log.info("vip: using the guard of the previous process")
             return try GuardAddressController(
-                adopting: passed, interface: interface, custody: custody, onChange: onChange, noteTroubles: noteTroubles
+                adopting: inherited, interface: interface, descriptorStore: descriptorStore, onChange: onChange,
+                onProblemsChanged: reportProblems
             )
         }
         let claim = try InterfaceLock(of: interface)
         do throws(VirtualIPError) {
-            let keeper = try GuardAddressController(
-                interface: interface, claim: claim, custody: custody, onChange: onChange, noteTroubles: noteTroubles)
-            Log.info("vip: fence: \(keeper.fence)")
-            return keeper
+            let controller = try GuardAddressController(
+                interface: interface, interfaceLock: claim, descriptorStore: descriptorStore, onChange: onChange,
+                onProblemsChanged: reportProblems)
+            Log.info("vip: fence: \(controller.fence)")
+            return controller
         } catch {
             let provider = try NetlinkProvider(
-                interface: interface, ownFence: .lease, claim: claim, onChange: onChange)
+                interface: interface, fallbackFence: .lease, claim: claim, onChange: onChange)
             Log.warning("vip: fence: \(provider.fence), without a guard: \(error)")
-            return VirtualIPManager(provider: provider, noteTroubles: noteTroubles)
+            return VirtualIPManager(provider: provider, onProblemsChanged: reportProblems)
         }
     }
 
     /// Opens the socket for release notices from other nodes' guards. Logs a warning and returns nil if the port is in
     /// use; a failover then has to wait for the old lease to expire.
-    static func listener(
-        on address: SocketAddress, inheriting passed: Int32?, _ view: SharedClusterView,
+    static func makeNoticeListener(
+        on address: SocketAddress, inheriting inherited: Int32?, _ view: SharedClusterView,
         _ raft: RaftNode<ClusterHost>, _ migration: ConnectionMigration?
     ) -> GuardNoticeListener? {
         do throws(SystemError) {
-            let key: @Sendable (NodeID) -> NoticeSigningKey? = { node in view.current?.sightings[node]?.report.noticeKey }
-            return try GuardNoticeListener(on: address, inheriting: passed, key: key) { arrival in
+            let key: @Sendable (NodeID) -> NoticeSigningKey? = { node in
+                view.current?.lastReports[node]?.report.noticeKey
+            }
+            return try GuardNoticeListener(on: address, inheriting: inherited, key: key) { arrival in
                 switch arrival {
                 case .notice(let notice, let sender):
                     switch notice.cause {
                     case .processGone: raft.leaderReleased(notice.term, by: notice.node, processGone: true)
                     case .leaseExpired: raft.leaderReleased(notice.term, by: notice.node, processGone: false)
-                    case .borrowerGone: raft.borrowerGone(notice.node, boot: notice.boot)
+                    case .borrowerGone: raft.borrowerGone(notice.node, boot: notice.bootID)
                     }
                     if notice.connections > 0, let key = key(notice.node) {
                         migration?.orphaned(notice, key: key, by: sender)
                     }
-                case .orphanNote(let note): migration?.received(note)
+                case .orphanMessage(let message): migration?.received(message)
                 }
             }
         } catch {
-            Log.warning("vip: cannot receive messages from other nodes' guards: \(error); \(error.cure)")
+            Log.warning("vip: cannot receive messages from other nodes' guards: \(error); \(error.hint)")
             return nil
         }
     }

@@ -7,7 +7,7 @@ package enum ACMERestriction {
     private static let variable = "GWNODE_ACME_LOOPBACK_ONLY"
 
     package static func check(_ directory: HTTPURL) throws(TLSError) {
-        let isLoopback = directory.place.numericAddress?.ip.isLoopback ?? (directory.place.host == "localhost")
+        let isLoopback = directory.hostPort.numericAddress?.ip.isLoopback ?? (directory.hostPort.host == "localhost")
         if isLoopback || environmentVariable(variable) == nil { return }
         throw TLSError("\(directory) is not on loopback; unset \(variable) to use it")
     }

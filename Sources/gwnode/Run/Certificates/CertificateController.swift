@@ -7,39 +7,39 @@ import TLS
 /// Obtains and renews ACME certificates while this node is the leader. It works on one order at a time, and replicates
 /// enough state for the next leader to resume the order. Confined to the control thread.
 final class CertificateController {
-    private static let timeout = Nanoseconds.seconds(2)
+    private static let proposalTimeout = Nanoseconds.seconds(2)
     /// The minimum interval before the same change is proposed again. The first proposal may just not have been applied
     /// yet.
-    private static let repeatPause = Nanoseconds.seconds(1)
+    private static let retryInterval = Nanoseconds.seconds(1)
     /// The time to wait for all nodes to serve an ACME challenge. A node that hangs or is down must not block all
     /// orders.
-    private static let showPatience = Nanoseconds.seconds(10)
-    private static let callTime = Nanoseconds.seconds(30)
+    private static let challengeTimeout = Nanoseconds.seconds(10)
+    private static let requestTimeout = Nanoseconds.seconds(30)
 
     private let view: SharedClusterView
-    private let supplement: LocalReportExtension
+    private let reportExtension: LocalReportExtension
     private let keys: EncryptionKeyController
     private let lookUp: PeerNameResolver.LookUp
     private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
     private let inbox: ACMEResponseInbox
     private let isProposing = ProposalFlag()
     private var configuration: GatewayConfiguration?
-    private var wanted: [ACMEManagedName] = []
+    private var managedNames: [ACMEManagedName] = []
     private var job: CertificateJob?
-    private var jobs: UInt64 = 0
-    private var proposesAt = Instant.zero
+    private var jobCount: UInt64 = 0
+    private var nextProposal = Instant.zero
     private var lastChange: CertificateChange.Change?
-    private var beginsAt = Instant.zero
+    private var nextJobStart = Instant.zero
 
     /// - Parameter wake: Schedules a call to `update`. It may be called from any thread.
     init(
-        view: SharedClusterView, supplement: LocalReportExtension, keys: EncryptionKeyController,
+        view: SharedClusterView, reportExtension: LocalReportExtension, keys: EncryptionKeyController,
         lookUp: @escaping PeerNameResolver.LookUp,
         propose: @escaping (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
         wake: @escaping @Sendable () -> Void
     ) {
         self.view = view
-        self.supplement = supplement
+        self.reportExtension = reportExtension
         self.keys = keys
         self.lookUp = lookUp
         self.propose = propose
@@ -51,45 +51,46 @@ final class CertificateController {
             self.configuration?.routes == configuration.routes
             && self.configuration?.listeners == configuration.listeners
         self.configuration = configuration
-        if !isSame { wanted = configuration.managedNames() }
+        if !isSame { managedNames = configuration.managedNames() }
     }
 
     /// Starts or advances the current ACME order. Call after every event and periodically.
     func update() {
         guard let view = view.current, let configuration else { return }
         let state = view.state.certificates
-        keys.update(view, isNeeded: !wanted.isEmpty || state != ManagedCertificates())
+        keys.update(view, isNeeded: !managedNames.isEmpty || state != ManagedCertificates())
         // Once the entry that announces this leader is applied, so are all entries of earlier leaders.
         guard view.raft.role == .leader, view.raft.hasQuorum, view.state.leader?.term == view.raft.term,
-            let key = keys.key, keys.isEstablished(view)
+            let key = keys.key, keys.isKeyOnMajority(view)
         else { return job = nil }
         if job?.term != view.raft.term { job = nil }
         while !isProposing.isSet {
-            if job == nil, Instant.now() >= beginsAt { job = next(view, configuration, key) }
-            guard job != nil else { return tidy(view) }
+            if job == nil, Instant.now() >= nextJobStart { job = nextJob(view, configuration, key) }
+            guard job != nil else { return removeLeftovers(view) }
             guard advance(view) else { return }
         }
     }
 
-    private func next(
+    private func nextJob(
         _ view: ClusterView, _ configuration: GatewayConfiguration, _ key: SealingKey
     ) -> CertificateJob? {
         let (state, revision) = (view.state.certificates, view.state.revision)
-        let begun = state.order.flatMap { order in
-            wanted.first { $0.name == order.name && $0.directory == order.directory }
+        let ordered = state.order.flatMap { order in
+            managedNames.first { $0.name == order.name && $0.directory == order.directory }
         }
-        let resumed = begun.flatMap { state.mayTry($0.name, revision, at: .now()) ? $0 : nil }
-        guard let name = resumed ?? state.next(of: wanted, key: key.id, revision: revision, at: .now()) else {
+        let resumed = ordered.flatMap { state.mayAttempt($0.name, revision, at: .now()) ? $0 : nil }
+        guard let name = resumed ?? state.nextDue(of: managedNames, keyID: key.id, revision: revision, at: .now())
+        else {
             return nil
         }
-        jobs += 1
+        jobCount += 1
         do throws(TLSError) {
             return try CertificateJob(
-                name, number: jobs, term: view.raft.term, state, key, challenges: configuration.answerableChallenges)
+                name, number: jobCount, term: view.raft.term, state, key, challenges: configuration.supportedChallenges)
         } catch {
             // Do not start another job until the failure has had time to replicate.
-            beginsAt = .now() + Self.repeatPause
-            _ = submit(failed(.unusable(error), name.name, view), view)
+            nextJobStart = .now() + Self.retryInterval
+            _ = submit(makeFailureChange(.tlsError(error), name.name, view), view)
             return nil
         }
     }
@@ -97,25 +98,25 @@ final class CertificateController {
     /// Performs the current job's next step. Returns false if the job has to wait.
     private func advance(_ view: ClusterView) -> Bool {
         guard let job else { return false }
-        let (state, name) = (view.state.certificates, job.wanted.name)
+        let (state, name) = (view.state.certificates, job.managedName.name)
         switch job.run.step {
-        case .ask(let call): return ask(call)
-        case .wait(let moment): if Instant.now() < moment { return false }
-        case .keepAccount(let address):
-            let account = ACMEAccount(address: address, key: job.accountSecret)
-            guard state.accounts[job.wanted.directory] == account else {
-                return submit(.account(directory: job.wanted.directory, account), view)
+        case .send(let request): return send(request)
+        case .wait(let instant): if Instant.now() < instant { return false }
+        case .storeAccount(let address):
+            let account = ACMEAccount(url: address, key: job.accountSecret)
+            guard state.accounts[job.managedName.directory] == account else {
+                return submit(.account(directory: job.managedName.directory, account), view)
             }
-        case .keepOrder(let address):
+        case .storeOrder(let address):
             self.job?.address = address
             let order = job.order(address)
             guard state.order == order else { return submit(.order(order), view) }
             Log.info("acme: ordered a certificate for \(name)", [.event("certificate-ordered"), .name(name)])
-        case .show(let challenge):
+        case .publishChallenge(let challenge):
             var order = job.order(job.address ?? "")
             order.challenge = challenge
             guard state.order == order else { return submit(.order(order), view) }
-            guard isShown(challenge, view) else { return false }
+            guard isServedByAllNodes(challenge, view) else { return false }
         case .issued(let chain):
             if state.entries[name]?.chain == chain {
                 Log.info("acme: got a certificate for \(name)", [.event("certificate-issued"), .name(name)])
@@ -123,13 +124,15 @@ final class CertificateController {
                 return true
             }
             do throws(TLSError) { return submit(.issued(name: name, try job.certificate(chain)), view) } catch {
-                self.job?.run.giveUp(.unusable(error))
+                self.job?.run.abandon(.tlsError(error))
                 return true
             }
         case .failed(let failure):
-            let end = job.end ?? failed(failure, name, view)
-            self.job?.end = end
-            guard case .failed(_, let record, _) = end, state.failures[name] == record else { return submit(end, view) }
+            let change = job.failureChange ?? makeFailureChange(failure, name, view)
+            self.job?.failureChange = change
+            guard case .failed(_, let record, _) = change, state.failures[name] == record else {
+                return submit(change, view)
+            }
             self.job = nil
             return true
         }
@@ -137,55 +140,59 @@ final class CertificateController {
         return true
     }
 
-    private func ask(_ call: HTTPClientRequest) -> Bool {
+    private func send(_ request: HTTPClientRequest) -> Bool {
         guard let job else { return false }
         if let result = inbox.take(job.number) {
-            self.job?.isAsking = false
+            self.job?.isRequestInFlight = false
             self.job?.run.receive(result, at: .now())
             return true
         }
-        if job.isAsking { return false }
-        self.job?.isAsking = true
+        if job.isRequestInFlight { return false }
+        self.job?.isRequestInFlight = true
         let client = HTTPClient(
-            authority: job.wanted.settings.authority, limits: HTTPClient.Limits(time: Self.callTime), lookUp: lookUp)
-        client.begin(call) { [inbox, number = job.number] result in inbox.put(result, of: number) }
+            caFile: job.managedName.settings.authority, limits: HTTPClient.Limits(timeout: Self.requestTimeout),
+            lookUp: lookUp)
+        client.sendAsync(request) { [inbox, number = job.number] result in inbox.put(result, of: number) }
         return false
     }
 
     /// Returns whether all nodes serve the challenge, or the wait has timed out. The CA may contact any node, and a
     /// restarting node serves clients before it is connected to its peers.
-    private func isShown(_ challenge: ACMEChallenge, _ view: ClusterView) -> Bool {
+    private func isServedByAllNodes(_ challenge: ACMEChallenge, _ view: ClusterView) -> Bool {
         let now = Instant.now()
-        let limit = job?.showsUntil ?? now + Self.showPatience
-        job?.showsUntil = limit
+        let deadline = job?.challengeDeadline ?? now + Self.challengeTimeout
+        job?.challengeDeadline = deadline
         let others = Set(view.connected + view.raft.membership.voters).subtracting([view.raft.id]).map {
-            view.connected.contains($0) ? view.sightings[$0]?.supplement.challenge : nil
+            view.connected.contains($0) ? view.lastReports[$0]?.reportExtension.acmeChallengeMark : nil
         }
-        return now >= limit || (others + [supplement.current.challenge]).allSatisfy { $0 == challenge.mark }
+        return now >= deadline
+            || (others + [reportExtension.current.acmeChallengeMark]).allSatisfy { $0 == challenge.fingerprint }
     }
 
-    private func failed(_ failure: ACMEError, _ name: String, _ view: ClusterView) -> CertificateChange.Change {
-        let record = view.state.certificates.failure(failure, of: name, revision: view.state.revision, at: .now())
+    private func makeFailureChange(_ failure: ACMEError, _ name: String, _ view: ClusterView)
+        -> CertificateChange.Change
+    {
+        let record = view.state.certificates.failureRecord(failure, of: name, revision: view.state.revision, at: .now())
         Log.error(
-            "acme: no certificate for \(name): \(failure); \(failure.help)",
+            "acme: no certificate for \(name): \(failure); \(failure.hint)",
             [.event("certificate-failed"), .name(name), .reason("\(failure)")])
         return .failed(name: name, record, endsOrder: failure.endsOrder)
     }
 
-    private func tidy(_ view: ClusterView) {
-        let leftovers = view.state.certificates.leftovers(besides: wanted, at: .now())
-        if !leftovers.isEmpty { _ = submit(.forget(leftovers), view) }
+    private func removeLeftovers(_ view: ClusterView) {
+        let leftovers = view.state.certificates.obsoleteNames(besides: managedNames, at: .now())
+        if !leftovers.isEmpty { _ = submit(.remove(leftovers), view) }
     }
 
     /// Proposes a certificate change. Always returns false, because the job must wait until the change appears in the
     /// replicated state.
     private func submit(_ change: CertificateChange.Change, _ view: ClusterView) -> Bool {
-        guard Instant.now() >= proposesAt || change != lastChange else { return false }
-        (lastChange, proposesAt) = (change, .now() + Self.repeatPause)
+        guard Instant.now() >= nextProposal || change != lastChange else { return false }
+        (lastChange, nextProposal) = (change, .now() + Self.retryInterval)
         isProposing.set(true)
-        let mark = isProposing
+        let flag = isProposing
         let command = ClusterCommand.changeCertificates(CertificateChange(change, term: view.raft.term, at: .now()))
-        propose(command, Self.timeout) { mark.set(false) }
+        propose(command, Self.proposalTimeout) { flag.set(false) }
         return false
     }
 }
@@ -193,30 +200,30 @@ final class CertificateController {
 /// Marks a proposal as in flight. The control thread sets the flag, and the thread that completes the proposal clears
 /// it.
 private final class ProposalFlag: Sendable {
-    private let mark = Atomic(false)
+    private let flag = Atomic(false)
 
-    var isSet: Bool { mark.load(ordering: .acquiring) }
-    func set(_ value: Bool) { mark.store(value, ordering: .releasing) }
+    var isSet: Bool { flag.load(ordering: .acquiring) }
+    func set(_ value: Bool) { flag.store(value, ordering: .releasing) }
 }
 
 /// Passes the ACME server's response from the HTTP client's thread to the control thread.
 private final class ACMEResponseInbox: Sendable {
-    private let answer = Mutex<(job: UInt64, result: Result<HTTPClientResponse, HTTPClientError>)?>(nil)
+    private let response = Mutex<(job: UInt64, result: Result<HTTPClientResponse, HTTPClientError>)?>(nil)
     private let wake: @Sendable () -> Void
 
     init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
 
     func put(_ result: Result<HTTPClientResponse, HTTPClientError>, of job: UInt64) {
-        answer.withLock { $0 = (job, result) }
+        response.withLock { $0 = (job, result) }
         wake()
     }
 
     /// Removes and returns the response for `job`, or nil if none has arrived.
     func take(_ job: UInt64) -> Result<HTTPClientResponse, HTTPClientError>? {
-        answer.withLock { answer in
-            guard let got = answer, got.job == job else { return nil }
-            answer = nil
-            return got.result
+        response.withLock { response in
+            guard let stored = response, stored.job == job else { return nil }
+            response = nil
+            return stored.result
         }
     }
 }

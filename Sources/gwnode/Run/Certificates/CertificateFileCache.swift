@@ -11,15 +11,15 @@ struct CertificateFileCache<Source: Hashable, Value> {
         /// The fingerprints of the files at the last load, whether or not it succeeded.
         fileprivate var fingerprints: [FileFingerprint]
         /// The value from the last successful load, or nil if no load has succeeded yet.
-        fileprivate(set) var made: Value?
+        fileprivate(set) var value: Value?
         /// The error of the last load, or nil if the current files are usable.
         fileprivate(set) var problem: TLSError?
     }
 
-    private static var refreshPause: Nanoseconds { .seconds(1) }
+    private static var refreshInterval: Nanoseconds { .seconds(1) }
 
     private(set) var entries: [Source: Entry] = [:]
-    private var refreshesAt = Instant.zero
+    private var nextRefresh = Instant.zero
     private let paths: (Source) -> [String]
     private let read: (Source) throws(TLSError) -> Value
 
@@ -32,15 +32,15 @@ struct CertificateFileCache<Source: Hashable, Value> {
     }
 
     /// Loads the sources that are new, and evicts the entries that are not in `sources`.
-    mutating func adopt(_ wanted: Set<Source>) {
-        entries = entries.filter { wanted.contains($0.key) }
-        for source in wanted where entries[source] == nil { load(source) }
+    mutating func setSources(_ sources: Set<Source>) {
+        entries = entries.filter { sources.contains($0.key) }
+        for source in sources where entries[source] == nil { load(source) }
     }
 
     /// Reloads the files that have changed, checking at most once per second. Returns whether any had changed.
     mutating func refresh() -> Bool {
-        guard Instant.now() >= refreshesAt else { return false }
-        refreshesAt = .now() + Self.refreshPause
+        guard Instant.now() >= nextRefresh else { return false }
+        nextRefresh = .now() + Self.refreshInterval
         let changed = entries.filter { $0.value.fingerprints != fingerprints(of: $0.key) }
         for source in changed.keys { load(source) }
         return !changed.isEmpty
@@ -52,8 +52,8 @@ struct CertificateFileCache<Source: Hashable, Value> {
     }
 
     private mutating func load(_ source: Source) {
-        var entry = Entry(fingerprints: fingerprints(of: source), made: entries[source]?.made)
-        do throws(TLSError) { entry.made = try read(source) } catch { entry.problem = error }
+        var entry = Entry(fingerprints: fingerprints(of: source), value: entries[source]?.value)
+        do throws(TLSError) { entry.value = try read(source) } catch { entry.problem = error }
         entries[source] = entry
     }
 

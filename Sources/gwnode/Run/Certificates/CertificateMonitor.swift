@@ -6,69 +6,72 @@ import TLS
 /// Reports certificates that are unusable or expire soon: once in the log, and in the status for as long as the problem
 /// lasts. Confined to the control thread.
 struct CertificateMonitor {
-    private static let pause = Nanoseconds.seconds(60)
+    private static let checkInterval = Nanoseconds.seconds(60)
 
-    private let serving: DataPlaneState
-    private var told: Set<String> = []
-    private var looksAt = Instant.zero
+    private let dataPlane: DataPlaneState
+    private var logged: Set<String> = []
+    private var nextCheck = Instant.zero
     /// The expiry times of the node certificate and its CA. Raft and the admin API load these files separately.
-    private var own: CertificateFileCache<NodeCertificateFiles, [CertificateExpiry]>
+    private var nodeCertificate: CertificateFileCache<NodeCertificateFiles, [CertificateExpiry]>
 
-    init(_ node: NodeConfiguration, _ serving: DataPlaneState) {
-        self.serving = serving
-        own = CertificateFileCache(
+    init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState) {
+        self.dataPlane = dataPlane
+        nodeCertificate = CertificateFileCache(
             paths: { [$0.authority, $0.certificate, $0.key] },
             read: { files throws(TLSError) in
                 let certificate = try NodeCertificate(files, name: node.certificateName, at: .now())
                 return [
                     CertificateExpiry(file: files.certificate, seconds: certificate.expirySeconds),
-                    CertificateExpiry(file: files.authority, ofLast: try PEMFile.certificates(files.authority)),
+                    CertificateExpiry(file: files.authority, latestOf: try PEMFile.certificates(files.authority)),
                 ]
             })
-        own.adopt(node.certificate.map { [$0] } ?? [])
+        nodeCertificate.setSources(node.certificate.map { [$0] } ?? [])
     }
 
     /// Returns whether a check is due: the node certificate's files have changed, or the check interval has passed and
     /// a certificate may have neared its expiry.
-    mutating func isDue() -> Bool { own.refresh() || Instant.now() >= looksAt }
+    mutating func isDue() -> Bool { nodeCertificate.refresh() || Instant.now() >= nextCheck }
 
-    mutating func look(at listeners: ListenerTLSController, _ upstreams: UpstreamTLSController) {
-        looksAt = .now() + Self.pause
+    mutating func checkCertificates(of listeners: ListenerTLSController, _ upstreams: UpstreamTLSController) {
+        nextCheck = .now() + Self.checkInterval
         let now = time(nil)
-        let problems = listeners.problems(at: now) + upstreams.problems(at: now) + ownProblems(at: now)
-        tell(problems.map(\.problem))
-        serving.supplement.change { $0.problems.replace(CertificateProblem.subjects, with: problems.map(\.problem)) }
-        let ends = listeners.ends + upstreams.ends + own.entries.values.flatMap { $0.made ?? [] }
-        serving.withState { state in
-            state.problems = problems.filter(\.isUnusable).map(\.problem.what)
-            state.bridged = problems.first(where: \.isBridged)?.problem.what
-            state.certificateEnds = ends
+        let problems = listeners.problems(at: now) + upstreams.problems(at: now) + nodeCertificateProblems(at: now)
+        logNew(problems.map(\.problem))
+        dataPlane.reportExtension.update {
+            $0.problems.replace(CertificateProblem.subjectPrefix, with: problems.map(\.problem))
+        }
+        let expiries =
+            listeners.expiries + upstreams.expiries + nodeCertificate.entries.values.flatMap { $0.value ?? [] }
+        dataPlane.withState { state in
+            state.problems = problems.filter(\.isUnusable).map(\.problem.summary)
+            state.fallbackProblem = problems.first(where: \.usesPreviousFiles)?.problem.summary
+            state.certificateExpiries = expiries
         }
     }
 
-    private mutating func tell(_ problems: [Problem]) {
+    private mutating func logNew(_ problems: [Problem]) {
         var texts: Set<String> = []
         for problem in problems {
-            let text = "tls: \(problem.what); \(problem.effect)"
-            guard texts.insert(text).inserted, !told.contains(text) else { continue }
+            let text = "tls: \(problem.summary); \(problem.effect)"
+            guard texts.insert(text).inserted, !logged.contains(text) else { continue }
             if problem.severity == .warning { Log.warning(text) } else { Log.error(text) }
         }
-        told = texts
+        logged = texts
     }
 
-    private func ownProblems(at now: Int) -> [CertificateProblem] {
-        own.entries.flatMap { files, entry in
+    private func nodeCertificateProblems(at now: Int) -> [CertificateProblem] {
+        nodeCertificate.entries.flatMap { files, entry in
             let unusable = entry.problem.map {
                 CertificateProblem(
                     Self.owner, files.certificate, $0, .warning,
                     effect: "the previous certificate stays in use, but the next start would fail",
-                    isBridged: true)
+                    usesPreviousFiles: true)
             }
-            let ending = (entry.made ?? []).map {
+            let expiring = (entry.value ?? []).map {
                 CertificateProblem(
                     Self.owner, $0, at: now, effect: "nodes refuse connections from nodes with expired certificates")
             }
-            return ([unusable] + ending).compactMap(\.self)
+            return ([unusable] + expiring).compactMap(\.self)
         }
     }
 

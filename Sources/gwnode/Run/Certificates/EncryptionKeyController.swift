@@ -8,17 +8,17 @@ import TLS
 /// Passes encryption key messages from other nodes from the consensus thread to the control thread.
 final class EncryptionKeyInbox: Sendable {
     private static let capacity = 64
-    private let notes = Mutex<[(EncryptionKeyMessage, NodeID)]>([])
+    private let messages = Mutex<[(EncryptionKeyMessage, NodeID)]>([])
 
-    func received(_ note: [UInt8], from node: NodeID) {
-        guard let note = try? EncryptionKeyMessage(decoding: note) else { return }
-        notes.withLock { if $0.count < Self.capacity { $0.append((note, node)) } }
+    func received(_ message: [UInt8], from node: NodeID) {
+        guard let message = try? EncryptionKeyMessage(decoding: message) else { return }
+        messages.withLock { if $0.count < Self.capacity { $0.append((message, node)) } }
     }
 
     func take() -> [(EncryptionKeyMessage, NodeID)] {
-        notes.withLock { notes in
-            defer { notes = [] }
-            return notes
+        messages.withLock { messages in
+            defer { messages = [] }
+            return messages
         }
     }
 }
@@ -27,30 +27,30 @@ final class EncryptionKeyInbox: Sendable {
 /// If the nodes communicate over TLS, the others request the key; otherwise the operator must copy the file. Confined
 /// to the control thread.
 final class EncryptionKeyController {
-    private static let lookPause = Nanoseconds.seconds(1)
-    private static let askPause = Nanoseconds.seconds(2)
+    private static let refreshInterval = Nanoseconds.seconds(1)
+    private static let requestInterval = Nanoseconds.seconds(2)
     private static let subject = "encryption key"
 
     private let node: NodeConfiguration
-    private let supplement: LocalReportExtension
+    private let reportExtension: LocalReportExtension
     private let inbox: EncryptionKeyInbox
     private let send: (_ note: [UInt8], _ node: NodeID) -> Void
     private var file: EncryptionKeyFile
-    private var looksAt = Instant.zero
-    private var asksAt = Instant.zero
-    private var troubled: String?
+    private var nextRefresh = Instant.zero
+    private var nextRequest = Instant.zero
+    private var reportedProblem: String?
 
     var key: SealingKey? { file.key }
 
     /// Whether the connections between nodes use TLS, so that the key can be sent over them.
-    private var isSecured: Bool { node.certificate != nil }
+    private var hasPeerTLS: Bool { node.certificate != nil }
 
     init(
-        _ node: NodeConfiguration, _ supplement: LocalReportExtension, _ inbox: EncryptionKeyInbox,
+        _ node: NodeConfiguration, _ reportExtension: LocalReportExtension, _ inbox: EncryptionKeyInbox,
         send: @escaping (_ note: [UInt8], _ node: NodeID) -> Void
     ) {
         self.node = node
-        self.supplement = supplement
+        self.reportExtension = reportExtension
         self.inbox = inbox
         self.send = send
         file = EncryptionKeyFile(path: node.encryptionKey ?? "\(node.dataDirectory)/encryption.key")
@@ -59,14 +59,14 @@ final class EncryptionKeyController {
 
     /// Returns whether a majority of voters has this node's key, so that the key survives any failure that the cluster
     /// survives.
-    func isEstablished(_ view: ClusterView) -> Bool {
+    func isKeyOnMajority(_ view: ClusterView) -> Bool {
         guard let key else { return false }
         let voters = view.raft.membership.voters
         return voters.count { $0 == node.node.id || holders(of: key.id, view).contains($0) } > voters.count / 2
     }
 
     private func holders(of key: UInt64, _ view: ClusterView) -> [NodeID] {
-        view.connected.filter { view.sightings[$0]?.supplement.encryptionKey == key }.sorted()
+        view.connected.filter { view.lastReports[$0]?.reportExtension.encryptionKeyID == key }.sorted()
     }
 
     /// Generates, requests or hands out the key, and reports a problem if this node lacks it.
@@ -74,79 +74,81 @@ final class EncryptionKeyController {
     /// - Parameter isNeeded: Whether there is, or soon will be, a secret to encrypt.
     func update(_ view: ClusterView, isNeeded: Bool) {
         let now = Instant.now()
-        if now >= looksAt {
-            looksAt = now + Self.lookPause
+        if now >= nextRefresh {
+            nextRefresh = now + Self.refreshInterval
             file.refresh()
         }
         let wanted = wantedKey(view)
-        answer(wanted)
-        let told = isNeeded ? file.key?.id ?? 0 : 0
-        if supplement.current.encryptionKey != told { supplement.change { $0.encryptionKey = told } }
-        guard isNeeded else { return settle() }
-        if let problem = file.problem { return complain(problem.what, command: problem.command) }
-        guard let wanted else {
-            if file.key == nil, view.raft.role == .leader, view.raft.hasQuorum { keep(.random()) }
-            return settle()
+        handleMessages(wanted)
+        let advertised = isNeeded ? file.key?.id ?? 0 : 0
+        if reportExtension.current.encryptionKeyID != advertised {
+            reportExtension.update { $0.encryptionKeyID = advertised }
         }
-        if wanted == file.key?.id { return settle() }
+        guard isNeeded else { return clearProblem() }
+        if let problem = file.problem { return reportProblem(problem.what, command: problem.command) }
+        guard let wanted else {
+            if file.key == nil, view.raft.role == .leader, view.raft.hasQuorum { store(.random()) }
+            return clearProblem()
+        }
+        if wanted == file.key?.id { return clearProblem() }
         let holders = holders(of: wanted, view)
         guard let holder = holders.first else {
             // If a majority has another key, the operator has deliberately replaced a lost one.
-            if isEstablished(view) { return settle() }
-            return complain(
+            if isKeyOnMajority(view) { return clearProblem() }
+            return reportProblem(
                 "no node has the key for the cluster's private keys",
                 command:
                     "openssl rand -base64 32 > \(file.path)   # only if the old file is lost: on one node, then copy it"
             )
         }
-        if isSecured {
-            if now >= asksAt {
-                asksAt = now + Self.askPause
-                send(EncryptionKeyMessage.ask(wanted).encoded(), holder)
+        if hasPeerTLS {
+            if now >= nextRequest {
+                nextRequest = now + Self.requestInterval
+                send(EncryptionKeyMessage.request(wanted).encoded(), holder)
             }
             return
         }
-        let place = view.state.members[holder].flatMap { HostPort(parsing: $0.raft)?.host } ?? "HOST"
-        complain(
+        let host = view.state.members[holder].flatMap { HostPort(parsing: $0.raft)?.host } ?? "HOST"
+        reportProblem(
             "this node lacks the key for the cluster's private keys, \(file.path)",
-            command: "scp \(place):\(file.path) \(file.path)")
+            command: "scp \(host):\(file.path) \(file.path)")
     }
 
     /// Returns the ID of the key that this node should have: the key of the existing secrets, or else the leader's key.
     private func wantedKey(_ view: ClusterView) -> UInt64? {
-        if let sealed = view.state.certificates.sealingKey { return sealed }
+        if let sealed = view.state.certificates.sealingKeyID { return sealed }
         guard let leader = view.raft.leader, leader != node.node.id else { return nil }
-        let told = view.sightings[leader]?.supplement.encryptionKey ?? 0
-        return told == 0 ? file.key?.id : told
+        let advertised = view.lastReports[leader]?.reportExtension.encryptionKeyID ?? 0
+        return advertised == 0 ? file.key?.id : advertised
     }
 
-    private func answer(_ wanted: UInt64?) {
-        for (note, sender) in inbox.take() where isSecured {
-            switch note {
-            case .ask(let id):
-                if let key = file.key, key.id == id { send(EncryptionKeyMessage.give(key).encoded(), sender) }
-            case .give(let key): if key.id == wanted, key.id != file.key?.id { keep(key) }
+    private func handleMessages(_ wanted: UInt64?) {
+        for (message, sender) in inbox.take() where hasPeerTLS {
+            switch message {
+            case .request(let id):
+                if let key = file.key, key.id == id { send(EncryptionKeyMessage.reply(key).encoded(), sender) }
+            case .reply(let key): if key.id == wanted, key.id != file.key?.id { store(key) }
             }
         }
     }
 
-    private func keep(_ key: SealingKey) {
+    private func store(_ key: SealingKey) {
         do throws(SystemError) {
             try file.replace(with: key)
             Log.info("acme: saved the cluster's encryption key: \(file.path)", [.path(file.path)])
-        } catch { complain("cannot save the encryption key: \(error)", command: nil) }
+        } catch { reportProblem("cannot save the encryption key: \(error)", command: nil) }
     }
 
-    private func complain(_ what: String, command: String?) {
-        if troubled != what { Log.error("acme: \(what)") }
-        troubled = what
-        supplement.note(
-            Self.subject, .degraded, what: what,
+    private func reportProblem(_ what: String, command: String?) {
+        if reportedProblem != what { Log.error("acme: \(what)") }
+        reportedProblem = what
+        reportExtension.recordProblem(
+            Self.subject, .degraded, summary: what,
             effect: "this node cannot use the certificates from the ACME server", command: command)
     }
 
-    private func settle() {
-        if troubled != nil { supplement.settle(Self.subject) }
-        troubled = nil
+    private func clearProblem() {
+        if reportedProblem != nil { reportExtension.resolveProblem(Self.subject) }
+        reportedProblem = nil
     }
 }

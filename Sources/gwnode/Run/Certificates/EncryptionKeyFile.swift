@@ -13,15 +13,15 @@ struct EncryptionKeyFile {
     private(set) var problem: (what: String, command: String)?
     private var fingerprint: FileFingerprint?
 
-    private static let limit = 1024
+    private static let maxBytes = 1024
 
     init(path: String) { self.path = path }
 
     /// Reloads the key if the file has changed.
     mutating func refresh() {
-        let found = FileFingerprint(path)
-        guard found != fingerprint else { return }
-        fingerprint = found
+        let current = FileFingerprint(path)
+        guard current != fingerprint else { return }
+        fingerprint = current
         (key, problem) = (nil, nil)
         var status = stat()
         guard stat(path, &status) == 0 else { return }
@@ -29,16 +29,16 @@ struct EncryptionKeyFile {
             return problem = ("every user of this machine can read \(path)", "chmod 600 \(path)")
         }
         do throws(SystemError) {
-            let text = try readFile(path, limit: Self.limit).filter { !" \r\n\t".utf8.contains($0) }
+            let text = try readFile(path, limit: Self.maxBytes).filter { !" \r\n\t".utf8.contains($0) }
             key = Base64.standard.decode(text).flatMap { SealingKey(bytes: $0) }
             if key == nil { problem = ("\(path) is not a key of 32 bytes in Base64", "rm \(path)") }
-        } catch { problem = ("\(error); \(error.cure)", "ls -l \(path)") }
+        } catch { problem = ("\(error); \(error.hint)", "ls -l \(path)") }
     }
 
     /// Writes a new key. The previous key is kept in a backup file in the same directory.
     mutating func replace(with key: SealingKey) throws(SystemError) {
-        if let former = self.key {
-            try replaceFile("\(path).\(String(former.id, radix: 16))", with: Self.text(of: former))
+        if let previous = self.key {
+            try replaceFile("\(path).\(String(previous.id, radix: 16))", with: Self.text(of: previous))
         }
         if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try makeDirectories(String(path[..<slash])) }
         try replaceFile(path, with: Self.text(of: key))

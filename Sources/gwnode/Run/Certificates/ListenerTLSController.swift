@@ -24,7 +24,7 @@ final class ListenerTLSController {
     private var authorities = CertificateFileCache<String, ClientCABundle>(
         paths: { [$0] }, read: { path throws(TLSError) in try ClientCABundle(path) })
     /// The TLS state by listener name. A listener that cannot serve TLS has no entry.
-    private var secured: [String: ListenerTLSState] = [:]
+    private var tlsStates: [String: ListenerTLSState] = [:]
     /// The listener settings that were last published to the workers.
     private(set) var plan = ListenerSettingsMap()
 
@@ -40,15 +40,15 @@ final class ListenerTLSController {
                 listener.tls?.acme.map { (listener.name, gateway.names(of: listener, $0)) }
             })
         let settings = listeners.compactMap(\.tls?.settings)
-        certificates.adopt(Set(settings.flatMap(\.certificates)))
-        authorities.adopt(Set(settings.compactMap(\.clientCertificates?.authority)))
-        secure()
+        certificates.setSources(Set(settings.flatMap(\.certificates)))
+        authorities.setSources(Set(settings.compactMap(\.clientCertificates?.authority)))
+        updateTLSStates()
     }
 
     /// Applies the cluster's ACME certificates and the certificate for a pending TLS-ALPN-01 challenge.
     func adopt(_ store: ManagedCertificateStore) {
         (managed, challenge) = (store.usable, store.challenge)
-        secure()
+        updateTLSStates()
     }
 
     /// Applies the cluster's session ticket keys. An empty keyring is ignored.
@@ -62,29 +62,29 @@ final class ListenerTLSController {
     /// Reloads the certificate files that have changed. Returns whether any had changed.
     func refresh() -> Bool {
         let haveChanged = [certificates.refresh(), authorities.refresh()].contains(true)
-        if haveChanged { secure() }
+        if haveChanged { updateTLSStates() }
         return haveChanged
     }
 
     func reload() {
         certificates.reload()
         authorities.reload()
-        secure()
+        updateTLSStates()
     }
 
-    private func secure() {
-        let former = secured
-        let usable = certificates.entries.compactMapValues(\.made)
-        secured = [:]
+    private func updateTLSStates() {
+        let previous = tlsStates
+        let usable = certificates.entries.compactMapValues(\.value)
+        tlsStates = [:]
         for listener in listeners {
             guard var settings = listener.tls?.settings else { continue }
-            settings.speaksHTTP2 = listener.speaksHTTP2
-            secured[listener.name] = ListenerTLSState(
+            settings.supportsHTTP2 = listener.supportsHTTP2
+            tlsStates[listener.name] = ListenerTLSState(
                 listener.name, settings, certificates: usable,
                 managed: managedNames[listener.name]?.compactMap { managed[$0] },
                 challenge: listener.tls?.acme == nil ? nil : challenge,
-                clients: settings.clientCertificates.flatMap { authorities.entries[$0.authority]?.made },
-                former: former[listener.name], tickets: tickets)
+                clients: settings.clientCertificates.flatMap { authorities.entries[$0.authority]?.value },
+                previous: previous[listener.name], tickets: tickets)
         }
         plan = makePlan()
         publish(plan)
@@ -96,7 +96,7 @@ final class ListenerTLSController {
         for listener in listeners {
             let settings = settings(of: listener, ports)
             plan.set(settings, port: listener.port)
-            if let own = node.listen[listener.name] { plan.set(settings, at: own) }
+            if let localAddress = node.listen[listener.name] { plan.set(settings, at: localAddress) }
         }
         return plan
     }
@@ -108,68 +108,70 @@ final class ListenerTLSController {
         }
         guard let tls = listener.tls else {
             return ListenerSettings(
-                name: listener.name, proxies: listener.proxies, takesHTTP2: listener.speaksHTTP2)
+                name: listener.name, proxies: listener.proxies, acceptsHTTP2: listener.supportsHTTP2)
         }
-        guard let server = secured[listener.name]?.server else { return nil }
+        guard let server = tlsStates[listener.name]?.server else { return nil }
         return ListenerSettings(
-            name: listener.name, server: server, addedFields: tls.strictTransport?.line ?? "", proxies: listener.proxies
+            name: listener.name, tlsServer: server, addedFields: tls.strictTransport?.headerLine ?? "",
+            proxies: listener.proxies
         )
     }
 
     // MARK: Problem reporting
 
     /// The expiry times of the listener certificates and client CAs in use.
-    var ends: [CertificateExpiry] {
-        secured.values.flatMap { $0.certificates.map(\.end) + [$0.clients?.end].compactMap(\.self) }
+    var expiries: [CertificateExpiry] {
+        tlsStates.values.flatMap { $0.certificates.map(\.expiry) + [$0.clients?.expiry].compactMap(\.self) }
     }
 
     /// Returns the problems with the listeners' certificates: unusable files, and certificates that expire soon.
     func problems(at now: Int) -> [CertificateProblem] {
         listeners.flatMap { listener -> [CertificateProblem] in
             guard let settings = listener.tls?.settings else { return [] }
-            let (name, served) = ("listener \(listener.name)", secured[listener.name])
+            let (name, served) = ("listener \(listener.name)", tlsStates[listener.name])
             let unusable = settings.certificates.map { problem($0, of: name, served) }
-            let ending = (served?.certificates ?? []).filter { $0.files != nil }.map {
-                CertificateProblem(name, $0.end, at: now, effect: "clients refuse expired certificates")
+            let expiring = (served?.certificates ?? []).filter { $0.files != nil }.map {
+                CertificateProblem(name, $0.expiry, at: now, effect: "clients refuse expired certificates")
             }
             let clients = [
                 settings.clientCertificates.flatMap { problem($0, of: name) },
                 served?.clients.flatMap {
                     CertificateProblem(
-                        name, $0.end, at: now, effect: "client certificates are refused once it has expired")
+                        name, $0.expiry, at: now, effect: "client certificates are refused once it has expired")
                 },
             ]
-            return (unusable + ending + clients).compactMap(\.self)
+            return (unusable + expiring + clients).compactMap(\.self)
         }
     }
 
     private func problem(_ files: KeyPair, of listener: String, _ served: ListenerTLSState?) -> CertificateProblem? {
-        guard let entry = certificates.entries[files], let failure = entry.problem else { return nil }
-        let isBridged = entry.made != nil || served?.bridged.contains(files) == true
+        guard let entry = certificates.entries[files], let error = entry.problem else { return nil }
+        let usesPreviousFiles = entry.value != nil || served?.pairsOnFallback.contains(files) == true
         let (severity, effect): (Problem.Severity, String) =
             if served == nil {
                 (.outage, "this node does not serve this listener")
-            } else if isBridged {
+            } else if usesPreviousFiles {
                 (.warning, "the previous one stays in use until the node restarts")
             } else {
                 (.degraded, "clients that ask for its names get another certificate")
             }
         return CertificateProblem(
-            listener, "the certificate \(files.certificate)", failure, severity, effect: effect, isBridged: isBridged)
+            listener, "the certificate \(files.certificate)", error, severity, effect: effect,
+            usesPreviousFiles: usesPreviousFiles)
     }
 
     private func problem(
         _ clients: TLSServerSettings.ClientCertificates, of listener: String
     ) -> CertificateProblem? {
-        guard let entry = authorities.entries[clients.authority], let failure = entry.problem else { return nil }
+        guard let entry = authorities.entries[clients.authority], let error = entry.problem else { return nil }
         let (severity, effect): (Problem.Severity, String) =
-            switch (entry.made, clients.mode) {
+            switch (entry.value, clients.mode) {
             case (.some, _): (.warning, "the previous one stays in use until the node restarts")
             case (nil, .optional): (.degraded, "clients are not asked for a certificate")
             case (nil, .required): (.outage, "this node does not serve this listener")
             }
         return CertificateProblem(
-            listener, "the client CA \(clients.authority)", failure, severity, effect: effect,
-            isBridged: entry.made != nil)
+            listener, "the client CA \(clients.authority)", error, severity, effect: effect,
+            usesPreviousFiles: entry.value != nil)
     }
 }

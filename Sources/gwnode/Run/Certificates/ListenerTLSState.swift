@@ -11,8 +11,8 @@ package struct ListenerTLSState {
     package let clients: ClientCABundle?
     /// The newly configured key pairs that cannot be loaded. The listener keeps serving its previous certificates until
     /// these load.
-    package let bridged: Set<KeyPair>
-    private let wanted: [KeyPair]
+    package let pairsOnFallback: Set<KeyPair>
+    private let configuredPairs: [KeyPair]
 
     /// - Parameters:
     ///   - certificates: The configured key pairs that could be loaded.
@@ -25,7 +25,7 @@ package struct ListenerTLSState {
     package init?(
         _ name: String, _ settings: TLSServerSettings, certificates: [KeyPair: ServerCertificate],
         managed: [ServerCertificate]? = nil, challenge: ACMEChallengeCertificate? = nil, clients: ClientCABundle?,
-        former: ListenerTLSState?, tickets: SessionTicketKeyRing
+        previous: ListenerTLSState?, tickets: SessionTicketKeyRing
     ) {
         var settings = settings
         if clients == nil {
@@ -34,14 +34,15 @@ package struct ListenerTLSState {
             settings.clientCertificates = nil
         }
         var usable = settings.certificates.compactMap { certificates[$0] }
-        var bridged: Set<KeyPair> = []
-        if let former {
-            bridged = Set(settings.certificates).filter { files in
-                certificates[files] == nil && (!former.wanted.contains(files) || former.bridged.contains(files))
+        var pairsOnFallback: Set<KeyPair> = []
+        if let previous {
+            pairsOnFallback = Set(settings.certificates).filter { files in
+                certificates[files] == nil
+                    && (!previous.configuredPairs.contains(files) || previous.pairsOnFallback.contains(files))
             }
-            if !bridged.isEmpty {
-                usable += former.certificates.filter { one in
-                    one.files != nil && !usable.contains { $0.files == one.files }
+            if !pairsOnFallback.isEmpty {
+                usable += previous.certificates.filter { certificate in
+                    certificate.files != nil && !usable.contains { $0.files == certificate.files }
                 }
             }
         }
@@ -49,14 +50,14 @@ package struct ListenerTLSState {
         if usable.isEmpty, managed == nil { return nil }
         do throws(TLSError) {
             server = try TLSServerContext(
-                settings, usable, clients: clients, name: name, tickets: tickets, challenge: challenge)
+                settings, usable, clientCAs: clients, name: name, ticketKeys: tickets, challenge: challenge)
         } catch {
             Log.error("tls: cannot serve TLS on listener \(name): \(error)")
             return nil
         }
         self.certificates = usable
         self.clients = clients
-        self.bridged = bridged
-        wanted = settings.certificates
+        self.pairsOnFallback = pairsOnFallback
+        configuredPairs = settings.certificates
     }
 }

@@ -20,27 +20,27 @@ struct ManagedCertificateStore {
     mutating func update(_ state: ManagedCertificates, _ key: SealingKey?) -> Bool {
         guard state != known || key != self.key else { return false }
         let isNew = state.entries != known.entries
-        let isOther = isNew || key != self.key || state.order?.challenge != known.order?.challenge
-        take(state, key)
+        let hasChanged = isNew || key != self.key || state.order?.challenge != known.order?.challenge
+        apply(state, key)
         if isNew { isUnsaved = true }
-        return isOther
+        return hasChanged
     }
 
-    private mutating func take(_ state: ManagedCertificates, _ key: SealingKey?) {
-        let former = (entries: known.entries, key: self.key, challenge: known.order?.challenge)
+    private mutating func apply(_ state: ManagedCertificates, _ key: SealingKey?) {
+        let previous = (entries: known.entries, key: self.key, challenge: known.order?.challenge)
         (known, self.key) = (state, key)
         var next: [String: ServerCertificate] = [:]
         for (name, entry) in state.entries {
             next[name] =
-                former.entries[name] == entry && former.key == key ? usable[name] : Self.read(entry, name, key)
+                previous.entries[name] == entry && previous.key == key ? usable[name] : Self.read(entry, name, key)
         }
         usable = next
-        if state.order?.challenge != former.challenge { challenge = Self.challenge(of: state.order) }
+        if state.order?.challenge != previous.challenge { challenge = Self.challenge(of: state.order) }
     }
 
     private static func read(_ entry: ManagedCertificate, _ name: String, _ key: SealingKey?) -> ServerCertificate? {
         // A missing encryption key is not logged here, because `EncryptionKeyController` reports it.
-        guard let text = key?.open(entry.key, for: ManagedCertificate.purpose(name)) else { return nil }
+        guard let text = key?.open(entry.key, for: ManagedCertificate.sealingContext(name)) else { return nil }
         do throws(TLSError) {
             return try ServerCertificate(chain: entry.chain, key: try PrivateKey.read(text), name: name)
         } catch {
@@ -52,7 +52,7 @@ struct ManagedCertificateStore {
     private static func challenge(of order: CertificateOrder?) -> ACMEChallengeCertificate? {
         guard let order, let challenge = order.challenge, challenge.kind == .tls else { return nil }
         do throws(TLSError) {
-            return try ACMEChallengeCertificate(name: order.name, authorization: challenge.authorization)
+            return try ACMEChallengeCertificate(name: order.name, keyAuthorization: challenge.keyAuthorization)
         } catch {
             Log.error("acme: cannot create the TLS-ALPN-01 challenge certificate: \(error)")
             return nil

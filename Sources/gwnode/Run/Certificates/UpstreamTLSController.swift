@@ -7,19 +7,20 @@ import TLS
 final class UpstreamTLSController {
     private typealias Files = CertificateFileCache<TLSClientSettings, TLSClientContext>
 
-    private var files = Files(paths: { $0.paths }, read: { settings throws(TLSError) in try TLSClientContext(settings) })
+    private var files = Files(
+        paths: { $0.paths }, read: { settings throws(TLSError) in try TLSClientContext(settings) })
 
     /// The TLS contexts for backends with DNS names. Each is derived from its upstream's context (`of`) by setting the
     /// server name.
-    private var named: [TLSClientSettings: (of: TLSClientContext, client: TLSClientContext)] = [:]
-    private var names: [TLSClientSettings: Set<String>] = [:]
+    private var clientsByServerName: [TLSClientSettings: (of: TLSClientContext, client: TLSClientContext)] = [:]
+    private var serverNames: [TLSClientSettings: Set<String>] = [:]
 
     func adopt(_ gateway: GatewayConfiguration) {
-        files.adopt(Set(gateway.upstreams.compactMap(\.tls)))
-        names = [:]
+        files.setSources(Set(gateway.upstreams.compactMap(\.tls)))
+        serverNames = [:]
         for upstream in gateway.upstreams {
             guard let settings = upstream.tls, settings.serverName == nil else { continue }
-            names[settings, default: []].formUnion(upstream.names.map(\.serverName))
+            serverNames[settings, default: []].formUnion(upstream.names.map(\.serverName))
         }
     }
 
@@ -31,58 +32,58 @@ final class UpstreamTLSController {
     /// The current TLS context, or the load error, for each of the configured TLS settings.
     var securities: BackendSecurityTable {
         var securities: [TLSClientSettings: BackendSecurity] = [:]
-        var named: [TLSClientSettings: (of: TLSClientContext, client: TLSClientContext)] = [:]
+        var clientsByServerName: [TLSClientSettings: (of: TLSClientContext, client: TLSClientContext)] = [:]
         for (settings, entry) in files.entries {
             let security = Self.security(entry)
             securities[settings] = security
-            for name in names[settings] ?? [] {
-                let own = settings.naming(name)
-                if files.entries[own] != nil { continue }
-                securities[own] = security
+            for name in serverNames[settings] ?? [] {
+                let namedSettings = settings.withDefaultServerName(name)
+                if files.entries[namedSettings] != nil { continue }
+                securities[namedSettings] = security
                 guard let client = security.client else { continue }
                 // Reuse the derived context if possible, because idle backend connections are valid only while it stays
                 // the same.
-                let known = self.named[own].flatMap { $0.of == client ? $0.client : nil }
-                let next = known ?? TLSClientContext(client, naming: name)
-                named[own] = (client, next)
-                securities[own] = .tls(next)
+                let cached = self.clientsByServerName[namedSettings].flatMap { $0.of == client ? $0.client : nil }
+                let next = cached ?? TLSClientContext(client, serverName: name)
+                clientsByServerName[namedSettings] = (client, next)
+                securities[namedSettings] = .tls(next)
             }
         }
-        self.named = named
+        self.clientsByServerName = clientsByServerName
         return BackendSecurityTable(securities)
     }
 
     private static func security(_ entry: Files.Entry) -> BackendSecurity {
-        if let client = entry.made { return .tls(client) }
+        if let client = entry.value { return .tls(client) }
         return .unusable(
             entry.problem.map { "cannot use the TLS files, so its backends get no requests: \($0)" }
                 ?? "its TLS files are not loaded yet")
     }
 
     /// The expiry times of the backends' CAs, and of the client certificates presented to backends.
-    var ends: [CertificateExpiry] {
-        Set(files.entries.values.flatMap { $0.made?.ends ?? [] }).sorted { $0.file < $1.file }
+    var expiries: [CertificateExpiry] {
+        Set(files.entries.values.flatMap { $0.value?.expiries ?? [] }).sorted { $0.file < $1.file }
     }
 
     /// Returns the problems with TLS to backends: unusable files, and certificates that expire soon.
     func problems(at now: Int) -> [CertificateProblem] {
         let unusable = files.entries.compactMap { settings, entry in
-            entry.problem.map { failure in
+            entry.problem.map { error in
                 CertificateProblem(
                     Self.owner,
                     settings.paths.isEmpty ? "the system's CA certificates" : settings.paths.joined(separator: ", "),
-                    failure, entry.made == nil ? .outage : .warning,
-                    effect: entry.made == nil
+                    error, entry.value == nil ? .outage : .warning,
+                    effect: entry.value == nil
                         ? "backends that need them get no requests"
                         : "the previous ones stay in use until the node restarts",
-                    isBridged: entry.made != nil)
+                    usesPreviousFiles: entry.value != nil)
             }
         }
-        let ending = ends.compactMap {
+        let expiring = expiries.compactMap {
             CertificateProblem(
                 Self.owner, $0, at: now, effect: "connections to these backends fail once they have expired")
         }
-        return unusable.sorted { $0.problem.what < $1.problem.what } + ending
+        return unusable.sorted { $0.problem.summary < $1.problem.summary } + expiring
     }
 
     private static let owner = "TLS to backends"

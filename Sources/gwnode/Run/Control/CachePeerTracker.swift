@@ -5,7 +5,7 @@ import TLS
 
 /// Tracks the nodes from whose caches this node can fetch responses. Confined to the control thread.
 final class CachePeerTracker {
-    private let own: NodeID
+    private let localID: NodeID
     /// The secret with which peers authenticate to this node's cache. Nil if this node does not serve peers.
     private let secret: PreSharedKey?
     /// Returns the address of each node's Raft port, which also accepts peer cache connections.
@@ -13,8 +13,8 @@ final class CachePeerTracker {
     /// The TLS client context for each node, built from the secret that the node last announced.
     private var clients: [NodeID: (secret: PreSharedKey, client: TLSClientContext)] = [:]
 
-    init(of own: NodeID, secret: PreSharedKey?, addresses: @escaping () -> [NodeID: SocketAddress]) {
-        self.own = own
+    init(of localID: NodeID, secret: PreSharedKey?, addresses: @escaping () -> [NodeID: SocketAddress]) {
+        self.localID = localID
         self.secret = secret
         self.addresses = addresses
     }
@@ -22,19 +22,19 @@ final class CachePeerTracker {
     /// Returns the nodes that serve peer cache fetches, among this node and its connected peers.
     func nodes(in view: ClusterView) -> CachePeers {
         let addresses = addresses()
-        let members = Set(view.connected).union([own]).compactMap { node -> CachePeers.Member? in
-            guard let secret = node == own ? secret : view.sightings[node]?.supplement.cacheSecret,
+        let members = Set(view.connected).union([localID]).compactMap { node -> CachePeers.Member? in
+            guard let secret = node == localID ? secret : view.lastReports[node]?.reportExtension.cacheSecret,
                 let address = addresses[node], let client = client(of: node, secret)
             else { return nil }
-            return CachePeers.Member(id: node.number, address: address, client: client)
+            return CachePeers.Member(id: node.number, address: address, tlsClient: client)
         }
-        return CachePeers(own: own.number, members: members.sorted { $0.id < $1.id })
+        return CachePeers(localID: localID.number, members: members.sorted { $0.id < $1.id })
     }
 
     /// Returns the TLS client context for a node. It is cached, because pooled connections to the node are valid only
     /// while it stays the same.
     private func client(of node: NodeID, _ secret: PreSharedKey) -> TLSClientContext? {
-        if let known = clients[node], known.secret == secret { return known.client }
+        if let cached = clients[node], cached.secret == secret { return cached.client }
         let client = try? TLSClientContext(secret)
         clients[node] = client.map { (secret, $0) }
         return client

@@ -20,48 +20,50 @@ enum ControlLoop {
     static let mailboxCapacity = 16_384
     /// The longest time between two turns, so that node reports are sent and lost proposals are retried even without
     /// events.
-    static let beat = Nanoseconds.milliseconds(250)
+    static let tickInterval = Nanoseconds.milliseconds(250)
     /// The sleep after a turn that handled events, which lets further events accumulate into one batch.
-    static let turnPauseMilliseconds: Int32 = 2
+    static let batchDelayMilliseconds: Int32 = 2
 
     /// Runs the control loop until it receives `Event.stop`.
     static func run(
-        _ mailbox: Mailbox<Event>, _ serving: DataPlaneController, _ proposer: Proposer, _ proposals: ProposalController,
+        _ mailbox: Mailbox<Event>, _ dataPlane: DataPlaneController, _ proposer: Proposer,
+        _ proposals: ProposalController,
         _ members: MembershipController,
-        _ scaling: ScalingController, _ addresses: VirtualAddressFilter, _ fitness: FitnessController, _ limits: RateLimitController,
+        _ scaling: ScalingController, _ addresses: VirtualAddressFilter, _ fitness: FitnessController,
+        _ limits: RateLimitController,
         _ certificates: CertificateController, _ services: NodeAdminServices,
-        tellWatchers: () -> Void
+        notifyWatchers: () -> Void
     ) {
         while true {
-            let deadline = min(proposals.nextDeadline, serving.nextDeadline, services.liveBoard.nextDeadline)
-            mailbox.wait(until: min(deadline, .now() + beat))
-            var hasNews = false
+            let deadline = min(proposals.nextDeadline, dataPlane.nextDeadline, services.liveStats.nextDeadline)
+            mailbox.wait(until: min(deadline, .now() + tickInterval))
+            var hasChanges = false
             let events = mailbox.drain()
             for event in events {
                 switch event {
-                case .viewChanged: hasNews = true
+                case .viewChanged: hasChanges = true
                 case .verdict(let backend, let verdict):
-                    hasNews = true
-                    serving.note(verdict, on: backend)
+                    hasChanges = true
+                    dataPlane.record(verdict, on: backend)
                     proposals.observe(verdict, on: backend)
                 case .perform(let body): body()
-                case .reloadCertificates: serving.reloadCertificates()
-                case .stop: return serving.end()
+                case .reloadCertificates: dataPlane.reloadCertificates()
+                case .stop: return dataPlane.stop()
                 }
             }
-            limits.follow(services.view.current)
-            serving.update()
+            limits.update(services.view.current)
+            dataPlane.update()
             certificates.update()
             addresses.update()
             fitness.update()
-            if services.updateLive(hasNews: hasNews) { hasNews = true }
+            if services.updateLive(hasChanges: hasChanges) { hasChanges = true }
             proposals.update()
             proposer.update()
             members.update(fitness.succession.eligibility)
             scaling.update()
-            if hasNews { tellWatchers() }
+            if hasChanges { notifyWatchers() }
             // Sleep briefly, so that thousands of changes per second are batched into a few hundred turns.
-            if !events.isEmpty { _ = poll(nil, 0, turnPauseMilliseconds) }
+            if !events.isEmpty { _ = poll(nil, 0, batchDelayMilliseconds) }
         }
     }
 }

@@ -6,52 +6,52 @@ import Raft
 /// followers use the replicated result. Confined to the control thread.
 final class DNSController {
     /// The minimum interval between two log entries with DNS changes.
-    private static let proposalPause = Nanoseconds.seconds(1)
+    private static let minProposalInterval = Nanoseconds.seconds(1)
     /// The interval at which the age of the DNS answers is reported to the other nodes.
-    private static let reportPause = Nanoseconds.seconds(2)
+    private static let reportInterval = Nanoseconds.seconds(2)
 
     private let service: DNSResolverThread
-    private let serving: DataPlaneState
-    private var duty = DNSRoleTracker()
+    private let dataPlane: DataPlaneState
+    private var role = DNSRoleTracker()
     /// The gateway configuration before DNS names are expanded, with its revision if it comes from the replicated
     /// state.
     private var adopted: (configuration: GatewayConfiguration, revision: Revision?)?
-    private var isAsking = false
+    private var isResolving = false
     private var hasNewNames = false
     private var urgent: Set<DNSName> = []
     private var seenRevision: UInt64?
     /// The backends according to this node's own DNS answers.
-    private var own = ResolvedBackends()
+    private var local = ResolvedBackends()
     private var nextReport = Instant.zero
     /// The names whose resolution failure has already been logged.
     private var knownFailing: Set<String> = []
     private var nextProposal = Instant.zero
-    private var waitsToPropose = false
+    private var hasPendingProposal = false
     private var hasNewVerdicts = false
     /// The resolved backends that this node should serve.
     private(set) var backends = ResolvedBackends()
     /// The inputs from which `backends` was last computed.
-    private var choice = Inputs()
+    private var lastInputs = Inputs()
     /// The inputs at the last time that the replicated and local answers matched, so that they need not be compared in
     /// detail again.
-    private var agreement: Inputs?
+    private var inSyncInputs: Inputs?
 
     /// The inputs for choosing the backends. Comparing them on every update is cheap, because unchanged values share
     /// their storage.
     private struct Inputs: Equatable {
-        var agreed = ResolvedBackends()
-        var own = ResolvedBackends()
-        var duty = DNSRoleTracker.Role.alone
+        var replicated = ResolvedBackends()
+        var local = ResolvedBackends()
+        var role = DNSRoleTracker.Role.standalone
         var revision = Revision.none
     }
 
-    init(_ service: DNSResolverThread, _ serving: DataPlaneState) {
+    init(_ service: DNSResolverThread, _ dataPlane: DataPlaneState) {
         self.service = service
-        self.serving = serving
+        self.dataPlane = dataPlane
     }
 
     /// The time at which a rate-limited DNS proposal can be made.
-    var nextDeadline: Instant { waitsToPropose && nextProposal > .now() ? nextProposal : .distantFuture }
+    var nextDeadline: Instant { hasPendingProposal && nextProposal > .now() ? nextProposal : .distantFuture }
 
     func adopt(_ configuration: GatewayConfiguration, _ revision: Revision?) {
         adopted = (configuration, revision)
@@ -59,34 +59,34 @@ final class DNSController {
     }
 
     /// Records that a backend's health verdict has changed, so that its name may be resolved again early.
-    func noteVerdict() { hasNewVerdicts = true }
+    func handleHealthChange() { hasNewVerdicts = true }
 
     /// Updates the resolver's names and the resolved backends. Call after every event and periodically. `view` is nil
     /// until the consensus thread's first turn.
     func update(_ view: ClusterView?) {
         guard let configuration = adopted?.configuration else { return }
         let now = Instant.now()
-        let agreed = view?.served?.names ?? ResolvedBackends()
-        duty.note(leads: view?.raft.role == .leader, hasLeader: view?.raft.leader != nil, at: now)
-        let asks = duty.part != .follows && configuration.hasNames
-        if asks != isAsking || asks && hasNewNames {
-            service.setNames(asks ? agreed.names(of: configuration) : [:])
+        let replicated = view?.served?.resolvedBackends ?? ResolvedBackends()
+        role.update(isLeader: view?.raft.role == .leader, hasLeader: view?.raft.leader != nil, at: now)
+        let shouldResolve = role.role != .follower && configuration.hasDNSNames
+        if shouldResolve != isResolving || shouldResolve && hasNewNames {
+            service.setNames(shouldResolve ? replicated.names(of: configuration) : [:])
             seenRevision = nil
-            if !asks { forgetAnswers() }
+            if !shouldResolve { clearAnswers() }
         }
-        (isAsking, hasNewNames) = (asks, false)
-        if asks { lookAtAnswers(configuration, at: now) }
-        let next = Inputs(agreed: agreed, own: own, duty: duty.part)
-        if next == choice { return }
-        choice = next
-        let former = backends
-        backends = duty.choose(agreed: agreed, own: own)
-        if backends != former { tellChanges(since: former) }
+        (isResolving, hasNewNames) = (shouldResolve, false)
+        if shouldResolve { processAnswers(configuration, at: now) }
+        let next = Inputs(replicated: replicated, local: local, role: role.role)
+        if next == lastInputs { return }
+        lastInputs = next
+        let previous = backends
+        backends = role.choose(agreed: replicated, local: local)
+        if backends != previous { logChanges(since: previous) }
     }
 
-    private func tellChanges(since former: ResolvedBackends) {
-        for (key, endpoints) in backends.entries.sorted(by: { $0.key < $1.key }) where former.entries[key] != endpoints
-        {
+    private func logChanges(since previous: ResolvedBackends) {
+        for (key, endpoints) in backends.entries.sorted(by: { $0.key < $1.key })
+        where previous.entries[key] != endpoints {
             let addresses = endpoints.prefix(8).map(\.address.description).joined(separator: ", ")
             let rest = endpoints.count > 8 ? " and \(endpoints.count - 8) more" : ""
             Log.info(
@@ -95,16 +95,16 @@ final class DNSController {
         }
     }
 
-    private func forgetAnswers() {
-        (own, urgent) = (ResolvedBackends(), [])
+    private func clearAnswers() {
+        (local, urgent) = (ResolvedBackends(), [])
         report([], at: .zero)
     }
 
-    private func lookAtAnswers(_ configuration: GatewayConfiguration, at now: Instant) {
+    private func processAnswers(_ configuration: GatewayConfiguration, at now: Instant) {
         let table = service.current
         if table.revision != seenRevision {
             seenRevision = table.revision
-            own = ResolvedBackends(configuration, table.records.mapValues(\.endpoints))
+            local = ResolvedBackends(configuration, table.records.mapValues(\.endpoints))
             nextReport = .zero
             hasNewVerdicts = true
         }
@@ -114,41 +114,42 @@ final class DNSController {
         guard hasNewVerdicts else { return }
         hasNewVerdicts = false
         // A backend that is down may have moved to another address, so resolve its name again early.
-        let down = serving.withState { Set($0.verdicts.filter { $0.value.status == .down }.keys) }
-        let failing = down.isEmpty ? [] : own.names(of: configuration, among: down)
+        let down = dataPlane.withState { Set($0.verdicts.filter { $0.value.status == .down }.keys) }
+        let failing = down.isEmpty ? [] : local.names(of: configuration, among: down)
         if failing != urgent {
             urgent = failing
-            service.hurry(failing)
+            service.expedite(failing)
         }
     }
 
     private func report(_ names: [DNSNameReport], at now: Instant) {
-        nextReport = now + Self.reportPause
+        nextReport = now + Self.reportInterval
         let failing = Set(names.filter { $0.problem != nil }.map(\.name))
-        for trouble in names.filter({ !knownFailing.contains($0.name) }).compactMap(\.trouble) {
-            Log.warning("names: \(trouble.what); \(trouble.effect)", [.event("name-failed")])
+        for problem in names.filter({ !knownFailing.contains($0.name) }).compactMap(\.statusProblem) {
+            Log.warning("names: \(problem.summary); \(problem.effect)", [.event("name-failed")])
         }
         knownFailing = failing
-        serving.supplement.change { supplement in
-            supplement.names = names
-            supplement.problems.replace(DNSNameReport.subjects, with: names.compactMap(\.trouble))
+        dataPlane.reportExtension.update { reportExtension in
+            reportExtension.dnsReports = names
+            reportExtension.problems.replace(DNSNameReport.subjectPrefix, with: names.compactMap(\.statusProblem))
         }
     }
 
     /// Returns the command with which the leader replicates changed DNS answers, or nil if there is nothing to propose
     /// now.
     func command(_ view: ClusterView) -> ClusterCommand? {
-        guard duty.part == .leads, view.state.level >= .second, let adopted, adopted.revision == view.state.revision
+        guard role.role == .leader, view.state.level >= .second, let adopted, adopted.revision == view.state.revision
         else { return nil }
-        let present = Inputs(agreed: view.state.names, own: own, duty: .leads, revision: view.state.revision)
-        if present == agreement { return nil }
-        let changes = view.state.names.changes(to: own, for: adopted.configuration)
-        agreement = changes.isEmpty ? present : nil
-        waitsToPropose = !changes.isEmpty
+        let current = Inputs(
+            replicated: view.state.resolvedBackends, local: local, role: .leader, revision: view.state.revision)
+        if current == inSyncInputs { return nil }
+        let changes = view.state.resolvedBackends.changes(to: local, for: adopted.configuration)
+        inSyncInputs = changes.isEmpty ? current : nil
+        hasPendingProposal = !changes.isEmpty
         let now = Instant.now()
-        guard waitsToPropose, now >= nextProposal else { return nil }
-        waitsToPropose = false
-        nextProposal = now + Self.proposalPause
-        return .changeNames(ResolvedBackendsChange(changes, at: .now()))
+        guard hasPendingProposal, now >= nextProposal else { return nil }
+        hasPendingProposal = false
+        nextProposal = now + Self.minProposalInterval
+        return .changeResolvedBackends(ResolvedBackendsChange(changes, at: .now()))
     }
 }

@@ -8,24 +8,24 @@ import Raft
 final class DataPlaneController {
     private let node: NodeConfiguration
     private let view: SharedClusterView
-    private let serving: DataPlaneState
+    private let dataPlane: DataPlaneState
     private let workers: WorkerPool
     private let prober: HealthProber
     private let names: DNSController
     private let issuerKeys: IssuerKeyController
-    private let neighbours: CachePeerTracker
+    private let cachePeers: CachePeerTracker
     private let lastKnown: LastKnownConfiguration
     /// The Raft state from which the newest routing table was computed. Nil if a local health verdict has changed since
     /// then.
-    private var judged: (applied: LogIndex, recorded: LogIndex, hasQuorum: Bool)?
+    private var tableInputs: (applied: LogIndex, recorded: LogIndex, hasQuorum: Bool)?
     /// The text of the current configuration, if it has not been saved to disk yet. Rapid changes are coalesced,
     /// because each save costs an fsync that would delay the write-ahead log.
-    private var unsaved: String?
+    private var unsavedSource: String?
     private var nextSave = Instant.zero
-    private static let savePause = Nanoseconds.seconds(1)
+    private static let minSaveInterval = Nanoseconds.seconds(1)
     /// Passes the virtual addresses and listener ports on to the consensus thread.
     private let configureVirtualIP: (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void
-    private let adopted: (GatewayConfiguration) -> Void
+    private let onConfigurationAdopted: (GatewayConfiguration) -> Void
 
     /// The configuration as written in the gateway file, without resolved names and registered backends.
     private var base: GatewayConfiguration?
@@ -41,13 +41,13 @@ final class DataPlaneController {
     private var seenRecord: ConfigurationRecord?
     /// The earliest time for parsing the next configuration. In a rapid series of revisions some are skipped, but never
     /// the last one.
-    private var nextReading = Instant.zero
-    private var waitsToRead = false
-    private var waitsForQuorumUntil = Instant.zero
-    private static let quorumPatience = Nanoseconds.seconds(1)
-    private static let readingPause = Nanoseconds.milliseconds(20)
-    private let security: ListenerTLSController
-    private let upstreamSecurity = UpstreamTLSController()
+    private var nextParse = Instant.zero
+    private var hasPendingParse = false
+    private var quorumDeadline = Instant.zero
+    private static let quorumTimeout = Nanoseconds.seconds(1)
+    private static let minParseInterval = Nanoseconds.milliseconds(20)
+    private let listenerTLS: ListenerTLSController
+    private let upstreamTLS = UpstreamTLSController()
     private var certificates: CertificateMonitor
     private let encryption: EncryptionKeyController
     private var managed: ManagedCertificateStore
@@ -55,67 +55,68 @@ final class DataPlaneController {
     private var failedListeners: Set<ListenerPlan.Endpoint> = [] {
         didSet {
             let count = UInt16(clamping: Set(failedListeners.map(\.address.port)).count)
-            if failedListeners != oldValue { serving.supplement.change { $0.closedPorts = count } }
+            if failedListeners != oldValue { dataPlane.reportExtension.update { $0.closedPorts = count } }
         }
     }
 
     init(
-        node: NodeConfiguration, view: SharedClusterView, serving: DataPlaneState, workers: WorkerPool, prober: HealthProber,
+        node: NodeConfiguration, view: SharedClusterView, dataPlane: DataPlaneState, workers: WorkerPool,
+        prober: HealthProber,
         names: DNSController, issuerKeys: IssuerKeyController, encryption: EncryptionKeyController,
-        neighbours: CachePeerTracker,
+        cachePeers: CachePeerTracker,
         configureVirtualIP: @escaping (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void,
-        adopted: @escaping (GatewayConfiguration) -> Void
+        onConfigurationAdopted: @escaping (GatewayConfiguration) -> Void
     ) {
         self.node = node
         self.view = view
-        self.serving = serving
+        self.dataPlane = dataPlane
         self.workers = workers
         self.prober = prober
         self.names = names
         self.issuerKeys = issuerKeys
-        self.neighbours = neighbours
+        self.cachePeers = cachePeers
         self.encryption = encryption
         managed = ManagedCertificateStore(dataDirectory: node.dataDirectory)
         self.configureVirtualIP = configureVirtualIP
-        self.adopted = adopted
-        security = ListenerTLSController(node: node) { [workers, serving] plan in
+        self.onConfigurationAdopted = onConfigurationAdopted
+        listenerTLS = ListenerTLSController(node: node) { [workers, dataPlane] plan in
             workers.setSettings(plan)
-            serving.withState { $0.settings = plan }
+            dataPlane.withState { $0.settings = plan }
         }
-        certificates = CertificateMonitor(node, serving)
+        certificates = CertificateMonitor(node, dataPlane)
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
     }
 
     /// Delays serving after an upgrade until the node sees a quorum, which confirms its membership, or until a short
     /// timeout.
-    func waitForQuorum() { waitsForQuorumUntil = .now() + Self.quorumPatience }
+    func waitForQuorum() { quorumDeadline = .now() + Self.quorumTimeout }
 
-    func note(_ verdict: HealthVerdict, on backend: BackendKey) {
-        serving.withState { $0.verdicts[backend] = verdict }
-        names.noteVerdict()
-        judged = nil
+    func record(_ verdict: HealthVerdict, on backend: BackendKey) {
+        dataPlane.withState { $0.verdicts[backend] = verdict }
+        names.handleHealthChange()
+        tableInputs = nil
     }
 
     /// Reloads all certificate files, whether or not they have changed.
     func reloadCertificates() {
         let now = Instant.now()
-        security.reload()
-        upstreamSecurity.reload()
-        closeUnsecured()
+        listenerTLS.reload()
+        upstreamTLS.reload()
+        closeListenersWithoutTLS()
         // New backend connections use the reloaded certificates, and idle connections that used the old ones are
         // closed.
         if let base { serve(base) }
-        certificates.look(at: security, upstreamSecurity)
-        serving.withState { $0.certificatesReadAt = now }
+        certificates.checkCertificates(of: listenerTLS, upstreamTLS)
+        dataPlane.withState { $0.certificatesReadAt = now }
     }
 
     private func refreshCertificates() {
-        let listenersHaveNew = security.refresh()
-        if listenersHaveNew { closeUnsecured() }
-        let upstreamsHaveNew = upstreamSecurity.refresh()
-        if upstreamsHaveNew, let base { serve(base) }
-        if certificates.isDue() || listenersHaveNew || upstreamsHaveNew {
-            certificates.look(at: security, upstreamSecurity)
+        let listenerFilesChanged = listenerTLS.refresh()
+        if listenerFilesChanged { closeListenersWithoutTLS() }
+        let upstreamFilesChanged = upstreamTLS.refresh()
+        if upstreamFilesChanged, let base { serve(base) }
+        if certificates.isDue() || listenerFilesChanged || upstreamFilesChanged {
+            certificates.checkCertificates(of: listenerTLS, upstreamTLS)
         }
     }
 
@@ -123,45 +124,45 @@ final class DataPlaneController {
     func update() {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
-        if view.raft.hasQuorum { waitsForQuorumUntil = .zero }
-        if Instant.now() < waitsForQuorumUntil { return }
+        if view.raft.hasQuorum { quorumDeadline = .zero }
+        if Instant.now() < quorumDeadline { return }
         // Apply certificates and ticket keys before the configuration, because a new listener needs them for its first
         // handshake.
         adopt(served.certificates)
-        security.adopt(served.ticketKeys)
+        listenerTLS.adopt(served.ticketKeys)
         if let record = served.configuration, record != seenRecord {
-            waitsToRead = Instant.now() < nextReading
-            if !waitsToRead { read(record) }
+            hasPendingParse = Instant.now() < nextParse
+            if !hasPendingParse { parseAndAdopt(record) }
         }
         names.update(view)
-        let hasNews =
+        let hasChanges =
             served.registrations != servedRegistrations || served.stickySecret != servedSecret
             || names.backends != servedNames || served.consumers != servedConsumers
-        if hasNews, let base { serve(base) }
+        if hasChanges, let base { serve(base) }
         purge(view.state.cachePurges)
         refreshCertificates()
         retryListeners()
-        let hasOtherNodes = adopt(neighbours.nodes(in: view))
-        if hasOtherNodes
-            || judged.map({ $0 != (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum) }) ?? true
+        let cachePeersChanged = adopt(cachePeers.nodes(in: view))
+        if cachePeersChanged
+            || tableInputs.map({ $0 != (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum) }) ?? true
         {
-            publish(view, configurationHasChanged: hasOtherNodes)
+            publish(view, configurationHasChanged: cachePeersChanged)
         }
         if Instant.now() >= nextSave { save() }
     }
 
     private func purge(_ purges: CachePurgeHistory) {
-        if seenPurges == purges.count { return }
+        if seenPurges == purges.totalCount { return }
         // On the first update, purge everything: responses cached before the cluster's state was known may have been
         // purged since.
-        workers.cache.carryOut(seenPurges.map { purges.behind($0) } ?? [.all], count: purges.count)
-        seenPurges = purges.count
+        workers.cache.applyPurges(seenPurges.map { purges.since($0) } ?? [.all], count: purges.totalCount)
+        seenPurges = purges.totalCount
     }
 
     /// Stores the cache peers. Returns true if they have changed and a route uses the cache, so that a new routing
     /// table is needed.
     private func adopt(_ nodes: CachePeers) -> Bool {
-        serving.withState { state in
+        dataPlane.withState { state in
             guard nodes != state.cacheNodes else { return false }
             state.cacheNodes = nodes
             return state.configuration?.routes.contains { $0.behavior.cache != nil } ?? false
@@ -171,42 +172,42 @@ final class DataPlaneController {
     /// Applies the cluster's ACME certificates and the pending ACME challenge.
     private func adopt(_ state: ManagedCertificates) {
         if managed.update(state, encryption.key) {
-            security.adopt(managed)
-            closeUnsecured()
-            certificates.look(at: security, upstreamSecurity)
+            listenerTLS.adopt(managed)
+            closeListenersWithoutTLS()
+            certificates.checkCertificates(of: listenerTLS, upstreamTLS)
         }
         let challenge = state.order?.challenge
         guard challenge != servedChallenge else { return }
         servedChallenge = challenge
         if let base { serve(base) }
-        serving.supplement.change { $0.challenge = challenge?.mark ?? 0 }
+        dataPlane.reportExtension.update { $0.acmeChallengeMark = challenge?.fingerprint ?? 0 }
     }
 
     /// Saves pending changes to disk. Call once, after the last `update`.
-    func end() { save() }
+    func stop() { save() }
 
     private func save() {
         managed.saveChanges()
-        guard let source = unsaved else { return }
+        guard let source = unsavedSource else { return }
         lastKnown.save(source)
-        unsaved = nil
-        nextSave = .now() + Self.savePause
+        unsavedSource = nil
+        nextSave = .now() + Self.minSaveInterval
     }
 
     /// The deadline for the next call to `update`.
     var nextDeadline: Instant {
-        let begin = waitsForQuorumUntil > .now() ? waitsForQuorumUntil : .distantFuture
-        return min(waitsToRead ? nextReading : .distantFuture, begin)
+        let servingStart = quorumDeadline > .now() ? quorumDeadline : .distantFuture
+        return min(hasPendingParse ? nextParse : .distantFuture, servingStart)
     }
 
-    private func read(_ record: ConfigurationRecord) {
+    private func parseAndAdopt(_ record: ConfigurationRecord) {
         seenRecord = record
-        nextReading = .now() + Self.readingPause
+        nextParse = .now() + Self.minParseInterval
         do throws(ConfigurationProblems) {
-            let reading = try GatewayConfiguration.reading(
-                Array(record.source.utf8), file: "revision \(record.revision)", of: .stored)
+            let reading = try GatewayConfiguration.load(
+                Array(record.source.utf8), file: "revision \(record.revision)", as: .stored)
             for warning in reading.warnings { Log.warning("config: \(warning)") }
-            unsaved = record.source
+            unsavedSource = record.source
             Log.info(
                 "config: revision \(record.revision) by \(record.author) is in force",
                 [
@@ -227,13 +228,13 @@ final class DataPlaneController {
     private func adopt(_ configuration: GatewayConfiguration, _ revision: Revision?) {
         for conflict in node.conflicts(with: configuration) { Log.warning("config: \(conflict)") }
         base = configuration
-        upstreamSecurity.adopt(configuration)
+        upstreamTLS.adopt(configuration)
         names.adopt(configuration, revision)
         names.update(view.current)
         serve(configuration)
-        security.adopt(configuration)
-        certificates.look(at: security, upstreamSecurity)
-        closeUnsecured()
+        listenerTLS.adopt(configuration)
+        certificates.checkCertificates(of: listenerTLS, upstreamTLS)
+        closeListenersWithoutTLS()
         listen(as: ListenerPlan(node: node, gateway: configuration))
         configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
@@ -247,25 +248,27 @@ final class DataPlaneController {
         let consumers = served.consumers
         let directory = consumers == servedConsumers ? nil : ConsumerDirectory(consumers)
         servedConsumers = consumers
-        let configuration = base.joined(by: servedNames).joined(by: servedRegistrations).sticking(by: servedSecret)
-            .answering(servedChallenge)
-        let securities = upstreamSecurity.securities
+        let configuration = base.merged(with: servedNames).merged(with: servedRegistrations).applying(
+            stickySecret: servedSecret
+        )
+        .withChallengeRoute(servedChallenge)
+        let securities = upstreamTLS.securities
         let targets = configuration.probeTargets(securities)
         let checked = Set(targets.map(\.backend))
-        serving.withState { state in
+        dataPlane.withState { state in
             state.configuration = configuration
             state.securities = securities
             state.consumers = directory ?? state.consumers
             state.verdicts = state.verdicts.filter { checked.contains($0.key) }
         }
         prober.setTargets(targets)
-        adopted(configuration)
+        onConfigurationAdopted(configuration)
         publish(view, configurationHasChanged: true)
     }
 
     private func publish(_ view: ClusterView, configurationHasChanged: Bool) {
-        judged = (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum)
-        let table = serving.nextTable(
+        tableInputs = (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum)
+        let table = dataPlane.nextTable(
             records: view.served?.backends(withHealthOf: view.state) ?? [:], hasQuorum: view.raft.hasQuorum,
             configurationHasChanged: configurationHasChanged,
             oldestAdopted: workers.oldestAdoptedGeneration)
@@ -276,20 +279,20 @@ final class DataPlaneController {
 
     private func listen(as plan: ListenerPlan) {
         for (endpoint, id) in openListeners where !plan.endpoints.contains(endpoint) {
-            workers.removeListener(id, acceptsWaiting: true)
+            workers.removeListener(id, acceptsQueued: true)
             openListeners[endpoint] = nil
             Log.info(
                 "listener: closed \(endpoint.address)",
                 [.event("listener-closed"), .address("\(endpoint.address)")])
         }
-        for endpoint in failedListeners.subtracting(plan.endpoints) { settle(endpoint) }
+        for endpoint in failedListeners.subtracting(plan.endpoints) { clearFailure(endpoint) }
         for endpoint in plan.endpoints where openListeners[endpoint] == nil { open(endpoint) }
     }
 
     /// Closes the listeners that can no longer serve TLS as configured, so that they do not continue with their old
     /// settings.
-    private func closeUnsecured() {
-        for (endpoint, id) in openListeners where security.plan.settings(at: endpoint.address) == nil {
+    private func closeListenersWithoutTLS() {
+        for (endpoint, id) in openListeners where listenerTLS.plan.settings(at: endpoint.address) == nil {
             workers.removeListener(id)
             openListeners[endpoint] = nil
             open(endpoint)
@@ -302,29 +305,31 @@ final class DataPlaneController {
 
     private func open(_ endpoint: ListenerPlan.Endpoint) {
         do throws(SystemError) {
-            let options: Socket.ListenOptions = endpoint.isVirtual ? .addressMayComeLater : []
+            let options: Socket.ListenOptions = endpoint.isVirtual ? .freeBind : []
             openListeners[endpoint] = try workers.addListener(endpoint.address, options: options).0
-            settle(endpoint)
+            clearFailure(endpoint)
             Log.info(
                 "listener: serving clients on \(endpoint.address)",
                 [.event("listener-opened"), .address("\(endpoint.address)")])
         } catch {
             guard failedListeners.insert(endpoint).inserted else { return }
             Log.error(
-                "listener: \(error); \(error.cure); retrying",
+                "listener: \(error); \(error.hint); retrying",
                 [.event("listener-failed"), .address("\(endpoint.address)"), .error("\(error)")])
-            let isTaken = error.code == EADDRINUSE
-            serving.supplement.note(
+            let isInUse = error.code == EADDRINUSE
+            dataPlane.reportExtension.recordProblem(
                 "listener \(endpoint.address)", .outage,
-                what: "cannot listen on \(endpoint.address): \(SystemError.message(for: error.code))",
-                effect: isTaken
+                summary: "cannot listen on \(endpoint.address): \(SystemError.message(for: error.code))",
+                effect: isInUse
                     ? "clients of this address reach another program, or nothing"
                     : "clients of this address get no response",
-                command: isTaken ? "ss -ltnp 'sport = :\(endpoint.address.port)'" : "journalctl -u gwnode -n 50")
+                command: isInUse ? "ss -ltnp 'sport = :\(endpoint.address.port)'" : "journalctl -u gwnode -n 50")
         }
     }
 
-    private func settle(_ endpoint: ListenerPlan.Endpoint) {
-        if failedListeners.remove(endpoint) != nil { serving.supplement.settle("listener \(endpoint.address)") }
+    private func clearFailure(_ endpoint: ListenerPlan.Endpoint) {
+        if failedListeners.remove(endpoint) != nil {
+            dataPlane.reportExtension.resolveProblem("listener \(endpoint.address)")
+        }
     }
 }

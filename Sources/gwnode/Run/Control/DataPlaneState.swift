@@ -18,10 +18,10 @@ final class DataPlaneState: Sendable {
         var problems: [String] = []
         /// The first file problem that this process works around by using the file's previous contents. A new process
         /// could not do that, so this blocks upgrades.
-        var bridged: String?
+        var fallbackProblem: String?
         /// The time of the last forced reload of all certificate files.
         var certificatesReadAt = Instant.zero
-        var certificateEnds: [CertificateExpiry] = []
+        var certificateExpiries: [CertificateExpiry] = []
         /// The listener settings that the workers currently use.
         var settings = ListenerSettingsMap()
         /// The verdicts of this node's own health checks.
@@ -39,12 +39,12 @@ final class DataPlaneState: Sendable {
     /// The I/O engine that the workers use. It is already resolved, so never `auto`.
     let engine: EngineKind
     /// The additional state that this node sends to its peers alongside its report.
-    let supplement = LocalReportExtension(pid: getpid())
+    let reportExtension = LocalReportExtension(pid: getpid())
 
     /// - Parameter firstStep: The position at which this node's round robin starts.
     init(firstStep: Int, workers: Int, engine: EngineKind) {
         self.engine = engine
-        state = Mutex(Storage(registry: RuntimeRegistry(firstStep: firstStep, workers: workers)))
+        state = Mutex(Storage(registry: RuntimeRegistry(roundRobinOffset: firstStep, workers: workers)))
     }
 
     func withState<Result: Sendable>(_ body: (inout Storage) -> Result) -> Result { state.withLock { body(&$0) } }
@@ -54,7 +54,7 @@ final class DataPlaneState: Sendable {
     /// Descriptions of this node's unusable certificate and key files.
     var problems: [String] { state.withLock { $0.problems } }
 
-    var certificateEnds: [CertificateExpiry] { state.withLock { $0.certificateEnds } }
+    var certificateExpiries: [CertificateExpiry] { state.withLock { $0.certificateExpiries } }
 
     /// The number of in-flight requests from this node to each backend. Idle backends are omitted.
     var activeRequests: [BackendKey: Int] {
@@ -71,7 +71,7 @@ final class DataPlaneState: Sendable {
 
     /// Clears a backend's passive health failures, because an active health check has succeeded.
     func readmit(_ backend: BackendKey) {
-        state.withLock { $0.registry.runtime(backend)?.counters.pointee.readmit() }
+        state.withLock { $0.registry.runtime(backend)?.counters.pointee.stopAvoiding() }
     }
 
     /// Returns this node's own health verdict and passive health state for each backend.
@@ -114,20 +114,20 @@ final class DataPlaneState: Sendable {
     }
 
     /// This node's statistics for each upstream, in configuration order.
-    var upstreamMeasures: [(name: String, measures: UpstreamStats)] {
+    var upstreamStats: [(name: String, measures: UpstreamStats)] {
         state.withLock { state in
             (state.configuration?.upstreams ?? []).compactMap { upstream in
-                state.registry.measures(upstream: upstream.name).map { (upstream.name, $0) }
+                state.registry.stats(upstream: upstream.name).map { (upstream.name, $0) }
             }
         }
     }
 
     /// This node's statistics for each route, in configuration order.
-    var routeMeasures: [(label: String, measures: RouteStats)] {
+    var routeStats: [(label: String, measures: RouteStats)] {
         state.withLock { state in
             (state.configuration?.routes ?? []).compactMap { route in
                 let label = route.label
-                return state.registry.measures(route: label).map { (label, $0) }
+                return state.registry.stats(route: label).map { (label, $0) }
             }
         }
     }
@@ -157,16 +157,19 @@ final class DataPlaneState: Sendable {
         state.withLock { state -> RoutingTable? in
             guard let configuration = state.configuration else { return nil }
             let availability = BackendAvailability(
-                configuration, records, own: state.verdicts, hasQuorum: hasQuorum)
-            for change in availability.changes(since: state.availability) { Self.say(change.standing, change.backend) }
+                configuration, records, local: state.verdicts, hasQuorum: hasQuorum)
+            for change in availability.changes(since: state.availability) {
+                Self.logAvailabilityChange(change.standing, change.backend)
+            }
             let isSame = availability.usable == state.availability.usable
             state.availability = availability
             guard configurationHasChanged || !isSame else { return nil }
             state.generation += 1
             let table = RoutingTable(
                 configuration, generation: state.generation, registry: &state.registry, oldestAdopted: oldestAdopted,
-                securities: state.securities, doubted: availability.doubted, consumers: state.consumers,
-                cacheNodes: state.cacheNodes, isUsable: availability.usable.contains)
+                securityTable: state.securities, lastResortBackends: availability.lastResortBackends,
+                consumers: state.consumers,
+                cachePeers: state.cacheNodes, isUsable: availability.usable.contains)
             state.runtimes = configuration.backendKeys.compactMap { backend in
                 state.registry.runtime(backend).map { (backend, $0) }
             }
@@ -174,19 +177,19 @@ final class DataPlaneState: Sendable {
         }
     }
 
-    private static func say(_ standing: BackendAvailability.Usability, _ backend: BackendKey) {
+    private static func logAvailabilityChange(_ standing: BackendAvailability.Usability, _ backend: BackendKey) {
         let (upstream, address) = (LogField.upstream(backend.upstream), LogField.address("\(backend.address)"))
         switch standing {
-        case .takesRequests:
+        case .available:
             Log.info("health: \(backend) is up again", [.event("backend-recovered"), upstream, address])
-        case .lastResort(let objection):
+        case .lastResort(let reason):
             Log.warning(
-                "health: using \(backend) although it is \(objection): its upstream has no better backend",
-                [.event("backend-doubtful"), upstream, address, .reason("\(objection)")])
-        case .takesNone(let objection):
+                "health: using \(backend) although it is \(reason): its upstream has no better backend",
+                [.event("backend-doubtful"), upstream, address, .reason("\(reason)")])
+        case .unavailable(let reason):
             Log.warning(
-                "health: \(backend) gets no requests: \(objection)",
-                [.event("backend-lost"), upstream, address, .reason("\(objection)")])
+                "health: \(backend) gets no requests: \(reason)",
+                [.event("backend-lost"), upstream, address, .reason("\(reason)")])
         }
     }
 }

@@ -6,44 +6,44 @@ import Raft
 /// the log. Confined to the control thread.
 final class IssuerKeyController {
     private enum FetchRole: Equatable {
-        case single, leads, follows(NodeID), waits
+        case single, leader, follower(NodeID), leaderless
     }
 
     private let fetcher: JWKSFetcher
-    private var part = FetchRole.waits
-    private var agreed = IssuerKeys()
+    private var role = FetchRole.leaderless
+    private var replicatedKeys = IssuerKeys()
 
     init(_ fetcher: JWKSFetcher) { self.fetcher = fetcher }
 
     /// Passes the replicated keys and this node's role to the key fetcher. Call after every event.
     func update(_ view: ClusterView) {
         // A node that has the replicated keys does not need to fetch them.
-        if let keys = view.served?.issuerKeys, keys != agreed {
-            agreed = keys
-            fetcher.agree(on: agreed)
+        if let keys = view.served?.issuerKeys, keys != replicatedKeys {
+            replicatedKeys = keys
+            fetcher.adopt(replicated: replicatedKeys)
         }
         let raft = view.raft
-        let present: FetchRole =
+        let current: FetchRole =
             if raft.role == .leader, raft.hasQuorum {
-                raft.membership.voters.count > 1 ? .leads : .single
+                raft.membership.voters.count > 1 ? .leader : .single
             } else if let leader = raft.leader, view.connected.contains(leader) {
-                .follows(leader)
+                .follower(leader)
             } else {
-                .waits
+                .leaderless
             }
-        if present == part { return }
-        part = present
-        switch present {
-        case .single: fetcher.follow(.reader(from: .zero))
+        if current == role { return }
+        role = current
+        switch current {
+        case .single: fetcher.setRole(.fetcher(from: .zero))
         // Delay the first fetch, because another node may just have contacted the issuer.
-        case .leads, .waits: fetcher.follow(.reader(from: .now() + JWKSFetchSchedule.pause))
-        case .follows(let leader): fetcher.follow(.follower(of: leader))
+        case .leader, .leaderless: fetcher.setRole(.fetcher(from: .now() + JWKSFetchSchedule.minInterval))
+        case .follower(let leader): fetcher.setRole(.follower(of: leader))
         }
     }
 
     /// Returns the command with which the leader replicates newly fetched keys, or nil if there is nothing to propose.
     func command(_ state: ClusterState) -> ClusterCommand? {
         guard state.level >= .second else { return nil }
-        return state.issuerKeys.change(to: fetcher.lastRead, at: .now()).map { .changeIssuerKeys($0) }
+        return state.issuerKeys.nextChange(to: fetcher.lastFetched, at: .now()).map { .changeIssuerKeys($0) }
     }
 }

@@ -18,7 +18,7 @@ struct LastKnownConfiguration {
     func load() -> GatewayConfiguration? {
         guard let bytes = try? readFile(path, limit: ClusterCommand.Limit.sourceBytes) else { return nil }
         do throws(ConfigurationProblems) {
-            return try GatewayConfiguration.reading(bytes, file: path, of: .stored).value
+            return try GatewayConfiguration.load(bytes, file: path, as: .stored).value
         } catch {
             Log.warning("config: cannot use the last known configuration: \(error)")
             return nil

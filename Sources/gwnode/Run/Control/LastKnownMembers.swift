@@ -8,7 +8,7 @@ import Raft
 /// replicated membership.
 struct LastKnownMembers {
     private static let title = "gwnode members 1"
-    private static let byteLimit = 64 << 10
+    private static let maxBytes = 64 << 10
 
     private let path: String
 
@@ -19,7 +19,7 @@ struct LastKnownMembers {
     func load() -> [PeerAddress] {
         guard access(path, F_OK) == 0 else { return [] }
         do {
-            let text = try ChecksummedTextFile.decode(readFile(path, limit: Self.byteLimit), title: Self.title)
+            let text = try ChecksummedTextFile.decode(readFile(path, limit: Self.maxBytes), title: Self.title)
             return text.lines.compactMap { line in
                 guard let id = UInt64(line.key), id > 0, HostPort(parsing: line.value) != nil else { return nil }
                 return PeerAddress(id: NodeID(id), address: line.value)

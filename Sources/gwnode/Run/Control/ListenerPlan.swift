@@ -15,14 +15,16 @@ struct ListenerPlan {
     init(node: NodeConfiguration, gateway: GatewayConfiguration) {
         var endpoints: Set<Endpoint> = []
         for listener in gateway.listeners {
-            guard let own = node.listen[listener.name] else {
-                let everywhere = SocketAddress(ip: ListenerPlan.allAddresses, port: listener.port)
-                endpoints.insert(Endpoint(address: everywhere, isVirtual: false))
+            guard let localAddress = node.listen[listener.name] else {
+                let wildcard = SocketAddress(ip: ListenerPlan.wildcardAddress, port: listener.port)
+                endpoints.insert(Endpoint(address: wildcard, isVirtual: false))
                 continue
             }
-            endpoints.insert(Endpoint(address: own, isVirtual: false))
+            endpoints.insert(Endpoint(address: localAddress, isVirtual: false))
             // A listener on the wildcard address already receives the traffic to the virtual addresses.
-            guard case .netlink = node.virtualAddress, !(own.ip.isUnspecified && own.port == listener.port) else {
+            guard case .netlink = node.virtualAddress,
+                !(localAddress.ip.isUnspecified && localAddress.port == listener.port)
+            else {
                 continue
             }
             for address in gateway.virtualAddresses {
@@ -34,9 +36,9 @@ struct ListenerPlan {
     }
 
     /// The wildcard address: `[::]`, or `0.0.0.0` if the kernel has no IPv6.
-    static let allAddresses: IPAddress = {
-        let six = IPAddress(high: 0, low: 0)
-        let hasIPv6 = (try? Socket.listen(on: SocketAddress(ip: six, port: 0))) != nil
-        return hasIPv6 ? six : IPAddress(v4: 0)
+    static let wildcardAddress: IPAddress = {
+        let ipv6Wildcard = IPAddress(high: 0, low: 0)
+        let hasIPv6 = (try? Socket.listen(on: SocketAddress(ip: ipv6Wildcard, port: 0))) != nil
+        return hasIPv6 ? ipv6Wildcard : IPAddress(v4: 0)
     }()
 }

@@ -10,19 +10,19 @@ final class LiveStatsStore: Sendable {
         var routeSampler = RouteTrafficSampler()
         var sample: TrafficSample?
         /// True until `sample` has been taken for a report to the other nodes.
-        var isUntold = false
+        var isUnreported = false
         var document: LiveDocument?
         var history: [LiveDocument.Point] = []
         var nextSample = Instant.zero
-        var nextJudgement = Instant.zero
+        var nextProblemCheck = Instant.zero
     }
 
     private static let interval = Nanoseconds.seconds(1)
     /// The interval between problem checks while nothing changes. These checks only catch problems that arise from the
     /// passage of time.
-    private static let judgementPause = Nanoseconds.seconds(30)
+    private static let problemCheckInterval = Nanoseconds.seconds(30)
     /// Five minutes of history, at one point per second.
-    private static let historyPoints = 300
+    private static let maxHistoryPoints = 300
     private let state = Mutex(State())
 
     var sample: TrafficSample? { state.withLock { $0.sample } }
@@ -34,8 +34,8 @@ final class LiveStatsStore: Sendable {
     /// Returns the newest sample, or nil if that sample has already been taken.
     func takeSample() -> TrafficSample? {
         state.withLock { state in
-            defer { state.isUntold = false }
-            return state.isUntold ? state.sample : nil
+            defer { state.isUnreported = false }
+            return state.isUnreported ? state.sample : nil
         }
     }
 
@@ -47,7 +47,7 @@ final class LiveStatsStore: Sendable {
             state.nextSample = max(state.nextSample, now - Self.interval) + Self.interval
             guard let sample = state.sampler.sample(proxy, upstreams, at: now) else { return false }
             state.sample = sample
-            state.isUntold = true
+            state.isUnreported = true
             return true
         }
     }
@@ -59,23 +59,23 @@ final class LiveStatsStore: Sendable {
         state.withLock { $0.routeSampler.sample(proxy, measures, at: .now()) }
     }
 
-    func noteNews() { state.withLock { $0.nextJudgement = .zero } }
+    func scheduleProblemCheck() { state.withLock { $0.nextProblemCheck = .zero } }
 
     /// Returns true if a problem check is due, which is after a change and periodically, and schedules the next check.
-    func beginsJudgement() -> Bool {
+    func startProblemCheckIfDue() -> Bool {
         let now = Instant.now()
         return state.withLock { state in
-            guard now >= state.nextJudgement else { return false }
-            state.nextJudgement = now + Self.judgementPause
+            guard now >= state.nextProblemCheck else { return false }
+            state.nextProblemCheck = now + Self.problemCheckInterval
             return true
         }
     }
 
     /// Stores the cluster's current statistics and appends them to the history.
-    func note(_ document: LiveDocument) {
+    func record(_ document: LiveDocument) {
         state.withLock { state in
             state.document = document
-            if state.history.count == Self.historyPoints { state.history.removeFirst() }
+            if state.history.count == Self.maxHistoryPoints { state.history.removeFirst() }
             state.history.append(document.point)
         }
     }

@@ -15,18 +15,18 @@ final class MembershipController {
     /// Receives the resolved Raft addresses of the other nodes.
     private let setPeers: ([SocketAddress]) -> Void
     private let lastKnown: LastKnownMembers
-    private var remembered: [PeerAddress]
-    private var known: MemberDirectory?
-    private let isStepUnderWay = MembershipStepFlag()
+    private var savedAddresses: [PeerAddress]
+    private var knownDirectory: MemberDirectory?
+    private let isStepInFlight = MembershipStepFlag()
 
     private var nextHandover = Instant.zero
 
     private static let forgetTimeout = Nanoseconds.seconds(2)
     /// The minimum interval between handovers, so that repeated moves do not further destabilize a cluster with
     /// flapping nodes.
-    private static let handoverPause = Nanoseconds.seconds(3)
+    private static let minHandoverInterval = Nanoseconds.seconds(3)
     /// A peer that has responded within this time counts as able to lead.
-    private static let silenceLimit = Nanoseconds.seconds(1)
+    private static let contactTimeout = Nanoseconds.seconds(1)
 
     init(
         node: NodeConfiguration, view: SharedClusterView, raft: RaftNode<ClusterHost>, mover: AddressMover,
@@ -38,24 +38,25 @@ final class MembershipController {
         self.mover = mover
         self.setPeers = setPeers
         lastKnown = LastKnownMembers(dataDirectory: node.dataDirectory)
-        remembered = lastKnown.load()
+        savedAddresses = lastKnown.load()
     }
 
     /// Performs the next reconciliation step, if there is one. Call after every event and periodically.
     func update(_ eligibility: LeaderEligibility) {
         guard let view = view.current else { return }
         let directory = MemberDirectory(of: view, node)
-        if directory != known {
-            known = directory
+        if directory != knownDirectory {
+            knownDirectory = directory
             raft.connect(to: addressBook(of: directory, view), removed: directory.removed)
         }
         if let status = raft.status { setPeers(status.peers.compactMap(\.resolved)) }
-        guard !isStepUnderWay.isSet else { return }
+        guard !isStepInFlight.isSet else { return }
         let now = Instant.now()
-        let answering = view.raft.peers.filter { now - $0.lastContact < Self.silenceLimit }.map(\.id)
-        let able = Set(view.connected).intersection(answering)
-        if let step = MembershipStep.next(for: view.state, leader: view.raft, able: able, eligibility: eligibility) {
-            carryOut(step, at: now)
+        let responsive = view.raft.peers.filter { now - $0.lastContact < Self.contactTimeout }.map(\.id)
+        let able = Set(view.connected).intersection(responsive)
+        if let step = MembershipStep.next(for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
+        {
+            perform(step, at: now)
         }
     }
 
@@ -63,33 +64,33 @@ final class MembershipController {
     /// committed yet, because after a restart of all nodes those members may be needed for a majority.
     private func addressBook(of directory: MemberDirectory, _ view: ClusterView) -> [PeerAddress] {
         var book = directory.addressBook(without: node.node.id)
-        let missing = Set(view.raft.membership.everyone).subtracting(book.map(\.id))
-        book += remembered.filter { missing.contains($0.id) }
-        if !view.state.members.isEmpty, book != remembered {
+        let missing = Set(view.raft.membership.allMembers).subtracting(book.map(\.id))
+        book += savedAddresses.filter { missing.contains($0.id) }
+        if !view.state.members.isEmpty, book != savedAddresses {
             lastKnown.save(book)
-            remembered = book
+            savedAddresses = book
         }
         return book
     }
 
-    private func carryOut(_ step: MembershipStep, at now: Instant) {
+    private func perform(_ step: MembershipStep, at now: Instant) {
         if case .handOver = step {
             guard now >= nextHandover else { return }
-            nextHandover = now + Self.handoverPause
+            nextHandover = now + Self.minHandoverInterval
         }
-        let flag = isStepUnderWay
+        let flag = isStepInFlight
         flag.set(true)
         switch step {
         case .change(let change):
             raft.changeMembership(change) { refusal in
                 flag.set(false)
-                note(change, refusal)
+                logOutcome(change, refusal)
             }
         case .handOver(let nextLeader):
             Log.info("members: this node is drained or being removed; asking node \(nextLeader) to lead")
             mover.handOver(to: nextLeader) { flag.set(false) }
-        case .forget(let nodes):
-            raft.propose(ClusterCommand.forgetMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) { _ in
+        case .cleanUp(let nodes):
+            raft.propose(ClusterCommand.cleanUpMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) { _ in
                 flag.set(false)
             }
         }
@@ -98,7 +99,7 @@ final class MembershipController {
 
 /// Logs the outcome of a membership change. A refusal is logged only at debug level, because the change is retried for
 /// as long as it is needed.
-private func note(_ change: MembershipChange, _ refusal: MembershipChangeError?) {
+private func logOutcome(_ change: MembershipChange, _ refusal: MembershipChangeError?) {
     if let refusal { return Log.debug("members: \(change) must wait: \(refusal)") }
     switch change {
     case .addLearner(let node):

@@ -15,12 +15,12 @@ final class ProposalController {
         case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
     }
 
-    private static let timeout = Nanoseconds.seconds(2)
-    private static let supplementInterval = Nanoseconds.seconds(2)
+    private static let proposalTimeout = Nanoseconds.seconds(2)
+    private static let reportExtensionInterval = Nanoseconds.seconds(2)
 
     private let node: NodeConfiguration
     private let view: SharedClusterView
-    private let serving: DataPlaneState
+    private let dataPlane: DataPlaneState
     private let seed: SeedConfiguration?
     private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
     private let takeSample: () -> TrafficSample?
@@ -33,15 +33,15 @@ final class ProposalController {
     private var reporter: HealthReporter
     /// The applied log index of the state that `reporter` last saw.
     private var applied: LogIndex?
-    private var reportPace = NodeReportScheduler()
-    private var reportedSupplement: (facts: ReportExtension, openedConnections: UInt64)?
-    private var nextSupplement = Instant.zero
+    private var reportSchedule = NodeReportScheduler()
+    private var lastSentExtension: (facts: ReportExtension, openedConnections: UInt64)?
+    private var nextExtensionSend = Instant.zero
     private var absences = AbsentNodeTracker()
     private var leases = RegistrationLeases()
     private let renewals: SharedRegistrationRenewals
 
     init(
-        node: NodeConfiguration, view: SharedClusterView, serving: DataPlaneState, seed: SeedConfiguration?,
+        node: NodeConfiguration, view: SharedClusterView, dataPlane: DataPlaneState, seed: SeedConfiguration?,
         renewals: SharedRegistrationRenewals, names: DNSController, issuerKeys: IssuerKeyController,
         propose: @escaping (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
         takeSample: @escaping () -> TrafficSample?, publishInfo: @escaping ([UInt8]) -> Void,
@@ -49,7 +49,7 @@ final class ProposalController {
     ) {
         self.node = node
         self.view = view
-        self.serving = serving
+        self.dataPlane = dataPlane
         self.seed = seed
         self.renewals = renewals
         self.names = names
@@ -75,45 +75,47 @@ final class ProposalController {
     func update() {
         guard let view = view.current else { return }
         publishReport(view, at: .now())
-        publishSupplement(view, at: .now())
+        publishReportExtension(view, at: .now())
         let others = MemberDirectory(of: view, node).members.map(\.id).filter { $0 != node.node.id }
-        absences.look(at: others, present: view.connected, now: .now())
-        countLeases(view, at: .now())
-        reporter.isHeard = view.raft.hasQuorum && view.raft.leader != nil
-        guard reporter.isHeard else { return }
+        absences.update(for: others, present: view.connected, now: .now())
+        updateRegistrationLeases(view, at: .now())
+        reporter.canPropose = view.raft.hasQuorum && view.raft.leader != nil
+        guard reporter.canPropose else { return }
         for kind in Kind.allCases where !pending.contains(kind) {
             guard let command = command(kind, view) else { continue }
             pending.insert(kind)
             let pending = pending
-            propose(command, ProposalController.timeout) { pending.remove(kind) }
+            propose(command, ProposalController.proposalTimeout) { pending.remove(kind) }
         }
         if view.raft.applied != applied { reporter.stateHasChanged = true }
         applied = view.raft.applied
         // Health reports need no in-flight tracking here, because the reporter itself waits before it repeats a report.
         if let report = reporter.report(comparedWith: view.state, at: .now(), stamp: .now()) {
-            propose(.reportHealth(report), ProposalController.timeout) {}
+            propose(.reportHealth(report), ProposalController.proposalTimeout) {}
         }
     }
 
     private func publishReport(_ view: ClusterView, at now: Instant) {
         if view.connected.isEmpty { return }
-        guard reportPace.isDue(NodeRole(view.raft.role), view.raft.term, view.heldAddresses, at: now) else { return }
+        guard reportSchedule.isDue(NodeRole(view.raft.role), view.raft.term, view.heldAddresses, at: now) else {
+            return
+        }
         let report = NodeReport(
-            of: view, serving: serving, renewals: renewals.serials(at: now), sample: takeSample())
-        if reportPace.takes(report, at: now) { publishInfo(report.encoded()) }
+            of: view, dataPlane: dataPlane, renewals: renewals.serials(at: now), sample: takeSample())
+        if reportSchedule.shouldSend(report, at: now) { publishInfo(report.encoded()) }
     }
 
     /// Sends the report extension to all connected peers: immediately if it has changed or a peer has reconnected, and
     /// periodically because messages can be lost.
-    private func publishSupplement(_ view: ClusterView, at now: Instant) {
-        let facts = serving.supplement.current
+    private func publishReportExtension(_ view: ClusterView, at now: Instant) {
+        let facts = dataPlane.reportExtension.current
         let opened = view.openedConnections
-        let isNews = reportedSupplement.map { $0.facts != facts || $0.openedConnections != opened } ?? true
-        guard isNews || now >= nextSupplement else { return }
-        reportedSupplement = (facts, opened)
-        nextSupplement = now + ProposalController.supplementInterval
-        let note = facts.encoded()
-        for listener in view.connected { send(note, listener) }
+        let hasChanged = lastSentExtension.map { $0.facts != facts || $0.openedConnections != opened } ?? true
+        guard hasChanged || now >= nextExtensionSend else { return }
+        lastSentExtension = (facts, opened)
+        nextExtensionSend = now + ProposalController.reportExtensionInterval
+        let message = facts.encoded()
+        for peer in view.connected { send(message, peer) }
     }
 
     private func command(_ kind: Kind, _ view: ClusterView) -> ClusterCommand? {
@@ -129,12 +131,12 @@ final class ProposalController {
         case .stickySecret: return isLeader ? makeStickySecret(view.state) : nil
         case .names: return isLeader ? names.command(view) : nil
         case .issuerKeys: return isLeader ? issuerKeys.command(view.state) : nil
-        case .forget: return isLeader ? forgetReportsOfTheAbsent(view) : nil
+        case .forget: return isLeader ? removeReportsOfAbsentNodes(view) : nil
         }
     }
 
     private func describeMember(_ view: ClusterView) -> ClusterCommand? {
-        guard let peer = node.ownPeer, view.state.aims[node.node.id] != .removed else { return nil }
+        guard let peer = node.localPeer, view.state.desiredRoles[node.node.id] != .removed else { return nil }
         let record = MemberRecord(
             id: node.node.id, name: node.node.name, raft: peer.raft.description, admin: peer.admin.description,
             version: gwnodeVersion)
@@ -157,32 +159,34 @@ final class ProposalController {
     }
 
     private func isSeedDue(_ state: ClusterState) -> Bool {
-        state.configuration == nil && (seed?.need?.level ?? .released) <= state.level
+        state.configuration == nil && (seed?.requiredLevel?.level ?? .released) <= state.level
     }
 
     /// Returns the command that raises the feature level for the seed configuration, if that needs a higher level.
     /// Later configurations raise the level when they are applied.
     private func raiseLevel(_ state: ClusterState) -> ClusterCommand? {
-        guard state.configuration == nil, let seed, let need = seed.need, state.level < need.level else { return nil }
-        let strangers = membersBelow(need.level)
+        guard state.configuration == nil, let seed, let need = seed.requiredLevel, state.level < need.level else {
+            return nil
+        }
+        let outdatedMembers = membersBelow(need.level)
         let subject = "first configuration"
-        guard strangers.isEmpty else {
-            serving.supplement.note(
+        guard outdatedMembers.isEmpty else {
+            dataPlane.reportExtension.recordProblem(
                 subject, .outage,
-                what: "cannot apply \(seed.path): \(CommandRefusal.unknownToMembers(need, strangers))",
+                summary: "cannot apply \(seed.path): \(CommandRefusal.unsupportedByMembers(need, outdatedMembers))",
                 effect: "clients get no response")
             return nil
         }
-        serving.supplement.settle(subject)
+        dataPlane.reportExtension.resolveProblem(subject)
         return .raiseLevel(need.level, author: seed.path, at: .now())
     }
 
-    private func countLeases(_ view: ClusterView, at now: Instant) {
-        guard view.raft.role == .leader else { return leases.follow() }
+    private func updateRegistrationLeases(_ view: ClusterView, at now: Instant) {
+        guard view.raft.role == .leader else { return leases.reset() }
         // Ignore old reports, or the last report of a dead node would renew its registrations forever.
-        let fresh = view.sightings.values.lazy.filter { now - $0.at <= RecentRenewals.span }
-        let heard = fresh.flatMap(\.report.renewals) + renewals.serials(at: now)
-        leases.lead(in: view.raft.term, view.state.registrations, renewed: heard, now: now)
+        let fresh = view.lastReports.values.lazy.filter { now - $0.at <= RecentRenewals.retention }
+        let renewed = fresh.flatMap(\.report.renewals) + renewals.serials(at: now)
+        leases.updateAsLeader(in: view.raft.term, view.state.registrations, renewed: renewed, now: now)
     }
 
     private func expireRegistrations() -> ClusterCommand? {
@@ -193,7 +197,7 @@ final class ProposalController {
     /// Returns the command that rotates the session ticket keys, if a rotation is due and a listener uses TLS.
     private func rotateTicketKeys(_ view: ClusterView) -> ClusterCommand? {
         guard view.state.ticketKeys.isDue(at: .now()),
-            serving.configuration?.listeners.contains(where: { $0.tls != nil }) == true
+            dataPlane.configuration?.listeners.contains(where: { $0.tls != nil }) == true
         else { return nil }
         return .rotateTicketKeys(TicketKeyring.Entry(key: .random(), at: .now()))
     }
@@ -202,15 +206,15 @@ final class ProposalController {
     /// secret of its own.
     private func makeStickySecret(_ state: ClusterState) -> ClusterCommand? {
         guard state.stickySecret == nil, state.level >= .second,
-            serving.configuration?.upstreams.contains(where: { $0.sticky != nil && $0.sticky?.secret == nil }) == true
+            dataPlane.configuration?.upstreams.contains(where: { $0.sticky != nil && $0.sticky?.secret == nil }) == true
         else { return nil }
         let parts = (0..<4).map { _ in String(UInt64.random(in: .min ... .max), radix: 36) }
-        return .keepStickySecret(parts.joined(separator: "-"), at: .now())
+        return .setStickySecret(parts.joined(separator: "-"), at: .now())
     }
 
-    private func forgetReportsOfTheAbsent(_ view: ClusterView) -> ClusterCommand? {
-        let absent = absences.reporting(in: view.state, now: .now())
-        return absent.isEmpty ? nil : .forgetReports(of: absent, at: .now())
+    private func removeReportsOfAbsentNodes(_ view: ClusterView) -> ClusterCommand? {
+        let absent = absences.absentNodesWithReports(in: view.state, now: .now())
+        return absent.isEmpty ? nil : .removeHealthReports(of: absent, at: .now())
     }
 }
 

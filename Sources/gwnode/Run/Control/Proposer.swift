@@ -12,17 +12,17 @@ final class Proposer: Sendable {
     private static let problemLifetime = Nanoseconds.seconds(60)
 
     private let raft: RaftNode<ClusterHost>
-    private let supplement: LocalReportExtension
+    private let reportExtension: LocalReportExtension
     private let problemExpiry = Mutex<Instant?>(nil)
 
-    init(_ raft: RaftNode<ClusterHost>, _ supplement: LocalReportExtension) {
+    init(_ raft: RaftNode<ClusterHost>, _ reportExtension: LocalReportExtension) {
         self.raft = raft
-        self.supplement = supplement
+        self.reportExtension = reportExtension
     }
 
     @Sendable func propose(_ command: ClusterCommand, timeout: Nanoseconds, done: @escaping @Sendable () -> Void) {
         raft.propose(command.encoded(), timeout: timeout) { [self] result in
-            if case .failure(.beyondLimit(let fault)) = result { report(fault, in: command) }
+            if case .failure(.beyondLimit(let error)) = result { report(error, in: command) }
             done()
         }
     }
@@ -32,16 +32,17 @@ final class Proposer: Sendable {
         problemExpiry.withLock { expiry in
             guard let end = expiry, end <= .now() else { return }
             expiry = nil
-            supplement.settle(Self.subject)
+            reportExtension.resolveProblem(Self.subject)
         }
     }
 
-    private func report(_ fault: BinaryDecodingError, in command: ClusterCommand) {
-        let what = "the cluster cannot store \(command.subject): \(fault.problem)"
+    private func report(_ error: BinaryDecodingError, in command: ClusterCommand) {
+        let what = "the cluster cannot store \(command.subject): \(error.problem)"
         problemExpiry.withLock { expiry in
             if expiry == nil { Log.error("raft: \(what)") }
             expiry = .now() + Self.problemLifetime
-            supplement.note(Self.subject, .degraded, what: what, effect: "the nodes continue without this change")
+            reportExtension.recordProblem(
+                Self.subject, .degraded, summary: what, effect: "the nodes continue without this change")
         }
     }
 }
@@ -50,13 +51,13 @@ extension ClusterCommand {
     fileprivate var subject: String {
         switch self {
         case .applyConfiguration: "the gateway file"
-        case .reportHealth, .forgetReports: "the results of health checks"
-        case .changeNames: "the addresses of DNS names"
+        case .reportHealth, .removeHealthReports: "the results of health checks"
+        case .changeResolvedBackends: "the addresses of DNS names"
         case .changeCertificates: "a response of the ACME server"
         case .changeIssuerKeys: "the keys of a token issuer"
         case .decideScaling, .acknowledgeScaling: "a scaling decision"
-        case .setBackendMode, .leaderElected, .virtualAddressesMoved, .describeMember, .changeMember, .forgetMembers,
-            .moveLeadership, .register, .deregister, .expireRegistrations, .rotateTicketKeys, .keepStickySecret,
+        case .setBackendMode, .leaderElected, .virtualAddressesMoved, .describeMember, .changeMember, .cleanUpMembers,
+            .transferLeadership, .register, .deregister, .expireRegistrations, .rotateTicketKeys, .setStickySecret,
             .changeLoan, .changeConsumer, .purgeCache, .raiseLevel:
             "a change"
         }

@@ -10,16 +10,16 @@ import Synchronization
 /// without a hook result, it waits for the hook's timeout and then runs the hook. Hooks thus run at least once, and
 /// receive the decision's number to detect duplicates.
 final class ScalingController {
-    private static let timeout = Nanoseconds.seconds(2)
+    private static let proposalTimeout = Nanoseconds.seconds(2)
     private static let interval = Nanoseconds.milliseconds(500)
     /// The additional time to wait for a previous leader's hook result to arrive.
-    private static let grace = Nanoseconds.seconds(5)
+    private static let hookReportGracePeriod = Nanoseconds.seconds(5)
 
     /// A scaling hook that is running, or whose result is not yet replicated.
     private struct ActiveHook {
         let upstream: String
         let number: UInt64
-        var run: ScalingHookProcess?
+        var process: ScalingHookProcess?
         var result: ScalingHookResult?
     }
 
@@ -27,10 +27,10 @@ final class ScalingController {
     private let services: NodeAdminServices
     private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
     private let pending = InFlightUpstreams()
-    private var judges: [String: (policy: ScalingPolicy, judge: ScalingEvaluator)] = [:]
-    private var leadsSince: (term: Term, at: Instant)?
-    private var duty: ActiveHook?
-    private var nextLook = Instant.zero
+    private var evaluators: [String: (policy: ScalingPolicy, judge: ScalingEvaluator)] = [:]
+    private var leaderSince: (term: Term, at: Instant)?
+    private var activeHook: ActiveHook?
+    private var nextEvaluation = Instant.zero
 
     init(
         node: NodeConfiguration, services: NodeAdminServices,
@@ -45,32 +45,32 @@ final class ScalingController {
     func update() {
         guard let view = services.view.current else { return }
         let now = Instant.now()
-        attend(view, at: now)
+        pollHook(view, at: now)
         guard view.raft.role == .leader, view.raft.hasQuorum else {
-            leadsSince = nil
-            judges = [:]
+            leaderSince = nil
+            evaluators = [:]
             return
         }
-        if leadsSince?.term != view.raft.term { leadsSince = (view.raft.term, now) }
-        guard now >= nextLook else { return }
-        nextLook = now + Self.interval
+        if leaderSince?.term != view.raft.term { leaderSince = (view.raft.term, now) }
+        guard now >= nextEvaluation else { return }
+        nextEvaluation = now + Self.interval
         decide(view, at: now)
-        beginHook(view, at: now)
+        startHook(view, at: now)
     }
 
     private func decide(_ view: ClusterView, at now: Instant) {
-        let scaled = (services.serving.configuration?.upstreams ?? []).filter { $0.scaling != nil }
-        judges = judges.filter { entry in scaled.contains { $0.name == entry.key } }
+        let scaled = (services.dataPlane.configuration?.upstreams ?? []).filter { $0.scaling != nil }
+        evaluators = evaluators.filter { entry in scaled.contains { $0.name == entry.key } }
         if scaled.isEmpty { return }
         let sources = services.sources(of: view, isStale: true)
         for upstream in scaled {
             guard let policy = upstream.scaling else { continue }
             let record = view.state.scaling.entries[upstream.name]
-            var judge =
-                judges[upstream.name].flatMap { $0.policy == policy ? $0.judge : nil }
+            var evaluator =
+                evaluators[upstream.name].flatMap { $0.policy == policy ? $0.judge : nil }
                 ?? ScalingEvaluator(policy, desired: record?.desired, now: now)
-            let decided = judge.observe(sources.scalingLoad(of: upstream), desired: record?.desired, at: now)
-            judges[upstream.name] = (policy, judge)
+            let decided = evaluator.observe(sources.scalingLoad(of: upstream), desired: record?.desired, at: now)
+            evaluators[upstream.name] = (policy, evaluator)
             guard let decided, !pending.contains(upstream.name) else { continue }
             Log.info(
                 "scaling: upstream \(upstream.name) needs \(decided) backends",
@@ -83,60 +83,64 @@ final class ScalingController {
         }
     }
 
-    private func beginHook(_ view: ClusterView, at now: Instant) {
-        guard duty == nil, let hook = node.scalingHook, let leadsSince else { return }
-        let configured = services.serving.configuration?.upstreams ?? []
+    private func startHook(_ view: ClusterView, at now: Instant) {
+        guard activeHook == nil, let hook = node.scalingHook, let leaderSince else { return }
+        let configured = services.dataPlane.configuration?.upstreams ?? []
         for (upstream, record) in view.state.scaling.entries.sorted(by: { $0.value.number < $1.value.number })
         where record.hook == nil && configured.contains(where: { $0.name == upstream && $0.scaling != nil }) {
-            let mayStillRun = record.term != leadsSince.term && now - leadsSince.at < hook.timeout + Self.grace
+            let mayStillRun =
+                record.term != leaderSince.term && now - leaderSince.at < hook.timeout + Self.hookReportGracePeriod
             if mayStillRun { continue }
-            var begun = ActiveHook(upstream: upstream, number: record.number)
+            var started = ActiveHook(upstream: upstream, number: record.number)
             do throws(SystemError) {
-                begun.run = try ScalingHookProcess(
+                started.process = try ScalingHookProcess(
                     hook.path, [upstream, "\(record.desired)", "\(record.number)"], until: now + hook.timeout)
             } catch {
-                begun.result = ScalingHookResult(hasSucceeded: false, text: "\(error)")
+                started.result = ScalingHookResult(hasSucceeded: false, text: "\(error)")
                 Log.error("scaling: cannot run the hook: \(error)", [.event("scaling-hook-failed")])
             }
-            duty = begun
+            activeHook = started
             return
         }
     }
 
     /// Polls the running hook, then proposes its result until that is replicated. This continues after a loss of
     /// leadership, because only this node knows the result.
-    private func attend(_ view: ClusterView, at now: Instant) {
-        guard var duty else { return }
-        if let run = duty.run, let end = run.poll(at: now) {
-            note(end, duty)
-            duty.run = nil
-            duty.result = ScalingHookResult(hasSucceeded: end.hasSucceeded, text: end.text)
+    private func pollHook(_ view: ClusterView, at now: Instant) {
+        guard var activeHook else { return }
+        if let process = activeHook.process, let outcome = process.poll(at: now) {
+            logOutcome(outcome, activeHook)
+            activeHook.process = nil
+            activeHook.result = ScalingHookResult(hasSucceeded: outcome.hasSucceeded, text: outcome.text)
         }
-        self.duty = duty
-        guard let result = duty.result else { return }
-        let record = view.state.scaling.entries[duty.upstream]
-        guard record?.number == duty.number, record?.hook == nil else {
-            self.duty = nil
+        self.activeHook = activeHook
+        guard let result = activeHook.result else { return }
+        let record = view.state.scaling.entries[activeHook.upstream]
+        guard record?.number == activeHook.number, record?.hook == nil else {
+            self.activeHook = nil
             return
         }
-        guard view.raft.hasQuorum, view.raft.leader != nil, !pending.contains(duty.upstream) else { return }
+        guard view.raft.hasQuorum, view.raft.leader != nil, !pending.contains(activeHook.upstream) else { return }
         submit(
             .acknowledgeScaling(
-                ScalingAcknowledgement(upstream: duty.upstream, number: duty.number, result: result, at: .now())),
-            about: duty.upstream)
+                ScalingAcknowledgement(
+                    upstream: activeHook.upstream, number: activeHook.number, result: result, at: .now())),
+            about: activeHook.upstream)
     }
 
-    private func note(_ end: ScalingHookOutcome, _ duty: ActiveHook) {
+    private func logOutcome(_ outcome: ScalingHookOutcome, _ activeHook: ActiveHook) {
         let fields: [LogField] = [
-            .event(end.hasSucceeded ? "scaling-hook-ended" : "scaling-hook-failed"), .upstream(duty.upstream),
-            .reason(end.text),
+            .event(outcome.hasSucceeded ? "scaling-hook-ended" : "scaling-hook-failed"), .upstream(activeHook.upstream),
+            .reason(outcome.text),
         ]
-        for line in end.output { Log.info("scaling: hook output: \(line)", [.upstream(duty.upstream)]) }
-        if end.hasSucceeded {
-            Log.info("scaling: hook succeeded for upstream \(duty.upstream), decision \(duty.number)", fields)
+        for line in outcome.output { Log.info("scaling: hook output: \(line)", [.upstream(activeHook.upstream)]) }
+        if outcome.hasSucceeded {
+            Log.info(
+                "scaling: hook succeeded for upstream \(activeHook.upstream), decision \(activeHook.number)", fields)
         } else {
             Log.error(
-                "scaling: hook failed for upstream \(duty.upstream), decision \(duty.number): \(end.text)", fields
+                "scaling: hook failed for upstream \(activeHook.upstream), decision \(activeHook.number): \(outcome.text)",
+                fields
             )
         }
     }
@@ -144,7 +148,7 @@ final class ScalingController {
     private func submit(_ command: ClusterCommand, about upstream: String) {
         pending.insert(upstream)
         let pending = pending
-        propose(command, Self.timeout) { pending.remove(upstream) }
+        propose(command, Self.proposalTimeout) { pending.remove(upstream) }
     }
 }
 

@@ -3,14 +3,14 @@ import Posix
 
 /// One execution of the operator's scaling hook, with a deadline and a limit on the captured output.
 final class ScalingHookProcess {
-    private static let outputBytes = 4096
+    private static let maxOutputBytes = 4096
 
     let deadline: Instant
     private let captured: CapturedProcess
-    private var isLate = false
+    private var hasTimedOut = false
 
     init(_ path: String, _ arguments: [String], until deadline: Instant) throws(SystemError) {
-        captured = try CapturedProcess(path, arguments, keeping: Self.outputBytes)
+        captured = try CapturedProcess(path, arguments, keeping: Self.maxOutputBytes)
         self.deadline = deadline
     }
 
@@ -18,18 +18,21 @@ final class ScalingHookProcess {
     /// killed.
     func poll(at now: Instant) -> ScalingHookOutcome? {
         captured.read()
-        guard let end = captured.process.poll() else {
-            if now >= deadline, !isLate {
-                isLate = true
+        guard let termination = captured.process.poll() else {
+            if now >= deadline, !hasTimedOut {
+                hasTimedOut = true
                 captured.process.signalGroup(SIGKILL)
             }
             return nil
         }
         captured.read()
         let lines = String(decoding: captured.output, as: UTF8.self).split(separator: "\n").map(String.init)
-        if isLate { return ScalingHookOutcome(hasSucceeded: false, text: "killed after its timeout", output: lines) }
+        if hasTimedOut {
+            return ScalingHookOutcome(hasSucceeded: false, text: "killed after its timeout", output: lines)
+        }
         return ScalingHookOutcome(
-            hasSucceeded: end == .exited(status: 0), text: end == .exited(status: 0) ? "done" : "\(end)", output: lines)
+            hasSucceeded: termination == .exited(status: 0),
+            text: termination == .exited(status: 0) ? "done" : "\(termination)", output: lines)
     }
 }
 

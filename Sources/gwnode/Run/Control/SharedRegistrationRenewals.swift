@@ -7,6 +7,6 @@ import Synchronization
 final class SharedRegistrationRenewals: Sendable {
     private let recent = Mutex(RecentRenewals())
 
-    func note(_ serial: UInt64) { recent.withLock { $0.note(serial, now: .now()) } }
+    func record(_ serial: UInt64) { recent.withLock { $0.record(serial, now: .now()) } }
     func serials(at now: Instant) -> [UInt64] { recent.withLock { $0.serials(at: now) } }
 }

@@ -6,8 +6,8 @@ extension NodeAdminServices {
     func purgeCache(
         _ change: CachePurgeChange, _ completion: @escaping AdminServices.Completion<Void>
     ) {
-        let need = FeatureLevelRequirement(level: .second, what: "a purge")
-        propose(.purgeCache(change), needing: [need], by: change.author) { result in
+        let requiredLevel = FeatureLevelRequirement(level: .second, feature: "a purge")
+        propose(.purgeCache(change), needing: [requiredLevel], by: change.author) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {

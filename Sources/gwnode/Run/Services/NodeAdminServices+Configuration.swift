@@ -6,14 +6,14 @@ extension NodeAdminServices {
     /// The errors that cause a configuration to be rejected, and warnings about settings that are valid but probably
     /// unintended.
     private struct ValidationFindings {
-        var objections: [String] = []
+        var errors: [String] = []
         var warnings: [String] = []
     }
 
     func problems(in source: String, name: String) -> [String] {
         let upload = ConfigurationUpload(source: source, name: name, author: "")
         do throws(ConfigurationProblems) {
-            return examine(try GatewayConfiguration.read(Array(source.utf8), file: name), upload).objections
+            return validate(try GatewayConfiguration.read(Array(source.utf8), file: name), upload).errors
         } catch {
             return error.problems.map(\.description)
         }
@@ -24,18 +24,20 @@ extension NodeAdminServices {
     ) {
         let reading: LoadedConfiguration<GatewayConfiguration>
         do throws(ConfigurationProblems) {
-            reading = try GatewayConfiguration.reading(
-                Array(upload.source.utf8), file: upload.name, of: upload.isNew ? .new : .stored)
+            reading = try GatewayConfiguration.load(
+                Array(upload.source.utf8), file: upload.name, as: upload.isNew ? .new : .stored)
         } catch {
             return completion(.failure(.invalid(error.problems.map(\.description))))
         }
-        let findings = examine(reading.value, upload)
-        guard findings.objections.isEmpty else { return completion(.failure(.invalid(findings.objections))) }
+        let findings = validate(reading.value, upload)
+        guard findings.errors.isEmpty else { return completion(.failure(.invalid(findings.errors))) }
         let warnings = reading.warnings.map(\.description) + findings.warnings
         let change = ConfigurationChange(
             source: upload.source, configuration: reading.value, expectedRevision: upload.expectedRevision,
             author: upload.author, message: upload.message, at: .now())
-        propose(.applyConfiguration(change), needing: [reading.need, change.need], by: change.author) { result in
+        propose(
+            .applyConfiguration(change), needing: [reading.levelRequirement, change.levelRequirement], by: change.author
+        ) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {
@@ -51,17 +53,18 @@ extension NodeAdminServices {
 
     /// Validates an upload against the running node. Only newly introduced mistakes are errors; those already in the
     /// current configuration are warnings.
-    private func examine(_ configuration: GatewayConfiguration, _ upload: ConfigurationUpload) -> ValidationFindings {
-        let served = serving.configuration
-        let certificates = configuration.certificateFindings(replacing: served)
-        let addresses = node.objections(
-            toVirtual: configuration.virtualAddresses.filter { served?.virtualAddresses.contains($0) != true },
+    private func validate(_ configuration: GatewayConfiguration, _ upload: ConfigurationUpload) -> ValidationFindings {
+        let served = dataPlane.configuration
+        let certificates = configuration.certificateDiagnostics(replacing: served)
+        let addresses = node.conflicts(
+            withVirtual: configuration.virtualAddresses.filter { served?.virtualAddresses.contains($0) != true },
             members: MemberDirectory(of: view.current, node))
         let paths = misreadPaths(of: configuration, upload)
         return ValidationFindings(
-            objections: (certificates.problems + addresses).map { "\(upload.name): \($0)" }
+            errors: (certificates.problems + addresses).map { "\(upload.name): \($0)" }
                 + paths.new.map(\.description),
-            warnings: certificates.warnings + configuration.unreachableRoutes + configuration.limitsByRemovedHeaders
+            warnings: certificates.warnings + configuration.unreachableRouteWarnings
+                + configuration.strippedRateLimitHeaderWarnings
                 + paths.known.map(\.description))
     }
 
@@ -70,10 +73,10 @@ extension NodeAdminServices {
     private func misreadPaths(
         of configuration: GatewayConfiguration, _ upload: ConfigurationUpload
     ) -> (new: [ConfigurationProblem], known: [ConfigurationProblem]) {
-        let all = configuration.misreadPaths(in: Array(upload.source.utf8), file: upload.name)
+        let all = configuration.patternLikePathProblems(in: Array(upload.source.utf8), file: upload.name)
         if all.isEmpty || !upload.isNew { return ([], all) }
         let source = view.current?.state.configuration.map { Array($0.source.utf8) } ?? []
-        let known = Set(serving.configuration?.misreadPaths(in: source, file: "").map(\.wrong) ?? [])
-        return (all.filter { !known.contains($0.wrong) }, all.filter { known.contains($0.wrong) })
+        let known = Set(dataPlane.configuration?.patternLikePathProblems(in: source, file: "").map(\.message) ?? [])
+        return (all.filter { !known.contains($0.message) }, all.filter { known.contains($0.message) })
     }
 }

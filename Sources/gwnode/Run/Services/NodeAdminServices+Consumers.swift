@@ -4,8 +4,8 @@ import Posix
 /// Changes to consumers go through the Raft log, and take effect on all nodes as soon as they are committed.
 extension NodeAdminServices {
     func changeConsumer(_ change: ConsumerChange, _ completion: @escaping AdminServices.Completion<Void>) {
-        let need = FeatureLevelRequirement(level: .second, what: "a consumer")
-        propose(.changeConsumer(change), needing: [need], by: change.author) { result in
+        let requiredLevel = FeatureLevelRequirement(level: .second, feature: "a consumer")
+        propose(.changeConsumer(change), needing: [requiredLevel], by: change.author) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {

@@ -11,18 +11,18 @@ extension NodeAdminServices {
     ) {
         let highest = needs.compactMap(\.self).max { $0.level < $1.level }
         let view = view.current
-        guard let need = highest, view?.state.level ?? .released < need.level else {
+        guard let requiredLevel = highest, view?.state.level ?? .released < requiredLevel.level else {
             return propose(command, completion)
         }
         // The feature level can never be lowered, so do not raise it for a command that would be rejected anyway.
-        do throws(BinaryDecodingError) { try raft.check(command.encoded()) } catch {
+        do throws(BinaryDecodingError) { try raft.validate(command.encoded()) } catch {
             return completion(.failure(.refused(.beyondLimit(error))))
         }
-        let strangers = sources(of: view, isStale: true).members(below: need.level)
-        guard strangers.isEmpty else {
-            return completion(.failure(.refused(.unknownToMembers(need, strangers))))
+        let outdatedMembers = sources(of: view, isStale: true).members(below: requiredLevel.level)
+        guard outdatedMembers.isEmpty else {
+            return completion(.failure(.refused(.unsupportedByMembers(requiredLevel, outdatedMembers))))
         }
-        propose(.raiseLevel(need.level, author: author, at: .now())) { result in
+        propose(.raiseLevel(requiredLevel.level, author: author, at: .now())) { result in
             switch result {
             case .success(.refused), .failure: completion(result)
             case .success: propose(command, completion)

@@ -7,30 +7,30 @@ extension NodeAdminServices {
         let view = view.current
         let sources = sources(of: view, isStale: true)
         return LiveClusterView(
-            node: describe(), status: sources.document(), live: liveBoard.document ?? sources.liveDocument(at: .now()),
-            history: liveBoard.history, journal: view?.state.journal ?? EventJournal())
+            node: describe(), status: sources.document(), live: liveStats.document ?? sources.liveDocument(at: .now()),
+            history: liveStats.history, journal: view?.state.journal ?? EventJournal())
     }
 
     /// Samples the live statistics if a sample is due. Call on the control thread after every event and periodically.
     ///
     /// - Parameter hasChanges: Whether anything other than the time has changed since the last call.
     /// - Returns: True if a sample was taken.
-    func updateLive(hasNews: Bool) -> Bool {
-        if hasNews { liveBoard.noteNews() }
-        guard Instant.now() >= liveBoard.nextDeadline else { return false }
+    func updateLive(hasChanges: Bool) -> Bool {
+        if hasChanges { liveStats.scheduleProblemCheck() }
+        guard Instant.now() >= liveStats.nextDeadline else { return false }
         let proxy = statistics()
-        guard liveBoard.update(proxy, serving.upstreamMeasures) else { return false }
-        if let routes = liveBoard.sampleRoutes(proxy, { serving.routeMeasures }) {
-            serving.supplement.change { $0.routes = routes }
+        guard liveStats.update(proxy, dataPlane.upstreamStats) else { return false }
+        if let routes = liveStats.sampleRoutes(proxy, { dataPlane.routeStats }) {
+            dataPlane.reportExtension.update { $0.routes = routes }
         }
-        let busyKeys = limiter.busy.report(at: .now())
-        serving.supplement.change { $0.busyKeys = busyKeys }
+        let busyKeys = limiter.busyKeys.report(at: .now())
+        dataPlane.reportExtension.update { $0.busyKeys = busyKeys }
         compareGatewayFile()
         // Evaluate problems periodically, so that their start times are recorded even if nobody requests the status.
-        let isToJudge = liveBoard.beginsJudgement()
-        let sources = sources(of: view.current, isStale: true, seesBackends: isToJudge)
-        if isToJudge { _ = sources.judge() }
-        liveBoard.note(sources.liveDocument(at: .now()))
+        let checksProblems = liveStats.startProblemCheckIfDue()
+        let sources = sources(of: view.current, isStale: true, includesLocalBackends: checksProblems)
+        if checksProblems { _ = sources.currentProblems() }
+        liveStats.record(sources.liveDocument(at: .now()))
         return true
     }
 }

@@ -6,35 +6,35 @@ import Raft
 /// reach the leader from any node, even if the leader's admin API is unreachable.
 extension NodeAdminServices {
     func changeMember(_ change: MemberChange, _ completion: @escaping AdminServices.Completion<Void>) {
-        if let objection = MemberDirectory(of: view.current, node).objection(to: change.wish) {
-            return completion(.failure(.refused(.member(objection))))
+        if let reason = MemberDirectory(of: view.current, node).refusal(for: change.request) {
+            return completion(.failure(.refused(.member(reason))))
         }
-        if case .add(let record, _) = change.wish,
-            let objection = node.objection(toMember: record, virtual: serving.configuration?.virtualAddresses ?? [])
+        if case .add(let record, _) = change.request,
+            let reason = node.conflict(withMember: record, virtual: dataPlane.configuration?.virtualAddresses ?? [])
         {
-            return completion(.failure(.invalid([objection])))
+            return completion(.failure(.invalid([reason])))
         }
-        proposeWish(.changeMember(change), completion)
+        proposeRequest(.changeMember(change), completion)
     }
 
     func moveLeadership(_ move: LeadershipTransferRequest, _ completion: @escaping AdminServices.Completion<Void>) {
         let current = view.current
         let leader = current?.raft.leader
         if let leader, move.target == leader { return completion(.success(())) }
-        let objection = MemberDirectory(of: current, node).objection(
-            toLeader: move.target, leader: leader, connected: Set(current?.connected ?? []).union([node.node.id]))
-        if let objection { return completion(.failure(.refused(.member(objection)))) }
+        let reason = MemberDirectory(of: current, node).refusal(
+            forTransferTo: move.target, leader: leader, connected: Set(current?.connected ?? []).union([node.node.id]))
+        if let reason { return completion(.failure(.refused(.member(reason)))) }
         if let current,
-            let objection = NodeFitness(
-                of: current, UpstreamReachability(current.state.backends), node, serving, at: .now()
-            ).objection(toLeader: move.target, after: leader)
+            let reason = NodeFitness(
+                of: current, UpstreamReachability(current.state.backends), node, dataPlane, at: .now()
+            ).refusalReason(toLeader: move.target, after: leader)
         {
-            return completion(.failure(.unavailable(objection)))
+            return completion(.failure(.unavailable(reason)))
         }
-        proposeWish(.moveLeadership(move), completion)
+        proposeRequest(.transferLeadership(move), completion)
     }
 
-    private func proposeWish(_ command: ClusterCommand, _ completion: @escaping AdminServices.Completion<Void>) {
+    private func proposeRequest(_ command: ClusterCommand, _ completion: @escaping AdminServices.Completion<Void>) {
         propose(command) { result in
             completion(
                 result.flatMap { outcome in

@@ -8,12 +8,12 @@ extension NodeAdminServices {
         let view = view.current
         var metrics = NodeMetrics(
             name: node.node.name, version: gwnodeVersion, status: sources(of: view, isStale: true), raft: view?.raft,
-            proxy: statistics(), upstreams: serving.upstreamMeasures, backends: serving.backendCounts(at: .now()),
-            syncs: raft.times.syncs.snapshot, roundTrips: raft.times.roundTrips,
+            proxy: statistics(), upstreams: dataPlane.upstreamStats, backends: dataPlane.backendCounts(at: .now()),
+            fsyncDurations: raft.latencies.syncs.snapshot, heartbeatRoundTrips: raft.latencies.roundTrips,
             process: .current(startedAt: startedAt))
-        metrics.certificates = serving.certificateEnds
-        metrics.routes = serving.routeMeasures
-        metrics.rateLimits = serving.limitRefusals
+        metrics.certificates = dataPlane.certificateExpiries
+        metrics.routes = dataPlane.routeStats
+        metrics.rateLimits = dataPlane.limitRefusals
         return metrics
     }
 }

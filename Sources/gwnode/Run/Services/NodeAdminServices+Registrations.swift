@@ -17,14 +17,14 @@ extension NodeAdminServices {
             guard let raft = current?.raft, raft.hasQuorum, raft.leader != nil else {
                 return completion(.failure(.unavailable("no leader would receive the renewal; try another node")))
             }
-            renewals.note(entry.serial)
+            renewals.record(entry.serial)
             return completion(.success(true))
         }
-        let upstreams = serving.configuration?.upstreams.map(\.name) ?? []
+        let upstreams = dataPlane.configuration?.upstreams.map(\.name) ?? []
         guard upstreams.contains(key.upstream) else {
             return completion(.failure(.refused(.unknownUpstream(key.upstream))))
         }
-        if let shortage = current?.state.registrations.shortage(for: key, among: upstreams) {
+        if let shortage = current?.state.registrations.capacityRefusal(for: key, among: upstreams) {
             return completion(.failure(.refused(shortage)))
         }
         propose(.register(RegistrationChange(key: key, registration: registration, at: .now()))) { result in

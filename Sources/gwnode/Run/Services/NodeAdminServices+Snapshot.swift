@@ -8,8 +8,8 @@ extension NodeAdminServices {
     func snapshot(
         _ consistency: AdminServices.Consistency, _ completion: @escaping AdminServices.Completion<SnapshotArchive>
     ) {
-        let finish = { @Sendable (log: ReplicatedStateMachine, rest: [LogEntry]) in
-            if !control({ completion(archive(of: log, and: rest)) }) { completion(.failure(.overloaded)) }
+        let finish = { @Sendable (log: ReplicatedStateMachine, extraEntries: [LogEntry]) in
+            if !control({ completion(archive(of: log, and: extraEntries)) }) { completion(.failure(.overloaded)) }
         }
         switch consistency {
         case .linearizable:
@@ -29,10 +29,12 @@ extension NodeAdminServices {
         }
     }
 
-    private func archive(of applied: ReplicatedStateMachine, and rest: [LogEntry]) -> Result<SnapshotArchive, AdminError> {
+    private func archive(of applied: ReplicatedStateMachine, and extraEntries: [LogEntry]) -> Result<
+        SnapshotArchive, AdminError
+    > {
         var log = applied
         do throws(BinaryDecodingError) {
-            try log.apply(rest)
+            try log.apply(extraEntries)
             return .success(
                 try SnapshotArchive(
                     of: log.state, through: log.index, term: view.current?.raft.term ?? .zero, cluster: node.cluster,

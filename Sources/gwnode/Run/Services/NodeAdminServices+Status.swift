@@ -16,15 +16,15 @@ extension NodeAdminServices {
         switch consistency {
         case .stale: completion(.success(document(isStale: true)))
         case .linearizable:
-            guard view.current?.raft.hasQuorum == true else { return completion(.success(unconfirmed())) }
+            guard view.current?.raft.hasQuorum == true else { return completion(.success(unconfirmedStatus())) }
             raft.readBarrier(timeout: Self.statusTimeout) { result in
                 switch result {
                 case .failure:
-                    onControlThread(completion) { unconfirmed() }
+                    onControlThread(completion) { unconfirmedStatus() }
                 case .success:
                     // The read barrier completes before its turn publishes a new view, so wait for one more turn.
-                    let isComing = raft.perform { _ in onControlThread(completion) { document(isStale: false) } }
-                    if !isComing { onControlThread(completion) { unconfirmed() } }
+                    let isQueued = raft.perform { _ in onControlThread(completion) { document(isStale: false) } }
+                    if !isQueued { onControlThread(completion) { unconfirmedStatus() } }
                 }
             }
         }
@@ -40,7 +40,7 @@ extension NodeAdminServices {
         }
     }
 
-    private func unconfirmed() -> StatusDocument {
+    private func unconfirmedStatus() -> StatusDocument {
         var sources = sources(of: view.current, isStale: true)
         sources.hasQuorum = false
         return sources.document()
@@ -52,18 +52,18 @@ extension NodeAdminServices {
 
     /// Collects this node's current data for the status and for metrics. The local health state of each backend is
     /// omitted unless `includesLocalBackends` is set.
-    func sources(of view: ClusterView?, isStale: Bool, seesBackends: Bool = true) -> StatusSources {
+    func sources(of view: ClusterView?, isStale: Bool, includesLocalBackends: Bool = true) -> StatusSources {
         let now = Instant.now()
         var sources = StatusSources(
             cluster: node.cluster, now: now, node: node.node.id, directory: MemberDirectory(of: view, node),
             leader: view?.raft.leader, hasQuorum: view?.raft.hasQuorum ?? false, isStale: isStale,
-            ownReport: NodeReport(of: view, serving: serving), ownSample: liveBoard.sample,
-            ownSupplement: serving.supplement.current,
-            sightings: view?.sightings ?? [:], connected: view?.connected ?? [],
-            state: view?.shown.state ?? ClusterState(),
-            configuration: serving.configuration,
-            localBackends: seesBackends ? serving.localBackends(at: now) : [:])
-        sources.beginnings = beginnings
+            localReport: NodeReport(of: view, dataPlane: dataPlane), localSample: liveStats.sample,
+            localExtension: dataPlane.reportExtension.current,
+            lastReports: view?.lastReports ?? [:], connected: view?.connected ?? [],
+            state: view?.displayed.state ?? ClusterState(),
+            configuration: dataPlane.configuration,
+            localBackends: includesLocalBackends ? dataPlane.localBackends(at: now) : [:])
+        sources.problemStartTimes = problemStartTimes
         return sources
     }
 }

@@ -10,8 +10,8 @@ struct NodeAdminServices: Sendable {
 
     let node: NodeConfiguration
     let view: SharedClusterView
-    let serving: DataPlaneState
-    let liveBoard: LiveStatsStore
+    let dataPlane: DataPlaneState
+    let liveStats: LiveStatsStore
     let raft: RaftNode<ClusterHost>
     /// Runs a closure on the control thread. Returns false if that thread's mailbox is full.
     let control: @Sendable (@escaping @Sendable () -> Void) -> Bool
@@ -22,20 +22,21 @@ struct NodeAdminServices: Sendable {
     let limiter: RateLimiter
     let startedAt = WallTime.now()
     /// The time at which this node first saw each of the current problems.
-    let beginnings = ProblemStartTimeTracker()
+    let problemStartTimes = ProblemStartTimeTracker()
     private let gatewayFile: UnappliedEditDetector?
 
     init(
-        _ node: NodeConfiguration, view: SharedClusterView, serving: DataPlaneState, liveBoard: LiveStatsStore,
+        _ node: NodeConfiguration, view: SharedClusterView, dataPlane: DataPlaneState, liveStats: LiveStatsStore,
         raft: RaftNode<ClusterHost>,
         control: @escaping @Sendable (@escaping @Sendable () -> Void) -> Bool,
-        statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals, upgrades: UpgradeTrigger,
+        statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals,
+        upgrades: UpgradeTrigger,
         limiter: RateLimiter
     ) {
         self.node = node
         self.view = view
-        self.serving = serving
-        self.liveBoard = liveBoard
+        self.dataPlane = dataPlane
+        self.liveStats = liveStats
         self.raft = raft
         self.control = control
         self.statistics = statistics
@@ -52,17 +53,18 @@ struct NodeAdminServices: Sendable {
         else {
             return
         }
-        gatewayFile.compare(with: record, serving.supplement)
+        gatewayFile.compare(with: record, dataPlane.reportExtension)
     }
 
     var adminServices: AdminServices {
         AdminServices(
-            status: status, node: describe, unreadiness: unreadiness, metrics: metrics, live: live,
+            status: status, node: describe, notReadyReason: notReadyReason, metrics: metrics, live: live,
             readState: readState,
             validate: { source, name in problems(in: source, name: name) }, apply: apply, setMode: setMode,
-            changeMember: changeMember, moveLeadership: moveLeadership, upgrade: upgrades.ask, keys: keyServices,
+            changeMember: changeMember, transferLeadership: moveLeadership, upgrade: upgrades.requestUpgrade,
+            keys: keyServices,
             registrations: registrationServices, changeConsumer: changeConsumer, purgeCache: purgeCache,
-            snapshot: snapshot, begin: raft.beginProposed)
+            snapshot: snapshot, flush: raft.flushProposals)
     }
 
     func describe() -> NodeDocument {
@@ -71,8 +73,8 @@ struct NodeAdminServices: Sendable {
             version: gwnodeVersion, startedAt: startedAt.description)
     }
 
-    private func unreadiness() -> String? {
-        if serving.configuration == nil { return "this node has no gateway configuration yet" }
+    private func notReadyReason() -> String? {
+        if dataPlane.configuration == nil { return "this node has no gateway configuration yet" }
         if view.current?.isStale == true { return "the cluster's latest changes are not in effect on this node" }
         return view.current?.state.drained.contains(node.node.id) == true ? "this node is drained" : nil
     }
@@ -81,7 +83,7 @@ struct NodeAdminServices: Sendable {
         _ consistency: AdminServices.Consistency, _ completion: @escaping AdminServices.Completion<ClusterState>
     ) {
         switch consistency {
-        case .stale: completion(.success(view.current?.shown.state ?? ClusterState()))
+        case .stale: completion(.success(view.current?.displayed.state ?? ClusterState()))
         case .linearizable:
             // The completion may process an entire configuration, which would take too long on the consensus thread.
             read(.linearizable, { $0.state.cluster }) { result in
@@ -163,7 +165,7 @@ extension AdminError {
                 "the leader is overloaded; nothing was changed: see `gwnode status`, try again")
         case .diskFull:
             self = .unavailable("the leader's disk is full; nothing was changed: free some space and try again")
-        case .beyondLimit(let fault): self = .refused(.beyondLimit(fault))
+        case .beyondLimit(let limitError): self = .refused(.beyondLimit(limitError))
         case .timedOut, .unknownOutcome, .stopping: self = .timedOut
         }
     }

@@ -9,11 +9,11 @@ import Synchronization
 package final class UnappliedEditDetector: Sendable {
     /// The number of checks before the first comparison. This gives the node time to learn the cluster's current
     /// configuration rather than the one on its disk.
-    private static let steadyLooks = 3
+    private static let warmUpChecks = 3
 
     private struct State {
-        var looks = 0
-        var judged = Revision.none
+        var checkCount = 0
+        var comparedRevision = Revision.none
     }
 
     private let path: String
@@ -34,26 +34,28 @@ package final class UnappliedEditDetector: Sendable {
 
     /// Compares the gateway file with the current configuration, once per revision. Call about once per second while
     /// there is a quorum.
-    func compare(with record: ConfigurationRecord, _ supplement: LocalReportExtension) {
+    func compare(with record: ConfigurationRecord, _ reportExtension: LocalReportExtension) {
         let isDue = state.withLock { state in
-            state.looks += 1
-            guard state.looks >= Self.steadyLooks, state.judged != record.revision else { return false }
-            state.judged = record.revision
+            state.checkCount += 1
+            guard state.checkCount >= Self.warmUpChecks, state.comparedRevision != record.revision else { return false }
+            state.comparedRevision = record.revision
             return true
         }
         guard isDue else { return }
-        guard Self.isForgotten(source, editedAt: editedAt, record) else { return supplement.settle("gateway file") }
+        guard Self.isUnappliedEdit(source, editedAt: editedAt, record) else {
+            return reportExtension.resolveProblem("gateway file")
+        }
         let what = "\(path) was edited but not applied: it differs from revision \(record.revision), which is in force"
         let command = "gwnode config apply \(path)"
         Log.warning(
             "config: \(what); `\(command)`", [.event("gateway-file-differs"), .revision(record.revision.number)])
-        supplement.note(
-            "gateway file", .warning, what: what, effect: "the edits have no effect yet", command: command)
+        reportExtension.recordProblem(
+            "gateway file", .warning, summary: what, effect: "the edits have no effect yet", command: command)
     }
 
     /// Returns whether the file was edited after the current configuration was applied, and differs from it. An older
     /// file has simply been superseded.
-    package static func isForgotten(_ source: [UInt8], editedAt: WallTime, _ record: ConfigurationRecord) -> Bool {
+    package static func isUnappliedEdit(_ source: [UInt8], editedAt: WallTime, _ record: ConfigurationRecord) -> Bool {
         record.at < editedAt && !record.source.utf8.elementsEqual(source)
     }
 }

@@ -6,22 +6,24 @@ import VirtualIP
 
 /// The new process's side of an upgrade, in which this process takes over from the old one.
 extension GatewayNode {
-    private static let pauseMilliseconds: Int32 = 2
+    private static let pollIntervalMilliseconds: Int32 = 2
     /// How long the new process must serve before the old process may discard the state that it keeps for a rollback.
-    private static let provingTime = UpgradeStateMachine.Timeout.proving / 2
+    private static let probationPeriod = UpgradeStateMachine.Timeout.verifying / 2
     /// The time to wait for certificates that are just being renewed. After that, serving the other listeners is better
     /// than serving none.
-    private static let renewalPatience = UpgradeStateMachine.Timeout.switching / 2
+    private static let renewalTimeout = UpgradeStateMachine.Timeout.switching / 2
 
     /// Starts the thread that reports this process's progress to the old process and receives its client connections.
-    func takeOver(from oldProcess: OldProcess, _ passed: InheritedNodeState) throws(StartupError) {
+    func takeOver(from oldProcess: OldProcess, _ inherited: InheritedNodeState) throws(StartupError) {
         let thread = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
-                let patience = Instant.now() + Self.renewalPatience
-                while !servesWell(passed, renewalsUntil: patience) { _ = poll(nil, 0, Self.pauseMilliseconds) }
-                oldProcess.tell(.serves)
-                workers.dropInherited()
-                takeConnections(from: oldProcess)
+                let renewalDeadline = Instant.now() + Self.renewalTimeout
+                while !isFullyServing(inherited, renewalsUntil: renewalDeadline) {
+                    _ = poll(nil, 0, Self.pollIntervalMilliseconds)
+                }
+                oldProcess.send(.serving)
+                workers.closeUnusedInherited()
+                receiveConnections(from: oldProcess)
             }
         }
         thread.detach()
@@ -29,39 +31,39 @@ extension GatewayNode {
 
     /// Returns whether this process has fully replaced the old one: it sees a quorum if the old process did, and it
     /// serves the same listeners. The old process waits only a limited time for this.
-    private func servesWell(_ passed: InheritedNodeState, renewalsUntil patience: Instant) -> Bool {
-        guard let raft = view.current?.raft, raft.hasQuorum || !passed.hadQuorum else { return false }
+    private func isFullyServing(_ inherited: InheritedNodeState, renewalsUntil renewalDeadline: Instant) -> Bool {
+        guard let raft = view.current?.raft, raft.hasQuorum || !inherited.hadQuorum else { return false }
         var missing = workers.inherited
         // A node that is no longer the leader does not need listeners on virtual addresses, except those that it has
         // borrowed.
-        let virtual = Set(serving.configuration?.virtualAddresses ?? [])
-        let lent = Set(raft.borrowed?.rights.map(IPAddress.init) ?? [])
-        if raft.role != .leader { missing = missing.filter { !virtual.subtracting(lent).contains($0.ip) } }
-        if Instant.now() >= patience {
-            let settings = serving.withState { $0.settings }
+        let virtual = Set(dataPlane.configuration?.virtualAddresses ?? [])
+        let borrowed = Set(raft.borrowed?.resources.map(IPAddress.init) ?? [])
+        if raft.role != .leader { missing = missing.filter { !virtual.subtracting(borrowed).contains($0.ip) } }
+        if Instant.now() >= renewalDeadline {
+            let settings = dataPlane.withState { $0.settings }
             missing = missing.filter { settings.settings(at: $0) != nil }
         }
         return missing.isEmpty
     }
 
-    private func takeConnections(from oldProcess: OldProcess) {
-        let proof = Instant.now() + Self.provingTime
+    private func receiveConnections(from oldProcess: OldProcess) {
+        let probationEnd = Instant.now() + Self.probationPeriod
         while true {
-            let until = isProven ? Instant.distantFuture : proof
+            let until = isProven ? Instant.distantFuture : probationEnd
             if let connections = oldProcess.connections(until: until) {
                 if connections.isEmpty { break }
-                workers.takeIn(connections)
+                workers.adoptConnections(connections)
             }
-            if !isProven, Instant.now() >= proof, view.current?.raft.hasQuorum == true || failureReason == nil {
-                prove(to: oldProcess)
+            if !isProven, Instant.now() >= probationEnd, view.current?.raft.hasQuorum == true || failureReason == nil {
+                confirmUpgrade(to: oldProcess)
             }
         }
         // The old process has ended, perhaps because it was killed, so no rollback is possible any more.
-        if !isProven { prove(to: oldProcess) }
+        if !isProven { confirmUpgrade(to: oldProcess) }
     }
 
-    private func prove(to oldProcess: OldProcess) {
-        oldProcess.tell(.proven)
-        noteProven()
+    private func confirmUpgrade(to oldProcess: OldProcess) {
+        oldProcess.send(.stable)
+        markProven()
     }
 }

@@ -10,31 +10,31 @@ final class NewProcess {
     /// The result of waiting for a message from the new process.
     enum ReceiveResult {
         case message(UpgradeMessage)
-        case nothing
-        case end
+        case timedOut
+        case closed
         case unreadable
     }
 
-    private static let endLimit = Nanoseconds.seconds(5)
+    private static let exitTimeout = Nanoseconds.seconds(5)
 
     private let channel: DescriptorChannel
     /// The direct child, which forks the actual new process and exits. The new process must not be a child of this one,
     /// so that the service manager is notified when it exits.
-    private let starter: ChildProcess
+    private let launcher: ChildProcess
     private(set) var pid: pid_t?
     private var process: ProcessHandle?
 
     init(program: String, configPath: String) throws(SystemError) {
         let ends = try DescriptorChannel.pair()
         channel = ends.near
-        starter = try ChildProcess(
+        launcher = try ChildProcess(
             program, [Self.command, configPath], input: ends.far.raw, environment: TakeoverPreflight.environment)
     }
 
     func receive(until deadline: Instant) -> ReceiveResult {
         switch channel.receive(until: deadline) {
-        case .nothing: return .nothing
-        case .end: return .end
+        case .timedOut: return .timedOut
+        case .closed: return .closed
         case .datagram(let bytes, let descriptors):
             for descriptor in descriptors { close(descriptor) }
             do throws(BinaryDecodingError) {
@@ -42,7 +42,7 @@ final class NewProcess {
                 if case .hello(let pid) = message, process == nil {
                     self.pid = pid
                     process = ProcessHandle(pid: pid)
-                    if process == nil { return .end }
+                    if process == nil { return .closed }
                 }
                 return .message(message)
             } catch { return .unreadable }
@@ -56,11 +56,11 @@ final class NewProcess {
 
     /// Describes how the new process ended. If it never sent its hello, the description uses the launcher's exit
     /// status.
-    var end: String {
+    var exitReason: String {
         if process != nil { return "the new process ended" }
         let deadline = Instant.now() + .seconds(1)
         while Instant.now() < deadline {
-            switch starter.poll() {
+            switch launcher.poll() {
             case .exited(status: 0): return "the new process ended"
             case let end?: return "the new process ended with \(end)"
             case nil: _ = poll(nil, 0, 1)
@@ -74,10 +74,10 @@ final class NewProcess {
     func kill() -> Bool {
         if let process {
             process.signal(SIGKILL)
-            return process.hasEnded(by: .now() + Self.endLimit)
+            return process.waitForExit(until: .now() + Self.exitTimeout)
         }
-        starter.signalGroup(SIGKILL)
-        _ = starter.wait()
+        launcher.signalGroup(SIGKILL)
+        _ = launcher.wait()
         return true
     }
 }

@@ -8,48 +8,48 @@ import VirtualIP
 /// The new process's handle on the old process during an upgrade.
 final class OldProcess: Sendable {
     /// The timeout for each message from the old process, which normally finishes its part within a second or two.
-    private static let patience = Nanoseconds.seconds(20)
+    private static let receiveTimeout = Nanoseconds.seconds(20)
 
     private let channel: DescriptorChannel
-    private let readiness = TakeoverPreflight()
+    private let preflight = TakeoverPreflight()
 
     /// Detaches from the parent process and connects to the old process through standard input. Must be called before
     /// this process starts a second thread, because it forks.
     init?() {
         guard clinux_detach() >= 0 else { return nil }
-        let raw = FileDescriptor.copy(of: STDIN_FILENO)
+        let raw = FileDescriptor.duplicate(of: STDIN_FILENO)
         guard raw >= 0 else { return nil }
         channel = DescriptorChannel(owning: raw)
-        let nothing = open("/dev/null", O_RDONLY | O_CLOEXEC)
-        guard nothing >= 0, dup2(nothing, STDIN_FILENO) >= 0 else { return nil }
-        close(nothing)
-        guard tell(.hello(pid: getpid())) else { return nil }
+        let devNull = open("/dev/null", O_RDONLY | O_CLOEXEC)
+        guard devNull >= 0, dup2(devNull, STDIN_FILENO) >= 0 else { return nil }
+        close(devNull)
+        guard send(.hello(pid: getpid())) else { return nil }
     }
 
     @discardableResult
-    func tell(_ message: UpgradeMessage) -> Bool { channel.send(message.encoded()) }
+    func send(_ message: UpgradeMessage) -> Bool { channel.send(message.encoded()) }
 
     /// Runs the upgrade handshake, and returns the old process's state and descriptors once that process has suspended
     /// consensus.
     ///
     /// - Parameter localOffer: This process's settings, which must be compatible with those of the old process.
     func takeOver(
-        _ node: NodeConfiguration, _ own: UpgradeOffer, version: String
+        _ node: NodeConfiguration, _ localOffer: UpgradeOffer, version: String
     ) throws(StartupError) -> InheritedNodeState {
-        guard case (.offer(let offer), _) = try next() else {
+        guard case (.offer(let offer), _) = try receiveMessage() else {
             throw StartupError("the running node did not start the upgrade protocol")
         }
-        if let obstacle = offer.obstacle(for: own) ?? readiness.obstacle(node) { throw StartupError(obstacle) }
-        tell(.prepared(version: version))
+        if let reason = offer.incompatibility(for: localOffer) ?? preflight.blocker(node) { throw StartupError(reason) }
+        send(.prepared(version: version))
         var listeners: [SocketAddress: [Int32]] = [:]
         while true {
-            switch try next(for: Self.patience) {
+            switch try receiveMessage(for: Self.receiveTimeout) {
             case (.listeners(let address), let sockets): listeners[address, default: []] += sockets
             case (.state(let state), let descriptors):
-                guard let passed = InheritedNodeState(state, descriptors, listeners: listeners) else {
+                guard let inherited = InheritedNodeState(state, descriptors, listeners: listeners) else {
                     throw StartupError("the running node sent incomplete data")
                 }
-                return passed
+                return inherited
             case _: throw StartupError("the running node sent an unexpected message")
             }
         }
@@ -59,8 +59,8 @@ final class OldProcess: Sendable {
     /// the old process has closed the channel.
     func connections(until deadline: Instant) -> [MigratedConnection]? {
         switch channel.receive(until: deadline) {
-        case .nothing: return nil
-        case .end: return []
+        case .timedOut: return nil
+        case .closed: return []
         case .datagram(let bytes, let descriptors):
             guard case .connections(let unread)? = try? UpgradeMessage(decoding: bytes),
                 unread.count == descriptors.count
@@ -80,10 +80,12 @@ final class OldProcess: Sendable {
         }
     }
 
-    private func next(for limit: Nanoseconds = patience) throws(StartupError) -> (UpgradeMessage, [Int32]) {
-        switch channel.receive(until: .now() + limit) {
-        case .nothing: throw StartupError("the running node did not respond in time")
-        case .end: throw StartupError("the running node canceled the upgrade")
+    private func receiveMessage(for timeout: Nanoseconds = receiveTimeout) throws(StartupError) -> (
+        UpgradeMessage, [Int32]
+    ) {
+        switch channel.receive(until: .now() + timeout) {
+        case .timedOut: throw StartupError("the running node did not respond in time")
+        case .closed: throw StartupError("the running node canceled the upgrade")
         case .datagram(let bytes, let descriptors):
             do throws(BinaryDecodingError) { return (try UpgradeMessage(decoding: bytes), descriptors) } catch {
                 throw StartupError("cannot read the running node's message: \(error)")
@@ -103,12 +105,12 @@ struct InheritedNodeState: Sendable {
     let hadQuorum: Bool
 
     init?(_ state: UpgradeResumeState, _ descriptors: [Int32], listeners: [SocketAddress: [Int32]]) {
-        let ofGuard = state.watch == nil ? 0 : GuardHandoff.descriptorCount
-        guard descriptors.count == 3 + (state.hasNotices ? 1 : 0) + ofGuard else { return nil }
-        raft = InheritedRaftState(lock: descriptors[0], listener: descriptors[1], continuation: state.continuation)
+        let guardDescriptorCount = state.guardWatch == nil ? 0 : GuardHandoff.descriptorCount
+        guard descriptors.count == 3 + (state.hasNoticeSocket ? 1 : 0) + guardDescriptorCount else { return nil }
+        raft = InheritedRaftState(lock: descriptors[0], listener: descriptors[1], resumeState: state.continuation)
         admin = descriptors[2]
-        notices = state.hasNotices ? descriptors[3] : nil
-        `guard` = state.watch.flatMap { GuardHandoff($0, descriptors.suffix(ofGuard)) }
+        notices = state.hasNoticeSocket ? descriptors[3] : nil
+        `guard` = state.guardWatch.flatMap { GuardHandoff($0, descriptors.suffix(guardDescriptorCount)) }
         self.listeners = listeners
         hadQuorum = state.hadQuorum
     }

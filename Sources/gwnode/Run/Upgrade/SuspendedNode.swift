@@ -14,44 +14,44 @@ final class SuspendedNode {
     /// The descriptors of the data directory lock, the Raft listener and the admin listener, in this order.
     private let sockets: [Int32]
     private let notices: Int32?
-    private let passed: GuardHandoff?
+    private let guardState: GuardHandoff?
 
     init(
         continuation: RaftResumeState?, hadQuorum: Bool, listeners: [SocketAddress: [Int32]], sockets: [Int32],
-        notices: Int32?, passed: GuardHandoff?
+        notices: Int32?, guardState: GuardHandoff?
     ) {
         self.continuation = continuation
         self.hadQuorum = hadQuorum
         self.listeners = listeners
         self.sockets = sockets
         self.notices = notices
-        self.passed = passed
+        self.guardState = guardState
     }
 
     deinit {
         for descriptor in listeners.values.joined() { close(descriptor) }
-        for descriptor in sockets + extras { close(descriptor) }
+        for descriptor in sockets + optionalDescriptors { close(descriptor) }
     }
 
-    private var extras: [Int32] {
-        (notices.map { [$0] } ?? []) + (passed?.descriptors ?? [])
+    private var optionalDescriptors: [Int32] {
+        (notices.map { [$0] } ?? []) + (guardState?.descriptors ?? [])
     }
 
     /// Sends the listeners, the state and the descriptors to the new process. Returns false if a send fails.
-    func give(to newProcess: NewProcess, continuing: Bool) -> Bool {
+    func send(to newProcess: NewProcess, continuing: Bool) -> Bool {
         for (address, descriptors) in listeners {
-            for part in descriptors.pieces(of: DescriptorChannel.descriptors) {
-                guard newProcess.send(.listeners(address), Array(part)) else { return false }
+            for batch in descriptors.chunks(of: DescriptorChannel.maxDescriptors) {
+                guard newProcess.send(.listeners(address), Array(batch)) else { return false }
             }
         }
         let state = UpgradeResumeState(
-            continuation: continuing ? continuation : nil, hadQuorum: hadQuorum, hasNotices: notices != nil,
-            watch: passed?.watch)
-        return newProcess.send(.state(state), sockets + extras)
+            continuation: continuing ? continuation : nil, hadQuorum: hadQuorum, hasNoticeSocket: notices != nil,
+            guardWatch: guardState?.snapshot)
+        return newProcess.send(.state(state), sockets + optionalDescriptors)
     }
 
     /// Returns when the lease or grant that the new process inherits expires, or nil if there is none.
     func leaseEnd(_ pause: Nanoseconds) -> Instant? {
-        continuation?.leading.map { $0.longLease + pause } ?? continuation?.borrowed?.validUntil
+        continuation?.leaderState.map { $0.longLeaseSentAt + pause } ?? continuation?.borrowed?.validUntil
     }
 }

@@ -12,20 +12,20 @@ struct TakeoverPreflight {
 
     static var environment: [String] { ["\(variable)=\(getpid())"] }
 
-    private let isCompared: Bool
+    private let wereCertificatesChecked: Bool
 
     /// Must be called while the old process is still this process's parent.
-    init() { isCompared = getenv(Self.variable).map { String(cString: $0) } == "\(getppid())" }
+    init() { wereCertificatesChecked = getenv(Self.variable).map { String(cString: $0) } == "\(getppid())" }
 
     /// Returns the reason why this process must not take over, or nil if it may.
-    func obstacle(_ node: NodeConfiguration) -> String? {
+    func blocker(_ node: NodeConfiguration) -> String? {
         if let problem = node.certificateProblem { return problem }
         if case .exec(let hook) = node.virtualAddress, access(hook.command, X_OK) != 0 {
             return "virtualAddress.command: \(SystemError("run", hook.command))"
         }
-        if isCompared { return nil }
+        if wereCertificatesChecked { return nil }
         let served = LastKnownConfiguration(dataDirectory: node.dataDirectory).load()
-        return served?.certificateFindings().problems.first.map {
+        return served?.certificateDiagnostics().problems.first.map {
             "\($0); fix it, or restart the node to run without it"
         }
     }

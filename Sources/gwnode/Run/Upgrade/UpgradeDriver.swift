@@ -7,12 +7,12 @@ import VirtualIP
 /// Runs one upgrade on a dedicated thread, executing the actions that `UpgradeStateMachine` decides on.
 final class UpgradeDriver {
     /// The minimum time that must remain of the long lease or grant when the switch to the new process starts.
-    private static let shortestGrant = Nanoseconds.milliseconds(1500)
-    private static let pauseMilliseconds: Int32 = 1
+    private static let minRemainingGrant = Nanoseconds.milliseconds(1500)
+    private static let pollIntervalMilliseconds: Int32 = 1
     /// The interval at which idle connections are handed to the new process during the first `fastTransferPeriod`.
-    private static let busyPause = Nanoseconds.milliseconds(2)
-    private static let calmPause = Nanoseconds.milliseconds(20)
-    private static let busyTime = Nanoseconds.seconds(5)
+    private static let fastTransferInterval = Nanoseconds.milliseconds(2)
+    private static let slowTransferInterval = Nanoseconds.milliseconds(20)
+    private static let fastTransferPeriod = Nanoseconds.seconds(5)
 
     private let node: GatewayNode
     private let program: String
@@ -22,13 +22,13 @@ final class UpgradeDriver {
     private var suspended: SuspendedNode?
     private var departing: DepartingConnections?
     /// The idle connections that the workers have released, but that have not been sent to the new process yet.
-    private var resting: [DetachedSocket] = []
+    private var pendingSockets: [DetachedSocket] = []
     private var outcome: UpgradeStateMachine.Outcome?
     /// The time at which this process must close its own listeners on virtual addresses, because the lease expires.
     private var leaseEnd = Instant.distantFuture
     private var suspendedAt: Instant?
-    private(set) var pause: Nanoseconds?
-    private(set) var connectionsPassedOn = 0
+    private(set) var consensusPause: Nanoseconds?
+    private(set) var connectionsHandedOver = 0
 
     init(_ node: GatewayNode, program: String) {
         self.node = node
@@ -38,11 +38,11 @@ final class UpgradeDriver {
     var newProcessID: pid_t? { newProcess?.pid }
 
     func run() -> UpgradeStateMachine.Outcome {
-        carryOut(sequence.begin())
-        while !sequence.isOver {
+        performAll(sequence.start())
+        while !sequence.isFinished {
             let event = events.isEmpty ? nextEvent() : events.removeFirst()
             guard let event else { continue }
-            carryOut(sequence.take(event, at: .now()))
+            performAll(sequence.handle(event, at: .now()))
         }
         // The new process has its own descriptors by now, so close the duplicates.
         suspended = nil
@@ -51,33 +51,35 @@ final class UpgradeDriver {
 
     /// Performs the actions in order, but stops after a fatal error. No process may be started while one that could not
     /// be killed is still running.
-    private func carryOut(_ actions: [UpgradeStateMachine.Action]) {
+    private func performAll(_ actions: [UpgradeStateMachine.Action]) {
         for action in actions {
             perform(action)
-            if case .broken = events.first { return }
+            if case .unrecoverable = events.first { return }
         }
     }
 
     /// Hands connections to the new process as they become idle. Returns when all connections have closed or moved.
-    func passOnTheRest() {
-        let began = Instant.now()
-        while !node.workers.haveEnded {
-            carry()
-            let pause = Instant.now() - began < Self.busyTime ? Self.busyPause : Self.calmPause
-            _ = poll(nil, 0, Int32(pause.milliseconds))
+    func transferRemainingConnections() {
+        let startTime = Instant.now()
+        while !node.workers.haveAllExited {
+            transferIdleConnections()
+            let interval =
+                Instant.now() - startTime < Self.fastTransferPeriod
+                ? Self.fastTransferInterval : Self.slowTransferInterval
+            _ = poll(nil, 0, Int32(interval.milliseconds))
         }
-        carry()
+        transferIdleConnections()
     }
 
     private func nextEvent() -> UpgradeStateMachine.Event? {
-        if Instant.now() >= leaseEnd { giveAddressesUp() }
-        carry()
+        if Instant.now() >= leaseEnd { releaseAddresses() }
+        transferIdleConnections()
         var until = min(sequence.deadline, leaseEnd)
-        if departing != nil { until = min(until, .now() + Self.busyPause) }
-        guard let newProcess else { return .ended }
+        if departing != nil { until = min(until, .now() + Self.fastTransferInterval) }
+        guard let newProcess else { return .exited }
         switch newProcess.receive(until: until) {
-        case .nothing: return Instant.now() >= sequence.deadline ? .timeIsOver : nil
-        case .end: return .refused(newProcess.end)
+        case .timedOut: return Instant.now() >= sequence.deadline ? .timedOut : nil
+        case .closed: return .refused(newProcess.exitReason)
         case .unreadable: return .refused("cannot read the new process's message; its version may be incompatible")
         case .message(let message): return event(of: message, from: newProcess)
         }
@@ -88,16 +90,16 @@ final class UpgradeDriver {
         case .hello:
             let offer = UpgradeOffer(
                 node.configuration, workers: node.workers.count, guardVersion: node.hasGuard ? GuardCommand.version : 0)
-            return newProcess.send(.offer(offer)) ? nil : .ended
+            return newProcess.send(.offer(offer)) ? nil : .exited
         case .prepared(let version): return .prepared(version: version)
         case .refused(let reason): return .refused(reason)
-        case .begins: return .begins
-        case .serves:
+        case .consensusStarted: return .consensusStarted
+        case .serving:
             // The new process now owns the listeners and is responsible for the lease.
             leaseEnd = .distantFuture
-            pause = suspendedAt.map { .now() - $0 }
-            return .serves
-        case .proven: return .proven
+            consensusPause = suspendedAt.map { .now() - $0 }
+            return .serving
+        case .stable: return .stable
         case .offer, .listeners, .state, .connections: return .refused("the new process sent an unexpected message")
         }
     }
@@ -105,68 +107,71 @@ final class UpgradeDriver {
     private func perform(_ action: UpgradeStateMachine.Action) {
         switch action {
         case .start(let candidate): start(candidate)
-        case .askForTime: askForTime()
+        case .requestPause: requestLongLease()
         case .suspend: suspend()
-        case .give(let continuing):
-            guard let newProcess, let suspended, suspended.give(to: newProcess, continuing: continuing) else {
-                return events.append(.ended)
+        case .sendState(let continuing):
+            guard let newProcess, let suspended, suspended.send(to: newProcess, continuing: continuing) else {
+                return events.append(.exited)
             }
-        case .leaveToNewProcess: leaveToNewProcess()
+        case .handOverClients: leaveToNewProcess()
         case .kill:
             guard let newProcess else { return }
-            if !newProcess.kill() { events = [.broken("cannot stop the new process \(newProcess.pid ?? 0)")] }
+            if !newProcess.kill() { events = [.unrecoverable("cannot stop the new process \(newProcess.pid ?? 0)")] }
             self.newProcess = nil
-        case .conclude(let outcome): self.outcome = outcome
+        case .finish(let outcome): self.outcome = outcome
         }
     }
 
     private func start(_ candidate: UpgradeStateMachine.Candidate) {
-        if candidate == .former {
+        if candidate == .previous {
             Log.error("upgrade: the new process failed; starting the previous version again")
         }
         do throws(SystemError) {
             newProcess = try NewProcess(
                 program: candidate == .new ? program : "/proc/self/exe", configPath: node.configPath)
             events.append(.started)
-        } catch { events.append(.notStarted("\(error)")) }
+        } catch { events.append(.startFailed("\(error)")) }
     }
 
-    private func askForTime() {
+    private func requestLongLease() {
         node.raft.perform { $0.prepareToPause(true) }
-        node.raft.prepareToPause()
-        let deadline = Instant.now() + (node.timing.pause - Self.shortestGrant)
+        node.raft.requestLongLease()
+        let deadline = Instant.now() + (node.timing.longLeaseDuration - Self.minRemainingGrant)
         while Instant.now() < deadline {
-            if let raft = node.view.current?.raft, outlastsPause(raft, at: .now()) { return events.append(.granted) }
-            _ = poll(nil, 0, Self.pauseMilliseconds)
+            if let raft = node.view.current?.raft, outlastsPause(raft, at: .now()) {
+                return events.append(.pauseGranted)
+            }
+            _ = poll(nil, 0, Self.pollIntervalMilliseconds)
         }
         events.append(
-            .notGranted(
+            .pauseDenied(
                 "the other nodes did not agree to the pause for the switch; see `gwnode status`"))
     }
 
     /// Returns whether the leases and grants of this node and its borrowers last until the switch to the new process is
     /// over.
     private func outlastsPause(_ raft: RaftCoreStatus, at now: Instant) -> Bool {
-        let least = now + Self.shortestGrant
+        let minimumEnd = now + Self.minRemainingGrant
         guard raft.role == .leader else {
-            return raft.borrowed.map { $0.rights.isEmpty || $0.validUntil > least } ?? true
+            return raft.borrowed.map { $0.resources.isEmpty || $0.validUntil > minimumEnd } ?? true
         }
-        return (raft.pauseEnd ?? .zero) > least && raft.peers.allSatisfy { $0.granted.isEmpty || $0.hasLongGrant }
+        return (raft.longLeaseEnd ?? .zero) > minimumEnd
+            && raft.peers.allSatisfy { $0.granted.isEmpty || $0.hasLongGrant }
     }
 
     private func suspend() {
         suspendedAt = .now()
         guard let suspended = node.suspend() else {
-            return events.append(.broken("consensus did not stop; see the previous log lines"))
+            return events.append(.unrecoverable("consensus did not stop; see the previous log lines"))
         }
         self.suspended = suspended
-        if !node.hasGuard, let end = suspended.leaseEnd(node.timing.pause) { leaseEnd = end }
+        if !node.hasGuard, let end = suspended.leaseEnd(node.timing.longLeaseDuration) { leaseEnd = end }
         events.append(.suspended)
     }
 
     /// Closes the listeners on the virtual addresses. Without a guard, nothing else would remove them when the lease
     /// expires.
-    private func giveAddressesUp() {
+    private func releaseAddresses() {
         leaseEnd = .distantFuture
         let addresses = Set(node.view.current?.heldAddresses ?? [])
         Log.error("upgrade: the switch took longer than the lease; releasing the virtual addresses")
@@ -177,33 +182,34 @@ final class UpgradeDriver {
         guard departing == nil else { return }
         let departing = DepartingConnections()
         self.departing = departing
-        node.workers.leaveToNewProcess(departing, until: .now() + node.configuration.upgradeTimeout)
+        node.workers.transferToNewProcess(departing, until: .now() + node.configuration.upgradeTimeout)
     }
 
-    private func carry() {
+    private func transferIdleConnections() {
         guard let departing else { return }
-        resting += departing.take()
-        while !resting.isEmpty {
+        pendingSockets += departing.take()
+        while !pendingSockets.isEmpty {
             var batch: [DetachedSocket] = []
             var bytes = 0
-            for socket in resting.prefix(DescriptorChannel.descriptors) where bytes < UpgradeMessage.Limit.unread {
+            for socket in pendingSockets.prefix(DescriptorChannel.maxDescriptors)
+            where bytes < UpgradeMessage.Limit.unread {
                 batch.append(socket)
                 bytes += socket.unread.count
             }
             let message = UpgradeMessage.connections(unread: batch.map(\.unread))
             guard newProcess?.send(message, batch.map(\.descriptor)) == true else {
                 // Keep the connections while the sequence is running, because a rollback process may still take them.
-                if sequence.isOver { drop() }
+                if sequence.isFinished { closePendingSockets() }
                 return
             }
             for socket in batch { close(socket.descriptor) }
-            connectionsPassedOn += batch.count
-            resting.removeFirst(batch.count)
+            connectionsHandedOver += batch.count
+            pendingSockets.removeFirst(batch.count)
         }
     }
 
-    private func drop() {
-        for socket in resting { close(socket.descriptor) }
-        resting = []
+    private func closePendingSockets() {
+        for socket in pendingSockets { close(socket.descriptor) }
+        pendingSockets = []
     }
 }

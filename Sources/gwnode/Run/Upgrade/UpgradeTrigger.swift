@@ -7,18 +7,18 @@ import Synchronization
 final class UpgradeTrigger: Sendable {
     typealias Completion = AdminServices.Completion<UpgradeDocument>
 
-    private let begin = Mutex<(@Sendable (@escaping Completion) -> Void)?>(nil)
+    private let handler = Mutex<(@Sendable (@escaping Completion) -> Void)?>(nil)
 
-    func open(_ begin: @escaping @Sendable (@escaping Completion) -> Void) {
-        self.begin.withLock { $0 = begin }
+    func setHandler(_ handler: @escaping @Sendable (@escaping Completion) -> Void) {
+        self.handler.withLock { $0 = handler }
     }
 
     /// Requests an upgrade. May be called from any thread; the completion runs when the upgrade has succeeded or
     /// failed.
-    func ask(_ completion: @escaping Completion) {
-        guard let begin = begin.withLock({ $0 }) else {
+    func requestUpgrade(_ completion: @escaping Completion) {
+        guard let handler = handler.withLock({ $0 }) else {
             return completion(.failure(.unavailable("this node is starting")))
         }
-        begin(completion)
+        handler(completion)
     }
 }

@@ -24,14 +24,14 @@ import Testing
                 """)
     }
 
-    @Test func otherLineEndsAreNoDifference() {
+    @Test func ignoresLineEndingStyle() {
         #expect(LineDiff(from: "a\r\nb\r\n", to: "a\nb\n").isEmpty)
         #expect(
             LineDiff(from: "a\r\nb\r\n", to: "a\nc\n").unified(from: "1", to: "2")
                 == "--- 1\n+++ 2\n@@ -1,2 +1,2 @@\n a\n-b\n+c\n")
     }
 
-    @Test func farChangesAreHunksOfTheirOwn() {
+    @Test func distantChangesGetSeparateHunks() {
         let old = (1...30).map { "\($0)\n" }.joined()
         let new = old.replacing("\n3\n", with: "\nthree\n").replacing("\n28\n", with: "\n")
         let hunks = LineDiff(from: old, to: new).unified(from: "a", to: "b").split(separator: "\n")
@@ -40,14 +40,14 @@ import Testing
     }
 
     @Test(arguments: [("", ""), ("a\n", "a\n"), ("a", "a\n"), ("a\nb\n", "a\nb")])
-    func equalLinesAreNoDifference(_ pair: (old: String, new: String)) {
+    func equalLinesGiveEmptyDiff(_ pair: (old: String, new: String)) {
         let difference = LineDiff(from: pair.old, to: pair.new)
         #expect(difference.isEmpty && difference.unified(from: "a", to: "b").isEmpty)
     }
 
     /// For random texts, the script without its added lines is the old text, the script without its removed lines is
     /// the new text, and no shorter script exists.
-    @Test(arguments: 0..<300) func scriptIsRightAndShortest(seed: Int) {
+    @Test(arguments: 0..<300) func editScriptIsCorrectAndMinimal(seed: Int) {
         var random = RandomSource(seed: UInt64(seed))
         func text() -> [String] {
             (0..<Int.random(in: 0...9, using: &random)).map { _ in "abc".randomElement(using: &random)!.description }
@@ -57,7 +57,7 @@ import Testing
         var (left, right, edits) = ([String](), [String](), 0)
         for line in lines {
             switch line {
-            case .kept(let line):
+            case .unchanged(let line):
                 left.append(String(line))
                 right.append(String(line))
             case .removed(let line):
@@ -77,7 +77,7 @@ import Testing
         let old = (0..<count).map { "old \($0)" }.joined(separator: "\n")
         let new = (0..<count).map { "new \($0)" }.joined(separator: "\n")
         let lines = LineDiff(from: "same\n\(old)", to: "same\n\(new)").lines
-        #expect(lines.count == 1 + 2 * count && lines[0] == .kept("same"))
+        #expect(lines.count == 1 + 2 * count && lines[0] == .unchanged("same"))
         #expect(lines[1] == .removed("old 0") && lines[count + 1] == .added("new 0"))
     }
 

@@ -49,10 +49,10 @@ import Testing
         let responses = try #require(description["responses"]?.members)
         #expect(responses.keys.contains { $0.hasPrefix("2") } && responses["400"] != nil)
         let declared = (description["parameters"]?.elements ?? []).filter { $0["in"] == "path" }.map { $0["name"] }
-        let written = endpoint.template.split(separator: "/").filter { $0.hasPrefix("{") }.map {
+        let inTemplate = endpoint.template.split(separator: "/").filter { $0.hasPrefix("{") }.map {
             JSONValue.string(String($0.dropFirst().dropLast()))
         }
-        #expect(declared == written)
+        #expect(declared == inTemplate)
     }
 
     @Test func nothingElseIsDescribed() throws {
@@ -60,7 +60,7 @@ import Testing
         #expect(paths.values.reduce(0) { $0 + ($1.members?.count ?? 0) } == AdminOperation.allCases.count)
     }
 
-    @Test func everyReferenceLeadsSomewhereAndEverySchemaIsReferredTo() throws {
+    @Test func everyReferenceResolvesAndEverySchemaIsReferenced() throws {
         let schemas = try #require(Self.document["components"]?["schemas"]?.members)
         var references: Set<String> = []
         func collect(_ value: JSONValue) {
@@ -72,7 +72,7 @@ import Testing
     }
 
     /// Schemas are derived by running each type's decoder without input. This test spot-checks the results.
-    @Test func schemasSayWhatTheDocumentsHold() throws {
+    @Test func schemasMatchDocumentTypes() throws {
         let schemas = try #require(Self.document["components"]?["schemas"])
         #expect(schemas["BackendMode"]?["properties"]?["mode"]?["enum"] == ["enabled", "draining", "disabled"])
         #expect(schemas["Rollback"]?["required"] == [])
@@ -84,9 +84,9 @@ import Testing
         #expect(node["properties"]?["alive"]?["type"] == "boolean")
     }
 
-    @Test func anUnknownPathIsAnsweredWithWhereToLook() {
+    @Test func unknownPathErrorPointsToOpenAPIDocument() {
         #expect {
-            try AdminAction.find(Self.request(.get, ["v1", "nothing"]), names: [])
+            try AdminAction.parse(Self.request(.get, ["v1", "nothing"]), allowedHosts: [])
         } throws: { error in
             let body = (error as? AdminAction.Rejection)?.response.body ?? []
             return String(decoding: body, as: UTF8.self).contains("/v1/openapi.json")

@@ -28,7 +28,7 @@ final class AdminClient {
         }
     }
 
-    func endSending() { shutdown(socket.raw, Int32(SHUT_WR)) }
+    func shutdownWrite() { shutdown(socket.raw, Int32(SHUT_WR)) }
 
     /// Reads until the server closes the connection.
     func receiveAll() throws -> String {
@@ -38,9 +38,9 @@ final class AdminClient {
     }
 
     /// Reads until the received text contains `marker` or the server closes. The result may extend past the marker.
-    func receive(through mark: String) throws -> String {
+    func receive(through marker: String) throws -> String {
         var text: [UInt8] = []
-        while !String(decoding: text, as: UTF8.self).contains(mark) {
+        while !String(decoding: text, as: UTF8.self).contains(marker) {
             guard let part = try receive() else { break }
             text += part
         }

@@ -12,8 +12,8 @@ final class FakeNode: Sendable {
         var state = ClusterState()
         var modes: [BackendKey: BackendMode] = [:]
         var lastUpload: ConfigurationUpload?
-        var wishes: [MemberChange.Request] = []
-        var moves: [NodeID?] = []
+        var memberRequests: [MemberChange.Request] = []
+        var transferTargets: [NodeID?] = []
         var keys = KeyValueStore()
 
         init() { _ = apply(ConfigurationUpload(source: "// first\n{}", name: "first", author: "test")) }
@@ -30,21 +30,21 @@ final class FakeNode: Sendable {
         }
     }
 
-    let held = Mutex(FakeStorage())
-    let unreadiness = Mutex<String?>(nil)
+    let storage = Mutex(FakeStorage())
+    let notReadyReason = Mutex<String?>(nil)
     /// The cluster view that event stream subscribers receive.
     let view = Mutex(Sample.view)
     /// Set this to an empty array to defer the completions of `apply` until `runDeferredCompletions` is called.
-    let withheld = Mutex<[@Sendable () -> Void]?>(nil)
+    let deferredCompletions = Mutex<[@Sendable () -> Void]?>(nil)
 
     static let backend = BackendKey(upstream: "app", address: SocketAddress("10.0.0.1:80")!)
 
-    func release() {
-        let answers = withheld.withLock { answers in
-            defer { answers = nil }
-            return answers ?? []
+    func runDeferredCompletions() {
+        let completions = deferredCompletions.withLock { completions in
+            defer { completions = nil }
+            return completions ?? []
         }
-        for answer in answers { answer() }
+        for completion in completions { completion() }
     }
 
     var services: AdminServices {
@@ -59,27 +59,27 @@ final class FakeNode: Sendable {
                     id: 1, name: "gw1", cluster: "demo", pid: 4711, version: "0.1.0",
                     startedAt: "2026-11-22T13:07:05.123Z")
             },
-            unreadiness: { self.unreadiness.withLock { $0 } },
+            notReadyReason: { self.notReadyReason.withLock { $0 } },
             metrics: { Sample.metrics() },
             live: { self.view.withLock { $0 } },
-            readState: { _, completion in completion(.success(self.held.withLock { $0.state })) },
+            readState: { _, completion in completion(.success(self.storage.withLock { $0.state })) },
             validate: { source, name in source.contains("bad") ? ["\(name):1:1: x: bad; good"] : [] },
             apply: { upload, completion in self.apply(upload, completion) },
             setMode: { key, mode, _, completion in
                 guard key == Self.backend else { return completion(.failure(.refused(.unknownBackend(key)))) }
-                self.held.withLock { $0.modes[key] = mode }
+                self.storage.withLock { $0.modes[key] = mode }
                 completion(.success(()))
             },
             changeMember: { change, completion in
-                self.held.withLock { $0.wishes.append(change.wish) }
-                if change.wish == .remove(NodeID(9)) {
+                self.storage.withLock { $0.memberRequests.append(change.request) }
+                if change.request == .remove(NodeID(9)) {
                     return completion(.failure(.refused(.member(.notMember(NodeID(9))))))
                 }
                 completion(.success(()))
             },
-            moveLeadership: { move, completion in
-                self.held.withLock { $0.moves.append(move.target) }
-                if move.target == NodeID(3) {
+            transferLeadership: { transfer, completion in
+                self.storage.withLock { $0.transferTargets.append(transfer.target) }
+                if transfer.target == NodeID(3) {
                     return completion(.failure(.refused(.member(.unreachable(NodeID(3))))))
                 }
                 completion(.success(()))
@@ -87,19 +87,19 @@ final class FakeNode: Sendable {
             upgrade: { completion in completion(.failure(.upgrade("nothing is installed"))) }, keys: keys,
             registrations: registrations,
             changeConsumer: { change, completion in
-                switch self.held.withLock({ $0.state.apply(.changeConsumer(change)) }) {
+                switch self.storage.withLock({ $0.state.apply(.changeConsumer(change)) }) {
                 case .refused(let refusal): completion(.failure(.refused(refusal)))
                 case .unchanged, .applied, .configured, .keyChanged: completion(.success(()))
                 }
             },
             purgeCache: { change, completion in
-                _ = self.held.withLock { $0.state.apply(.purgeCache(change)) }
+                _ = self.storage.withLock { $0.state.apply(.purgeCache(change)) }
                 completion(.success(()))
             },
             snapshot: { _, completion in
-                let state = self.held.withLock { held in
+                let state = self.storage.withLock { storage in
                     var state = ReplicatedState()
-                    (state.cluster, state.keys) = (held.state, held.keys)
+                    (state.cluster, state.keys) = (storage.state, storage.keys)
                     return state
                 }
                 completion(
@@ -107,7 +107,7 @@ final class FakeNode: Sendable {
                         try! SnapshotArchive(
                             of: state, through: LogIndex(17), term: Term(3), cluster: "demo", by: NodeID(1),
                             at: WallTime(millisecondsSince1970: 0))))
-            }, begin: {})
+            }, flush: {})
     }
 
     private var registrations: AdminServices.RegistrationServices {
@@ -115,7 +115,7 @@ final class FakeNode: Sendable {
             put: { key, registration, completion in
                 let change = RegistrationChange(
                     key: key, registration: registration, at: WallTime(millisecondsSince1970: 0))
-                switch self.held.withLock({ $0.state.apply(.register(change)) }) {
+                switch self.storage.withLock({ $0.state.apply(.register(change)) }) {
                 case .refused(let refusal): completion(.failure(.refused(refusal)))
                 case .unchanged: completion(.success(true))
                 case .applied, .configured, .keyChanged: completion(.success(false))
@@ -123,7 +123,7 @@ final class FakeNode: Sendable {
             },
             remove: { key, completion in
                 let removal = RegistrationRemoval(key: key, at: WallTime(millisecondsSince1970: 0))
-                switch self.held.withLock({ $0.state.apply(.deregister(removal)) }) {
+                switch self.storage.withLock({ $0.state.apply(.deregister(removal)) }) {
                 case .refused(let refusal): completion(.failure(.refused(refusal)))
                 case .unchanged, .applied, .configured, .keyChanged: completion(.success(()))
                 }
@@ -132,12 +132,12 @@ final class FakeNode: Sendable {
 
     private var keys: AdminServices.KeyValueServices {
         AdminServices.KeyValueServices(
-            read: { key, _, completion in completion(.success(self.held.withLock { $0.keys.records[key] })) },
+            read: { key, _, completion in completion(.success(self.storage.withLock { $0.keys.records[key] })) },
             list: { prefix, _, completion in
-                completion(.success(self.held.withLock { $0.keys }.listing(prefix: prefix)))
+                completion(.success(self.storage.withLock { $0.keys }.listing(prefix: prefix)))
             },
             change: { change, completion in
-                switch self.held.withLock({ $0.keys.apply(change) }) {
+                switch self.storage.withLock({ $0.keys.apply(change) }) {
                 case .keyChanged(let revision): completion(.success(revision))
                 case .refused(let refusal): completion(.failure(.refused(refusal)))
                 case .applied, .configured, .unchanged: completion(.success(nil))
@@ -148,16 +148,16 @@ final class FakeNode: Sendable {
     private func apply(
         _ upload: ConfigurationUpload, _ completion: @escaping AdminServices.Completion<AppliedConfiguration>
     ) {
-        let result = held.withLock { held -> Result<AppliedConfiguration, AdminError> in
-            held.lastUpload = upload
+        let result = storage.withLock { storage -> Result<AppliedConfiguration, AdminError> in
+            storage.lastUpload = upload
             if upload.source.contains("bad") { return .failure(.invalid(["\(upload.name):1:1: x: bad; good"])) }
-            return held.apply(upload)
+            return storage.apply(upload)
         }
-        let isWithheld = withheld.withLock { answers in
-            answers?.append { completion(result) }
-            return answers != nil
+        let isDeferred = deferredCompletions.withLock { completions in
+            completions?.append { completion(result) }
+            return completions != nil
         }
-        if !isWithheld { completion(result) }
+        if !isDeferred { completion(result) }
     }
 }
 
@@ -176,30 +176,30 @@ enum Sample {
         ])
 
     static func report(
-        _ role: NodeRole, pid: Int32, applied: UInt64, holds: [IPAddress] = [], active: Int = 0
+        _ role: NodeRole, pid: Int32, applied: UInt64, heldAddresses: [IPAddress] = [], active: Int = 0
     ) -> NodeReport {
         NodeReport(
             pid: pid, version: "0.1.0", role: role, term: Term(3), commitIndex: LogIndex(17),
-            appliedIndex: LogIndex(applied), heldAddresses: holds, fence: .guard,
+            appliedIndex: LogIndex(applied), heldAddresses: heldAddresses, fence: .guard,
             engine: .epoll, noticeKey: NoticeSigningKey(first: 1, second: 2),
             activeRequests: active == 0 ? [:] : [FakeNode.backend: active])
     }
 
     /// The tracker is shared so that repeated evaluations report the same start time for a problem.
-    private static let beginnings = ProblemStartTimeTracker()
+    private static let problemStartTimes = ProblemStartTimeTracker()
 
     static func sources() -> StatusSources {
         let now = Instant.zero + .seconds(100)
         var state = ClusterState()
-        let stamp = WallTime(millisecondsSince1970: 0)
+        let timestamp = WallTime(millisecondsSince1970: 0)
         _ = state.apply(
             .applyConfiguration(
                 ConfigurationChange(
-                    source: "{}", configuration: configuration, expectedRevision: nil, author: "test", at: stamp)))
+                    source: "{}", configuration: configuration, expectedRevision: nil, author: "test", at: timestamp)))
         let second = BackendKey(upstream: "app", address: SocketAddress("10.0.0.2:80")!)
         for node in UInt64(1)...2 {
             let change = HealthReportChange.Change(second, HealthVerdict(.down, reason: "connect refused"))
-            _ = state.apply(.reportHealth(HealthReportChange(node: NodeID(node), changes: [change], at: stamp)))
+            _ = state.apply(.reportHealth(HealthReportChange(node: NodeID(node), changes: [change], at: timestamp)))
         }
         let peers = (UInt64(1)...3).map { id in
             NodeConfiguration.Peer(
@@ -214,16 +214,16 @@ enum Sample {
         var sources = StatusSources(
             cluster: "demo", now: now, node: NodeID(2), directory: directory, leader: NodeID(1), hasQuorum: true,
             isStale: false,
-            ownReport: report(.follower, pid: 102, applied: 15, active: 2),
-            sightings: [
+            localReport: report(.follower, pid: 102, applied: 15, active: 2),
+            lastReports: [
                 NodeID(1): .init(
                     report: report(
-                        .leader, pid: 101, applied: 17, holds: configuration.virtualAddresses, active: 3),
+                        .leader, pid: 101, applied: 17, heldAddresses: configuration.virtualAddresses, active: 3),
                     at: now - .milliseconds(100)),
                 NodeID(3): .init(report: report(.follower, pid: 103, applied: 9), at: now - .seconds(2)),
             ],
             connected: [NodeID(1), NodeID(3)], state: state, configuration: configuration, localBackends: [:])
-        sources.beginnings = beginnings
+        sources.problemStartTimes = problemStartTimes
         return sources
     }
 
@@ -235,25 +235,25 @@ enum Sample {
             status: sources().document(), live: live, history: [live.point], journal: sources().state.journal)
     }
 
-    static var measures: UpstreamStats {
-        var measures = UpstreamStats()
-        measures.responses[1] = 3
-        measures.durations.record(.microseconds(100))
-        measures.durations.record(.milliseconds(3))
-        measures.durations.record(.seconds(100))
-        return measures
+    static var upstreamStats: UpstreamStats {
+        var upstreamStats = UpstreamStats()
+        upstreamStats.responses[1] = 3
+        upstreamStats.durations.record(.microseconds(100))
+        upstreamStats.durations.record(.milliseconds(3))
+        upstreamStats.durations.record(.seconds(100))
+        return upstreamStats
     }
 
     static func metrics() -> NodeMetrics {
         NodeMetrics(
             name: "gw\"2", version: "0.1.0", status: sources(), raft: nil, proxy: ProxyStatistics(),
-            upstreams: [("app", measures)],
+            upstreams: [("app", upstreamStats)],
             backends: [
-                FakeNode.backend: .init(requests: 7, failures: 2, activeRequests: 1, isPassedOver: true)
+                FakeNode.backend: .init(requests: 7, failures: 2, activeRequests: 1, isAvoided: true)
             ],
-            syncs: LatencyHistogram(), roundTrips: [NodeID(1): LatencyHistogram()],
+            fsyncDurations: LatencyHistogram(), heartbeatRoundTrips: [NodeID(1): LatencyHistogram()],
             process: ProcessUsage(
-                processorTime: .milliseconds(1500), residentBytes: 4096, openDescriptors: 9, maximumDescriptors: 1024,
+                cpuTime: .milliseconds(1500), residentBytes: 4096, openDescriptors: 9, maximumDescriptors: 1024,
                 startedAt: WallTime(millisecondsSince1970: 1500)))
     }
 }

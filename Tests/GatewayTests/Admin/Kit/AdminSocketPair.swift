@@ -9,12 +9,15 @@ final class AdminSocketPair {
     let connection: AdminConnection
     let client: FileDescriptor
 
-    init(at start: Instant, judge: @escaping AdminRequestReader.AdmissionCheck = { _ in .known }) throws {
+    init(at start: Instant, admissionCheck: @escaping AdminRequestReader.AdmissionCheck = { _ in .authenticated })
+        throws
+    {
         var ends: [Int32] = [-1, -1]
         let type = Int32(SOCK_STREAM.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         try #require(socketpair(AF_UNIX, type, 0, &ends) == 0)
         client = FileDescriptor(owning: ends[0])
-        connection = try AdminConnection(FileDescriptor(owning: ends[1]), author: "127.0.0.1", judge: judge, at: start)
+        connection = try AdminConnection(
+            FileDescriptor(owning: ends[1]), author: "127.0.0.1", checkAdmission: admissionCheck, at: start)
     }
 
     func send(_ text: String) {

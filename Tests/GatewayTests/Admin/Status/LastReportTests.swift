@@ -6,35 +6,37 @@ import Testing
     private typealias LastReport = StatusSources.LastReport
 
     private let report = Sample.report(.follower, pid: 7, applied: 1)
-    private let first = NodeCapabilities(newestLevel: 1)
+    private let firstRelease = NodeCapabilities(newestLevel: 1)
 
     /// Returns the last report after `duration`, during which reports arrive without a new extension.
     private func reporting(for duration: Nanoseconds, after start: LastReport) -> LastReport {
-        var sighting = start
-        while sighting.at - start.at < duration {
-            let time = sighting.at + .milliseconds(100)
-            sighting = LastReport(report: report, at: time, after: sighting, supplement: sighting.supplement)
+        var lastReport = start
+        while lastReport.at - start.at < duration {
+            let time = lastReport.at + .milliseconds(100)
+            lastReport = LastReport(
+                report: report, at: time, after: lastReport, reportExtension: lastReport.reportExtension)
         }
-        return sighting
+        return lastReport
     }
 
-    @Test func aProcessWithoutSupplementsCountsAsTheFirstReleaseAfterATimeout() {
+    @Test func processWithoutExtensionsCountsAsFirstReleaseAfterTimeout() {
         let start = LastReport(report: report, at: .zero)
         #expect(reporting(for: .seconds(2), after: start).capabilities == nil)
-        let old = reporting(for: LastReport.firstSupplementTimeout, after: start)
-        #expect(old.capabilities == first)
+        let old = reporting(for: LastReport.firstExtensionTimeout, after: start)
+        #expect(old.capabilities == firstRelease)
         let restarted = Sample.report(.follower, pid: 8, applied: 1)
         #expect(LastReport(report: restarted, at: old.at, after: old).capabilities == nil)
     }
 
-    @Test func aSupplementExpiresOnlyWhileReportsArrive() {
-        let supplement = ReportExtension(pid: 7)
-        let start = LastReport(report: report, at: .zero, supplement: supplement)
-        #expect(reporting(for: LastReport.supplementLifetime, after: start).capabilities == first)
+    @Test func extensionExpiresOnlyWhileReportsArrive() {
+        let reportExtension = ReportExtension(pid: 7)
+        let start = LastReport(report: report, at: .zero, reportExtension: reportExtension)
+        #expect(reporting(for: LastReport.extensionLifetime, after: start).capabilities == firstRelease)
         var renewed = reporting(for: .seconds(9), after: start)
-        renewed.supplement = supplement
-        #expect(reporting(for: .seconds(9), after: renewed).capabilities == supplement.capabilities)
-        let reconnected = LastReport(report: report, at: .zero + .seconds(60), after: start, supplement: supplement)
-        #expect(reconnected.capabilities == supplement.capabilities)
+        renewed.reportExtension = reportExtension
+        #expect(reporting(for: .seconds(9), after: renewed).capabilities == reportExtension.capabilities)
+        let reconnected = LastReport(
+            report: report, at: .zero + .seconds(60), after: start, reportExtension: reportExtension)
+        #expect(reconnected.capabilities == reportExtension.capabilities)
     }
 }

@@ -5,7 +5,7 @@ import VirtualIP
 
 @Suite struct NodeReportTests {
     private let report = Sample.report(
-        .leader, pid: 7, applied: 3, holds: [IPAddress("127.0.0.100")!, IPAddress("fd00::1")!], active: 3)
+        .leader, pid: 7, applied: 3, heldAddresses: [IPAddress("127.0.0.100")!, IPAddress("fd00::1")!], active: 3)
 
     @Test func roundTrip() throws {
         #expect(try NodeReport(decoding: report.encoded()) == report)
@@ -19,29 +19,29 @@ import VirtualIP
         #expect(try NodeReport(decoding: ejecting.encoded()) == ejecting)
     }
 
-    @Test func isToldSoonWhenItSaysSomethingNewAndElseNowAndThen() {
-        var pace = NodeReportScheduler()
-        let begin = Instant.zero + .seconds(100)
-        func told(_ report: NodeReport, after milliseconds: UInt64) -> Bool {
-            let now = begin + .milliseconds(milliseconds)
-            guard pace.isDue(report.role, report.term, report.heldAddresses, at: now) else { return false }
-            return pace.takes(report, at: now)
+    @Test func isSentPromptlyOnChangeAndPeriodicallyOtherwise() {
+        var scheduler = NodeReportScheduler()
+        let start = Instant.zero + .seconds(100)
+        func isSent(_ report: NodeReport, after milliseconds: UInt64) -> Bool {
+            let now = start + .milliseconds(milliseconds)
+            guard scheduler.isDue(report.role, report.term, report.heldAddresses, at: now) else { return false }
+            return scheduler.shouldSend(report, at: now)
         }
-        #expect(told(report, after: 0))
-        let atRest = (1...20).filter { told(report, after: $0 * 100) }
-        #expect(atRest == [5, 10, 15, 20])
+        #expect(isSent(report, after: 0))
+        let sentWhileIdle = (1...20).filter { isSent(report, after: $0 * 100) }
+        #expect(sentWhileIdle == [5, 10, 15, 20])
         var busy = report
         busy.activeRequests = [:]
-        #expect(told(busy, after: 2100))
+        #expect(isSent(busy, after: 2100))
         var sampled = busy
         sampled.sample = TrafficSampleTests.sample(requests: 0, milliseconds: 0)
-        #expect(!told(sampled, after: 2150), "not so soon")
-        #expect(told(sampled, after: 2200))
+        #expect(!isSent(sampled, after: 2150), "not so soon")
+        #expect(isSent(sampled, after: 2200))
         busy.role = .follower
-        #expect(told(busy, after: 2201), "at once")
+        #expect(isSent(busy, after: 2201), "at once")
     }
 
-    @Test func cutShortOrLongerIsRefused() {
+    @Test func rejectsTruncatedOrTrailingBytes() {
         let bytes = report.encoded()
         for length in 0..<bytes.count {
             #expect(throws: BinaryDecodingError.self) { try NodeReport(decoding: Array(bytes.prefix(length))) }
@@ -52,7 +52,7 @@ import VirtualIP
         #expect(throws: BinaryDecodingError.unknownVersion(99)) { try NodeReport(decoding: [99]) }
     }
 
-    @Test func theBusiestBackendsFit() throws {
+    @Test func oversizedReportKeepsBusiestBackends() throws {
         var report = report
         for port in UInt16(1)...1000 {
             let address = SocketAddress(ip: IPAddress(v4: 1), port: port)
@@ -65,9 +65,9 @@ import VirtualIP
         let bytes = report.encoded()
         #expect(bytes.count <= 64 << 10)
         #expect(try NodeReport(decoding: bytes).problems.count == NodeReport.Limit.problems)
-        let kept = try NodeReport(decoding: bytes).activeRequests
-        #expect(kept.count == NodeReport.Limit.backends)
-        #expect(kept.values.min() == 811)
+        let decoded = try NodeReport(decoding: bytes).activeRequests
+        #expect(decoded.count == NodeReport.Limit.backends)
+        #expect(decoded.values.min() == 811)
         #expect(try NodeReport(decoding: bytes).ejected.count == NodeReport.Limit.ejected)
         let queues = try NodeReport(decoding: bytes).queues
         #expect(queues.map(\.waiting) == Array((993...1000).reversed()))
@@ -94,7 +94,7 @@ import VirtualIP
     }
 
     @Test(arguments: UInt64(1)...300)
-    func anyBytesAreHarmless(seed: UInt64) {
+    func corruptedBytesNeverTrap(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var bytes = report.encoded()
         for _ in 0..<4 { bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(random.below(256)) }

@@ -8,7 +8,7 @@ import Testing
     private let second = BackendKey(upstream: "app", address: SocketAddress("10.0.0.2:80")!)
 
     /// Compares the complete document, so that a change to any key fails the test.
-    @Test func keysAreKept() throws {
+    @Test func jsonKeysAreStable() throws {
         var document = Sample.sources().document()
         for index in document.problems!.indices { document.problems![index].since = "2026-11-22T13:07:05.123Z" }
         let text = String(decoding: AdminResponse.json(document).body, as: UTF8.self)
@@ -195,7 +195,7 @@ import Testing
     @Test func unknownsAreNull() throws {
         var sources = Sample.sources()
         sources.leader = nil
-        sources.sightings = [:]
+        sources.lastReports = [:]
         let document = sources.document()
         #expect(document.leader == nil)
         #expect(document.virtualAddresses[0].holder == nil)
@@ -207,12 +207,12 @@ import Testing
 
     @Test func theLaterTermHoldsTheAddress() {
         var sources = Sample.sources()
-        sources.ownReport.heldAddresses = Sample.configuration.virtualAddresses
-        sources.ownReport.term = Term(4)
+        sources.localReport.heldAddresses = Sample.configuration.virtualAddresses
+        sources.localReport.term = Term(4)
         #expect(sources.document().virtualAddresses[0].holder == 2)
     }
 
-    @Test func withoutQuorumTheOwnVerdictCounts() {
+    @Test func usesLocalVerdictWithoutQuorum() {
         var sources = Sample.sources()
         sources.hasQuorum = false
         sources.localBackends[second] = .init(verdict: HealthVerdict(.up, reason: "connected"))
@@ -220,21 +220,21 @@ import Testing
         #expect(backend.healthy && backend.reason == "connected")
     }
 
-    @Test func ejectionsOfOtherNodesAreNamed() {
+    @Test func reportsEjectionsByOtherNodes() {
         var sources = Sample.sources()
-        sources.sightings[NodeID(1)]?.report.ejected = [FakeNode.backend]
+        sources.lastReports[NodeID(1)]?.report.ejected = [FakeNode.backend]
         #expect(sources.document().upstreams[0].backends[0].reason.hasSuffix("; ejected by gw1"))
         #expect(!sources.document().upstreams[0].backends[1].reason.contains("ejected"))
         sources.connected = []
         #expect(!sources.document().upstreams[0].backends[0].reason.contains("ejected"), "it is dead")
     }
 
-    @Test func requestsThatWaitAreShownWithTheReason() {
+    @Test func reportsQueuedRequestsWithReason() {
         var sources = Sample.sources()
         #expect(sources.document().upstreams[0].queue == nil)
         sources.configuration?.upstreams[0].limits = LoadLimits(requests: 100, requestsPerBackend: 60)
-        sources.ownReport.queues = [UpstreamQueueStatus(upstream: "app", waiting: 3, isUpstreamFull: false)]
-        sources.sightings[NodeID(1)]?.report.queues = [
+        sources.localReport.queues = [UpstreamQueueStatus(upstream: "app", waiting: 3, isUpstreamFull: false)]
+        sources.lastReports[NodeID(1)]?.report.queues = [
             UpstreamQueueStatus(upstream: "app", waiting: 12, isUpstreamFull: true)
         ]
         let queue = sources.document().upstreams[0].queue
@@ -249,7 +249,7 @@ import Testing
         #expect(sources.document().upstreams[0].queue?.reason == "3 at gw2, where no backend is reachable")
     }
 
-    @Test func localTroubleIsNamed() {
+    @Test func reportsLocalBackendProblems() {
         var sources = Sample.sources()
         sources.localBackends[FakeNode.backend] = .init(verdict: HealthVerdict(.down, reason: "timed out"))
         #expect(

@@ -8,7 +8,7 @@ import Testing
             "{ path: '/', upstream: 'a', auth: \(auth) }", "authProviders: [\(providers)], \(RouteFileTests.upstreams)")
     }
 
-    @Test func routesNameThem() throws {
+    @Test func routesReferToProvidersByName() throws {
         let gateway = try read("{ name: 'token', type: 'key', header: 'X-Token' }", auth: "['token', 'basic', 'key']")
         #expect(gateway.authProviders == [AuthProvider(name: "token", .key(header: "X-Token"))])
         #expect(gateway.routes[0].behavior.auth == [.provider("token"), .basic, .key])
@@ -17,7 +17,7 @@ import Testing
     @Test func groupSeparatorsNeedAClaim() throws {
         let provider = "name: 'a', type: 'jwt', keys: '/keys', groupSeparators: ' ,'"
         let settings = JWTSettings(keys: .file("/keys"), groupsClaim: "g", groupSeparators: " ,")
-        #expect(try read("{ \(provider), groupsClaim: 'g' }").authProviders.map(\.kind) == [.token(settings)])
+        #expect(try read("{ \(provider), groupsClaim: 'g' }").authProviders.map(\.kind) == [.jwt(settings)])
         #expect(throws: ConfigurationProblems.self) { try read("{ \(provider) }") }
     }
 
@@ -28,17 +28,17 @@ import Testing
             ("X-Mail", "", "requestHeaders.keep"), ("X-Other", "requestHeaders: { remove: ['X-Other'] }", "removes"),
             ("True-Client-IP", "", "trustedProxies"),
         ] as [(String, String, String?)])
-    func aLimitByAHeaderThatBackendsNeverGetHasAWarning(header: String, settings: String, hint: String?) throws {
+    func warnsAboutRateLimitKeyedByRemovedHeader(header: String, settings: String, hint: String?) throws {
         let gateway = try RouteFileTests.read(
             "{ path: '/', upstream: 'a', rateLimits: ['l'], \(settings) }",
             """
             authProviders: [{ name: 'id', type: 'jwt', keys: '/keys', claimHeaders: { 'X-Mail': 'mail' } }],
             rateLimits: [{ name: 'l', requests: 1, by: 'header:\(header)' }], \(RouteFileTests.upstreams)
             """)
-        #expect(gateway.limitsByRemovedHeaders.map { $0.contains(hint ?? "") } == (hint == nil ? [] : [true]))
+        #expect(gateway.strippedRateLimitHeaderWarnings.map { $0.contains(hint ?? "") } == (hint == nil ? [] : [true]))
     }
 
-    @Test func othersCanDecide() throws {
+    @Test func parsesForwardAuthProvider() throws {
         let gateway = try read(
             """
             { name: 'sso', type: 'forward', upstream: 'a', path: '/verify', copyHeaders: ['X-User'],
@@ -50,7 +50,7 @@ import Testing
         #expect(gateway.authProviders == [AuthProvider(name: "sso", .forward(settings))])
     }
 
-    @Test func issuersOfTokensHaveTheirSettings() throws {
+    @Test func parsesJWTProvider() throws {
         let gateway = try read(
             """
             { name: 'accounts', type: 'jwt', issuer: 'https://id.example.org', audiences: ['shop'], leeway: '5s',
@@ -64,7 +64,7 @@ import Testing
                 .init(claim: "email_verified", values: ["true"]), .init(claim: "scope", values: ["a", "b"]),
                 .init(claim: "level", values: ["3"]),
             ], headers: [.init(name: "X-Mail", claim: "email")], groupsClaim: "groups")
-        #expect(gateway.authProviders == [AuthProvider(name: "accounts", .token(settings))])
+        #expect(gateway.authProviders == [AuthProvider(name: "accounts", .jwt(settings))])
         let secret = "keys: '\(TestIssuer().keys)', algorithms: ['HS256']"
         #expect(try read("{ name: 'a', type: 'jwt', \(secret) }").authProviders.count == 1)
         #expect(try read("{ name: 'a', type: 'jwt', keys: '/etc/keys.json' }").authProviders.count == 1)
@@ -104,7 +104,7 @@ import Testing
         ),
         ("", "['sso']", "routes[0].auth[0]: there is no auth provider \"sso\"; define it"),
     ])
-    func mistakesAreNamed(providers: String, auth: String, expected: String) {
+    func reportsInvalidProviders(providers: String, auth: String, expected: String) {
         #expect {
             try read(providers, auth: auth)
         } throws: { error in

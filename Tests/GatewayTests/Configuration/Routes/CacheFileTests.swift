@@ -9,7 +9,7 @@ import Testing
         ).routes[0].behavior.cache
     }
 
-    @Test func allCanBeSaid() throws {
+    @Test func parsesAllSettings() throws {
         #expect(try Self.policy("") == nil && Self.policy("cache: false") == nil)
         #expect(try Self.policy("cache: true") == CachePolicy())
         #expect(try Self.policy("cache: { askOtherNodes: false }") == CachePolicy(askOtherNodes: false))
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(arguments: ["cache: 'yes'", "cache: { objectBytes: 0 }", "cache: { key: { headers: ['a b'] } }"])
-    func othersAreRefused(text: String) {
+    func rejectsInvalidSettings(text: String) {
         #expect(throws: (any Error).self) { try Self.policy(text) }
     }
 }

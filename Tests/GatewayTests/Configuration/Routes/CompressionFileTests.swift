@@ -15,7 +15,7 @@ import Testing
         #expect(try Self.policy("compression: {}") == CompressionPolicy())
     }
 
-    @Test func allCanBeSaid() throws {
+    @Test func parsesAllSettings() throws {
         let policy = try Self.policy(
             """
             compression: { encodings: ['gzip', 'br'], types: ['Text/*', 'application/*+json'], minimumBytes: '4KB',
@@ -28,7 +28,7 @@ import Testing
                     levels: CompressionPolicy.Levels(gzip: 6)))
     }
 
-    @Test func aRouteCanDoWithout() throws {
+    @Test func routeCanOptOutOfDefault() throws {
         let rest = "routeDefaults: { compression: true }, upstreams: [{ name: 'a', backends: [] }]"
         #expect(try Self.policy("", rest) == CompressionPolicy())
         #expect(try Self.policy("compression: false", rest) == nil)
@@ -38,7 +38,7 @@ import Testing
         "compression: { types: ['text'] }", "compression: { types: ['*/*'] }", "compression: { encodings: [] }",
         "compression: { encodings: ['deflate'] }", "compression: { levels: { br: 11 } }", "compression: 'gzip'",
     ])
-    func othersAreRefused(text: String) {
+    func rejectsInvalidSettings(text: String) {
         #expect(throws: (any Error).self) { try Self.policy(text) }
     }
 }

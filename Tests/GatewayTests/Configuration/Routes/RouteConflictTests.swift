@@ -8,7 +8,7 @@ import Testing
             _ = try RouteFileTests.read(routes, RouteFileTests.upstreams)
             return []
         } catch let error as ConfigurationProblems {
-            return error.problems.map { "\($0.path): \($0.wrong)" }
+            return error.problems.map { "\($0.path): \($0.message)" }
         } catch {
             return ["\(error)"]
         }
@@ -27,24 +27,24 @@ import Testing
         ("listeners: ['http']", "listeners: ['internal']"), ("", "listeners: ['http']"), ("", "pathType: 'exact'"),
         ("", "host: 'a.org'"), ("host: 'a.org'", "host: '*.a.org'"),
     ])
-    func whatSaysMoreOrOtherwiseIsFine(one: String, other: String) {
+    func acceptsMoreSpecificOrDisjointRoutes(one: String, other: String) {
         #expect(problems("\(route(one)), \(route(other))") == [])
         #expect(problems("\(route(other)), \(route(one))") == [])
     }
 
-    private static let same = "routes[1]: \"* /a\" is listed twice"
+    private static let duplicate = "routes[1]: \"* /a\" is listed twice"
     private static let ambiguous =
         "routes[1]: matches the same requests as the route on line 1, and neither is more specific"
 
     @Test(arguments: [
-        ("", "", same), ("", "everyHost: true", same), ("", "path: ['/b', '/a/']", same),
+        ("", "", duplicate), ("", "everyHost: true", duplicate), ("", "path: ['/b', '/a/']", duplicate),
         ("match: { headers: { A: '1' } }", "match: { headers: { a: '1' } }", ambiguous),
         ("match: { headers: { A: '1' } }", "match: { headers: { B: '1' } }", ambiguous),
         ("match: { methods: ['GET'] }", "match: { methods: ['HEAD'] }", ambiguous),
         ("match: { query: { a: { regex: '.*' } } }", "match: { query: { a: { regex: 'b' } } }", ambiguous),
         ("listeners: ['http']", "listeners: ['http', 'internal']", ambiguous),
     ])
-    func ties(one: String, other: String, expected: String) {
+    func rejectsAmbiguousRoutes(one: String, other: String, expected: String) {
         let second = other.contains("path:") ? "{ upstream: 'a', \(other) }" : route(other)
         #expect(problems("\(route(one)), \(second)") == [expected])
     }

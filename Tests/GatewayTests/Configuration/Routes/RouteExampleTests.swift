@@ -3,11 +3,11 @@ import Testing
 
 /// Tests that the examples in the configuration reference are valid as written.
 @Suite struct RouteExampleTests {
-    @Test func theWholeFileIsGood() throws {
+    @Test func completeExampleIsValid() throws {
         let example = ConfigurationReference.example
         let gateway = try GatewayConfiguration.read(Array(example.utf8), file: "example")
-        #expect(gateway.unreachableRoutes == [])
-        #expect(gateway.misreadPaths(in: Array(example.utf8), file: "example") == [])
+        #expect(gateway.unreachableRouteWarnings == [])
+        #expect(gateway.patternLikePathProblems(in: Array(example.utf8), file: "example") == [])
         #expect(ConfigurationReference.markdown.contains(example))
     }
 
@@ -18,7 +18,7 @@ import Testing
         return fields
     }()
 
-    @Test(arguments: fields.map(\.key)) func eachKeyHasAGoodExample(key: String) throws {
+    @Test(arguments: fields.map(\.key)) func eachKeyHasValidExample(key: String) throws {
         let example = try #require(Self.fields.first { $0.key == key }?.example)
         let action = ["upstream", "split", "redirect", "respond"].contains(key) ? "" : "upstream: 'a',"
         let path = (key == "path" ? "" : "path: '/',") + (key == "consumers" ? " auth: ['key']," : "")
@@ -38,13 +38,13 @@ import Testing
             "its path does not match /a/.+"
         ),
     ])
-    func routesThatNothingGetsToAreNamed(route: String, reason: String) throws {
+    func reportsUnreachableRoutes(route: String, reason: String) throws {
         let text = """
             { listeners: [{ name: "http", port: 80, redirectTo: "https" },
                 { name: "https", port: 443, tls: { certificates: [{ certificate: "/c", key: "/k" }] } }],
               routes: [{ path: "/b", upstream: "a" }, \(route)], upstreams: [{ name: "a", backends: [] }] }
             """
-        let lines = try GatewayConfiguration.read(Array(text.utf8), file: "g").unreachableRoutes
+        let lines = try GatewayConfiguration.read(Array(text.utf8), file: "g").unreachableRouteWarnings
         #expect(
             lines.count == 1 && lines[0].hasPrefix("routes[1] (") && lines[0].hasSuffix("gets no requests: \(reason)"))
     }

@@ -17,7 +17,7 @@ import Testing
 
     static func route(_ text: String) throws -> Route { try #require(try read(text, upstreams).routes.first) }
 
-    @Test func whatPeopleTypeIsRead() throws {
+    @Test func parsesReferenceExample() throws {
         let gateway = try GatewayConfiguration.read(Array(ConfigurationReference.example.utf8), file: "example.json5")
         let routes = gateway.routes
         #expect(routes.allSatisfy { $0.behavior.securityHeaders })
@@ -33,7 +33,7 @@ import Testing
                         rewrite: RouteRewrite(prefix: "/"),
                         requestHeaders: HeaderEdits(
                             set: [HeaderLine(name: "X-Env", value: Template("prod"))], remove: ["X-Debug"]),
-                        securityHeaders: true, cors: CORSPolicy(origins: .these([.exact("https://shop.example.org")])),
+                        securityHeaders: true, cors: CORSPolicy(origins: .only([.exact("https://shop.example.org")])),
                         compression: CompressionPolicy()))
         )
         #expect(
@@ -59,16 +59,16 @@ import Testing
                 == Upstream(name: "10.0.0.11:3000", backends: [Backend(address: SocketAddress("10.0.0.11:3000")!)]))
     }
 
-    @Test func upstreamsMayBeLeftOutWhereNoRouteNamesOne() throws {
+    @Test func upstreamsAreOptionalIfNoRouteNamesOne() throws {
         #expect(try Self.read("{ path: '/', upstream: '[fd00::1]:80' }").upstreams.map(\.name) == ["[fd00::1]:80"])
         let problems = #expect(throws: ConfigurationProblems.self) { try Self.read("{ path: '/', upstream: 'a' }") }
-        #expect(problems?.problems.map(\.wrong) == ["there is no upstream \"a\""])
+        #expect(problems?.problems.map(\.message) == ["there is no upstream \"a\""])
     }
 
     @Test(arguments: [
         ("/api/", "prefix", "/api"), ("/api/", "exact", "/api/"), ("/", "prefix", "/"), ("/", "exact", "/"),
     ])
-    func slashesAtTheEndCountForExactPathsAlone(path: String, type: String, expected: String) throws {
+    func trailingSlashMattersOnlyForExactPaths(path: String, type: String, expected: String) throws {
         #expect(try Self.route("{ path: '\(path)', pathType: '\(type)', upstream: 'a' }").paths == [expected])
     }
 
@@ -174,18 +174,18 @@ import Testing
             "routes[0].match.path.regex: \"\\d\" means \"d\" in a JSON5 string"
         ),
     ])
-    func mistakesAreNamedWithWhatIsRight(route: String, expected: String) throws {
+    func reportsInvalidRoutesWithHint(route: String, expected: String) throws {
         let problems = #expect(throws: ConfigurationProblems.self) { try Self.read(route, Self.upstreams) }
-        let lines = problems?.problems.map { "\($0.path): \($0.wrong); \($0.right)" } ?? []
+        let lines = problems?.problems.map { "\($0.path): \($0.message); \($0.hint)" } ?? []
         #expect(lines.count == 1 && lines[0].hasPrefix(expected), "\(lines)")
     }
 
     @Test(arguments: [
-        ("[\"https://shop.example.org:443\"]", CORSPolicy.Origins.these([.exact("https://shop.example.org")])),
-        ("\"HTTP://*.Example.org:8080\"", .these([.wildcard(scheme: "http://", suffix: ".example.org:8080")])),
+        ("[\"https://shop.example.org:443\"]", CORSPolicy.Origins.only([.exact("https://shop.example.org")])),
+        ("\"HTTP://*.Example.org:8080\"", .only([.wildcard(scheme: "http://", suffix: ".example.org:8080")])),
         ("\"*\"", .any),
     ])
-    func originsAreWrittenAsBrowsersDo(written: String, expected: CORSPolicy.Origins) throws {
+    func normalizesOriginsLikeBrowsers(written: String, expected: CORSPolicy.Origins) throws {
         let route = try Self.route("{ path: '/', upstream: 'a', cors: { origins: \(written) } }")
         #expect(route.behavior.cors?.origins == expected)
     }
@@ -208,9 +208,9 @@ import Testing
             }.joined(separator: ","), upstreams, "routes: found 110000 pairs of host and path"
         ),
     ])
-    func whatRoutesSayTogetherWithTheRest(routes: String, rest: String, expected: String) {
+    func reportsConflictsWithRestOfFile(routes: String, rest: String, expected: String) {
         let problems = #expect(throws: ConfigurationProblems.self) { try Self.read(routes, rest) }
-        #expect(problems?.problems.map { "\($0.path): \($0.wrong)" } == [expected])
+        #expect(problems?.problems.map { "\($0.path): \($0.message)" } == [expected])
     }
 
     @Test func theNarrowerErrorPageComesFirst() throws {
@@ -218,6 +218,6 @@ import Testing
             "{ path: '/', upstream: 'a', errors: { '500-599': { body: 'all' }, '503': { body: 'one', backends: true } } }"
         )
         #expect(route.behavior.errors.map(\.statuses) == [503...503, 500...599])
-        #expect(route.behavior.errors.map(\.ofBackends) == [true, false])
+        #expect(route.behavior.errors.map(\.replacesBackendErrors) == [true, false])
     }
 }

@@ -5,9 +5,9 @@ import Testing
 /// Tests what routes inherit from policies and defaults. The most specific level wins, and header edits are merged
 /// rather than replaced.
 @Suite struct RouteInheritanceTests {
-    private func route(_ own: String, policies: String = "", defaults: String = "") throws -> Route {
+    private func route(_ settings: String, policies: String = "", defaults: String = "") throws -> Route {
         let rest = "policies: [\(policies)], routeDefaults: { \(defaults) }, \(RouteFileTests.upstreams)"
-        return try #require(try RouteFileTests.read("{ path: '/', \(own) }", rest).routes.first)
+        return try #require(try RouteFileTests.read("{ path: '/', \(settings) }", rest).routes.first)
     }
 
     private func problems(_ routes: String, _ rest: String) -> [String] {
@@ -15,13 +15,13 @@ import Testing
             _ = try RouteFileTests.read(routes, "\(rest), \(RouteFileTests.upstreams)")
             return []
         } catch let error as ConfigurationProblems {
-            return error.problems.map { "\($0.path): \($0.wrong); \($0.right)" }
+            return error.problems.map { "\($0.path): \($0.message); \($0.hint)" }
         } catch {
             return ["\(error)"]
         }
     }
 
-    @Test func theNearerWinsKeyByKey() throws {
+    @Test func mostSpecificLevelWinsPerKey() throws {
         let route = try route(
             "upstream: 'a', policies: ['p'], timeouts: { idle: '1s' }",
             policies: "{ name: 'p', timeouts: { idle: '2s', response: '2s' }, retries: 1 }",
@@ -42,21 +42,21 @@ import Testing
         #expect(edits.add.map(\.name) == ["F"] && edits.remove == ["b", "D", "G"])
     }
 
-    @Test func shortFormsAreMergedAsWhatTheyMean() throws {
+    @Test func shortFormsAreExpandedBeforeMerging() throws {
         let route = try route(
             "upstream: 'a', rewrite: { host: 'a.internal' }, cors: false", defaults: "rewrite: '/v2', cors: true")
         #expect(route.behavior.rewrite == RouteRewrite(prefix: "/v2", host: "a.internal"))
         #expect(route.behavior.cors == nil)
     }
 
-    @Test func whatIsForBackendsDoesNotReachRoutesWithout() throws {
+    @Test func routesWithoutBackendDoNotInheritBackendSettings() throws {
         let redirect = try route(
             "redirect: { to: '/b' }",
             defaults: "rewrite: '/', retries: 1, securityHeaders: true, mirror: { upstream: 'b' }")
         #expect(redirect.behavior == RouteBehavior(securityHeaders: true) && redirect.policy == .none)
     }
 
-    @Test func policiesThatSayTheSameAreRefused() throws {
+    @Test func rejectsPoliciesThatSetSameKey() throws {
         let both = "{ path: '/', upstream: 'a', policies: ['p', 'q'] }"
         #expect(
             problems(both, "policies: [{ name: 'p', cors: true }, { name: 'q', cors: false }]") == [
@@ -69,7 +69,7 @@ import Testing
                 == [])
     }
 
-    @Test func whatIsWrongInAPolicyIsSaidOnce() {
+    @Test func reportsPolicyErrorOnce() {
         let routes = "{ path: '/', upstream: 'a', policies: ['p'] }, { path: '/b', upstream: 'a', policies: ['p'] }"
         #expect(
             problems(routes, "policies: [{ name: 'p', retries: 99 }], routeDefaults: { retries: 98 }") == [
@@ -78,7 +78,7 @@ import Testing
             ])
     }
 
-    @Test func whatIsWrongOnlyTogetherNamesTheRoute() {
+    @Test func reportsInvalidCombinationAtRoute() {
         let route = "{ path: '/', upstream: 'a', policies: ['p'], cors: { origins: '*' } }"
         let policy = "policies: [{ name: 'p', cors: { origins: 'https://a.org', credentials: true } }]"
         #expect(

@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(arguments: ["checkout", "a.org/v1", "b.org/v1", "/v1"])
-    func onlyTheOnePlaceChanges(route: String) throws {
+    func changesOnlyTheEditedWeight(route: String) throws {
         let edit = RouteWeightEdit(route: route, upstream: "b", weight: 20)
         let edited = try #require(try edit.applied(to: Self.file()))
         #expect(edited == Self.file(", weight: 20"))
@@ -26,7 +26,7 @@ import Testing
         #expect(try RouteWeightEdit(route: route, upstream: "a", weight: 1).applied(to: edited) == nil)
     }
 
-    @Test func whatDoesNotExistIsNamedWithWhatDoes() {
+    @Test func unknownNameErrorListsKnownNames() {
         #expect(throws: RouteWeightEdit.EditError.unknownRoute("/", known: ["checkout", "/v2"])) {
             try RouteWeightEdit(route: "/", upstream: "a", weight: 1).applied(to: Self.file())
         }

@@ -14,19 +14,19 @@ import Testing
     }
 
     private func client(
-        _ secrets: TestPKI? = nil, time: Nanoseconds = .seconds(20), bodyBytes: Int = 1 << 20
+        _ secrets: TestPKI? = nil, timeout: Nanoseconds = .seconds(20), bodyBytes: Int = 1 << 20
     ) -> HTTPClient {
         HTTPClient(
-            authority: secrets?.authorityFile, limits: HTTPClient.Limits(time: time, bodyBytes: bodyBytes),
+            caFile: secrets?.authorityFile, limits: HTTPClient.Limits(timeout: timeout, maxBodyBytes: bodyBytes),
             lookUp: { $0 == Self.name ? ([IPAddress("127.0.0.1")!], "") : ([], "no such name") })
     }
 
     private func failure(_ client: HTTPClient, _ call: HTTPClientRequest) -> HTTPClientError? {
-        do throws(HTTPClientError) { _ = try client.ask(call) } catch { return error }
+        do throws(HTTPClientError) { _ = try client.send(call) } catch { return error }
         return nil
     }
 
-    @Test func addressesAreReadAsTheyAreWritten() {
+    @Test func parsesURLs() {
         let good: [(String, authority: String, target: String)] = [
             ("https://id.example.org/keys?x=1#top", "id.example.org", "/keys?x=1"),
             ("HTTP://Id.Example.org", "id.example.org", "/"),
@@ -46,12 +46,12 @@ import Testing
         }
     }
 
-    @Test func requestsAndAnswersArriveWhole() throws {
+    @Test func transfersCompleteRequestsAndResponses() throws {
         let secrets = try TestPKI([Self.name])
         let body = (0..<200_000).map { UInt8(truncatingIfNeeded: $0) }
         for isSecure in [false, true] {
-            let backend = try TestBackend(secured: isSecure ? try secrets.server() : nil) { wire, backend in
-                let request = try wire.message()
+            let backend = try TestBackend(tls: isSecure ? try secrets.server() : nil) { wire, backend in
+                let request = try wire.readMessage()
                 backend.record(request)
                 try wire.send("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n")
                 try wire.send("HTTP/1.1 302 Found\r\nLocation: /b\r\nContent-Length: \(request.body.count)\r\n\r\n")
@@ -59,9 +59,9 @@ import Testing
             }
             let call = HTTPClientRequest(
                 .post, try address(backend, "/a?b", isSecure: isSecure), fields: [("X-One", "1")], body: body)
-            let answer = try client(secrets).ask(call)
-            #expect(answer.status == 302 && answer["location"] == "/b" && answer["link"] == nil)
-            #expect(answer.body == body)
+            let response = try client(secrets).send(call)
+            #expect(response.status == 302 && response["location"] == "/b" && response["link"] == nil)
+            #expect(response.body == body)
             let request = try #require(backend.requests.first)
             #expect(request.startLine == "POST /a?b HTTP/1.1" && request["X-One"] == "1")
             #expect(request["Host"] == "\(isSecure ? Self.name : "127.0.0.1"):\(backend.address.port)")
@@ -72,35 +72,35 @@ import Testing
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n", "abcde"),
         ("HTTP/1.0 200 OK\r\n\r\nuntil the end", "until the end"), ("HTTP/1.1 204 No Content\r\n\r\n", ""),
     ])
-    func bodiesEndAsTheirFramingSays(answer: String, body: String) throws {
+    func decodesEveryBodyFraming(response: String, body: String) throws {
         let secrets = try TestPKI([Self.name])
         for isSecure in [false, true] {
-            let backend = try TestBackend(secured: isSecure ? try secrets.server() : nil) { wire, _ in
-                _ = try wire.message()
-                try wire.send(answer)
-                wire.finish()
-                _ = try wire.rest()
+            let backend = try TestBackend(tls: isSecure ? try secrets.server() : nil) { wire, _ in
+                _ = try wire.readMessage()
+                try wire.send(response)
+                wire.shutdownWrite()
+                _ = try wire.readToEnd()
             }
-            let got = try client(secrets).ask(HTTPClientRequest(.get, try address(backend, isSecure: isSecure)))
-            #expect(String(decoding: got.body, as: UTF8.self) == body)
+            let received = try client(secrets).send(HTTPClientRequest(.get, try address(backend, isSecure: isSecure)))
+            #expect(String(decoding: received.body, as: UTF8.self) == body)
         }
     }
 
-    @Test func answersToHeadHaveNoBody() throws {
+    @Test func responseToHeadHasNoBody() throws {
         let backend = try TestBackend { wire, _ in
-            _ = try wire.message()
+            _ = try wire.readMessage()
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 100\r\nReplay-Nonce: n1\r\n\r\n")
-            _ = try wire.rest()
+            _ = try wire.readToEnd()
         }
-        let answer = try client().ask(HTTPClientRequest(.head, try address(backend)))
-        #expect(answer["replay-nonce"] == "n1" && answer.body.isEmpty)
+        let response = try client().send(HTTPClientRequest(.head, try address(backend)))
+        #expect(response["replay-nonce"] == "n1" && response.body.isEmpty)
     }
 
-    @Test func whatGoesWrongNamesWhoseFaultItIs() throws {
-        func server(_ answer: String) throws -> HTTPClientRequest {
+    @Test func errorsIdentifyTheirSource() throws {
+        func server(_ response: String) throws -> HTTPClientRequest {
             let backend = try TestBackend { wire, _ in
-                _ = try wire.message()
-                try wire.send(answer)
+                _ = try wire.readMessage()
+                try wire.send(response)
             }
             return HTTPClientRequest(.get, try address(backend))
         }
@@ -109,31 +109,34 @@ import Testing
         #expect(failure(client, try server("")) == .closedEarly)
         #expect(
             failure(client, try server("HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n01234567890"))
-                == .tooLong(limit: 10))
-        #expect(failure(client, try server("SMTP\r\n\r\n"))?.party == .server)
-        let stranger = try #require(HTTPURL("http://other.test/"))
-        #expect(failure(client, HTTPClientRequest(.get, stranger)) == .unknownHost("other.test", reason: "no such name"))
+                == .responseTooLarge(limit: 10))
+        #expect(failure(client, try server("SMTP\r\n\r\n"))?.source == .server)
+        let unknownHost = try #require(HTTPURL("http://other.test/"))
+        #expect(
+            failure(client, HTTPClientRequest(.get, unknownHost)) == .unknownHost("other.test", reason: "no such name"))
         let closed = try TestBackend { _, _ in }
         closed.stop()
-        #expect(failure(client, HTTPClientRequest(.get, try address(closed))) == .unreachable("\(closed.address)", ECONNREFUSED))
-        let noFile = HTTPClient(authority: "/nowhere/ca.crt")
+        #expect(
+            failure(client, HTTPClientRequest(.get, try address(closed)))
+                == .unreachable("\(closed.address)", ECONNREFUSED))
+        let noFile = HTTPClient(caFile: "/nowhere/ca.crt")
         let backend = try TestBackend(named: "a")
         let secured = try #require(HTTPURL("https://127.0.0.1:\(backend.address.port)/"))
-        #expect(failure(noFile, HTTPClientRequest(.get, secured))?.party == .here)
+        #expect(failure(noFile, HTTPClientRequest(.get, secured))?.source == .local)
     }
 
-    @Test func aSilentServerIsNotWaitedForLongerThanTheLimit() throws {
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+    @Test func timesOutOnSilentServer() throws {
+        let backend = try TestBackend { wire, _ in _ = try wire.readToEnd() }
         let call = HTTPClientRequest(.get, try address(backend))
-        #expect(failure(client(time: .milliseconds(50)), call) == .timedOut(after: .milliseconds(50)))
+        #expect(failure(client(timeout: .milliseconds(50)), call) == .timedOut(after: .milliseconds(50)))
     }
 
-    @Test func impostorsAreToldNothing() throws {
+    @Test func sendsNothingToUnverifiedServers() throws {
         let secrets = try TestPKI([Self.name])
         for impostor in BadTLSBackend.allCases where impostor != .silent {
             let backend = try impostor.backend(secrets, for: Self.name)
             let failure = failure(client(secrets), HTTPClientRequest(.get, try address(backend, isSecure: true)))
-            guard case .notSecured = failure else {
+            guard case .tlsFailed = failure else {
                 Issue.record("\(impostor): \(String(describing: failure))")
                 continue
             }
@@ -141,16 +144,16 @@ import Testing
         }
     }
 
-    @Test func theNextAddressIsTriedWhereNobodyListens() throws {
+    @Test func triesNextAddressWhenConnectionIsRefused() throws {
         let backend = try TestBackend(named: "second")
         let client = HTTPClient(lookUp: { _ in ([IPAddress("127.0.0.2")!, IPAddress("127.0.0.1")!], "") })
         let address = try #require(HTTPURL("http://api.test:\(backend.address.port)/"))
-        let answers = try Mailbox<String>(capacity: 1)
-        client.begin(HTTPClientRequest(.get, address)) { result in
-            answers.post((try? result.get()).map { String(decoding: $0.body, as: UTF8.self) } ?? "none")
+        let responses = try Mailbox<String>(capacity: 1)
+        client.sendAsync(HTTPClientRequest(.get, address)) { result in
+            responses.post((try? result.get()).map { String(decoding: $0.body, as: UTF8.self) } ?? "none")
         }
-        var waiting = pollfd(fd: answers.descriptor, events: Int16(POLLIN), revents: 0)
-        #expect(poll(&waiting, 1, 20_000) == 1)
-        #expect(answers.drain() == ["second"])
+        var pollDescriptor = pollfd(fd: responses.descriptor, events: Int16(POLLIN), revents: 0)
+        #expect(poll(&pollDescriptor, 1, 20_000) == 1)
+        #expect(responses.drain() == ["second"])
     }
 }

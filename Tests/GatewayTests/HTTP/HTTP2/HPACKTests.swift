@@ -19,24 +19,24 @@ import Testing
     private static let values = ["", "GET", "200", "204", "/", "gzip, deflate", "application/grpc", "a=b; c=d"]
 
     /// Returns random heads with a mix of repeated and unique fields.
-    private static func heads(_ dice: inout RandomSource) -> [[Field]] {
+    private static func heads(_ random: inout RandomSource) -> [[Field]] {
         (0..<200).map { _ in
-            (0..<dice.below(20)).map { _ in
-                let name = names[Int(dice.below(UInt32(names.count)))]
-                if dice.below(3) > 0 {
-                    return Field(name: name, value: Array(values[Int(dice.below(UInt32(values.count)))].utf8))
+            (0..<random.below(20)).map { _ in
+                let name = names[Int(random.below(UInt32(names.count)))]
+                if random.below(3) > 0 {
+                    return Field(name: name, value: Array(values[Int(random.below(UInt32(values.count)))].utf8))
                 }
-                let length = dice.below(20) == 0 ? 5000 : dice.below(100)
-                let first = dice.below(2) == 0 ? 0x20 : 0
-                return Field(name: name, value: (0..<length).map { _ in UInt8(first) + UInt8(dice.below(90)) })
+                let length = random.below(20) == 0 ? 5000 : random.below(100)
+                let first = random.below(2) == 0 ? 0x20 : 0
+                return Field(name: name, value: (0..<length).map { _ in UInt8(first) + UInt8(random.below(90)) })
             }
         }
     }
 
     @Test(arguments: 1...8 as ClosedRange<UInt64>, [false, true])
-    func theLibraryReadsWhatIsWritten(seed: UInt64, isCompact: Bool) throws {
-        var dice = RandomSource(seed: seed)
-        var (encoder, fields) = (HPACKEncoder(isCompact: isCompact), HTTP2FieldList())
+    func nghttp2DecodesEncoderOutput(seed: UInt64, isCompact: Bool) throws {
+        var random = RandomSource(seed: seed)
+        var (encoder, fields) = (HPACKEncoder(usesHuffman: isCompact), HTTP2FieldList())
         var inflater: OpaquePointer?
         #expect(nghttp2_hd_inflate_new(&inflater) == 0)
         defer {
@@ -44,10 +44,10 @@ import Testing
             encoder.deallocate()
             fields.deallocate()
         }
-        for head in Self.heads(&dice) {
-            if dice.below(10) == 0 {
-                let limit = Int(dice.below(5000))
-                encoder.setLimit(limit)
+        for head in Self.heads(&random) {
+            if random.below(10) == 0 {
+                let limit = Int(random.below(5000))
+                encoder.setMaxTableSize(limit)
                 nghttp2_hd_inflate_change_table_size(inflater, limit)
             }
             let block = Self.encode(head, &encoder, &fields)
@@ -56,7 +56,9 @@ import Testing
         }
     }
 
-    private static func encode(_ head: [Field], _ encoder: inout HPACKEncoder, _ fields: inout HTTP2FieldList) -> [UInt8] {
+    private static func encode(_ head: [Field], _ encoder: inout HPACKEncoder, _ fields: inout HTTP2FieldList)
+        -> [UInt8]
+    {
         let text = head.flatMap { Array($0.name.utf8) + $0.value }
         return text.withUnsafeBytes { bytes in
             fields.clear()
@@ -68,11 +70,11 @@ import Testing
                     UnsafeRawBufferPointer(rebasing: bytes[middle..<end]))
                 start = end
             }
-            let room = UnsafeMutableRawPointer.allocate(byteCount: fields.roomForHead, alignment: 1)
-            defer { room.deallocate() }
-            let count = encoder.encode(fields, to: room) - room
-            #expect(count <= fields.roomForHead)
-            return Array(UnsafeRawBufferPointer(start: room, count: count))
+            let buffer = UnsafeMutableRawPointer.allocate(byteCount: fields.maxEncodedSize, alignment: 1)
+            defer { buffer.deallocate() }
+            let count = encoder.encode(fields, to: buffer) - buffer
+            #expect(count <= fields.maxEncodedSize)
+            return Array(UnsafeRawBufferPointer(start: buffer, count: count))
         }
     }
 
@@ -102,27 +104,27 @@ import Testing
 
     /// Each block is fed in two pieces, so an incomplete field is presented to the decoder again.
     @Test(arguments: 1...8 as ClosedRange<UInt64>)
-    func whatTheLibraryWritesIsRead(seed: UInt64) throws {
-        var dice = RandomSource(seed: seed)
+    func decodesNghttp2Output(seed: UInt64) throws {
+        var random = RandomSource(seed: seed)
         var deflater: OpaquePointer?
         #expect(nghttp2_hd_deflate_new(&deflater, 4096) == 0)
         var decoder = HPACKDecoder()
-        let texts = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
+        let scratch = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
         defer {
             nghttp2_hd_deflate_del(deflater)
             decoder.deallocate()
-            texts.deallocate()
+            scratch.deallocate()
         }
-        for head in Self.heads(&dice) {
-            if dice.below(10) == 0 { nghttp2_hd_deflate_change_table_size(deflater, Int(dice.below(4097))) }
+        for head in Self.heads(&random) {
+            if random.below(10) == 0 { nghttp2_hd_deflate_change_table_size(deflater, Int(random.below(4097))) }
             let block = Self.deflate(head, deflater)
-            let cut = Int(dice.below(UInt32(block.count + 1)))
+            let cut = Int(random.below(UInt32(block.count + 1)))
             var (fields, position) = ([Field](), 0)
-            decoder.begin()
+            decoder.startBlock()
             for end in [cut, block.count] {
                 try block.withUnsafeBytes { bytes in
                     let part = UnsafeRawBufferPointer(rebasing: bytes[..<end])
-                    while let field = try decoder.next(part, at: &position, texts) {
+                    while let field = try decoder.next(part, at: &position, scratch) {
                         fields.append(
                             Field(name: String(decoding: field.name, as: UTF8.self), value: Array(field.value)))
                     }
@@ -189,23 +191,23 @@ import Testing
             ]
         ),
     ])
-    func examplesOfTheStandardAreRead(heads: [String], blocks: [String]) throws {
+    func decodesRFCExamples(heads: [String], blocks: [String]) throws {
         var decoder = HPACKDecoder()
-        let texts = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
+        let scratch = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
         defer {
             decoder.deallocate()
-            texts.deallocate()
+            scratch.deallocate()
         }
         for (head, block) in zip(heads, blocks) {
             let digits = block.compactMap(\.hexDigitValue)
-            let bytes = stride(from: 0, to: digits.count, by: 2).map { (place: Int) -> UInt8 in
-                let (high, low) = (digits[place], digits[place + 1])
+            let bytes = stride(from: 0, to: digits.count, by: 2).map { (index: Int) -> UInt8 in
+                let (high, low) = (digits[index], digits[index + 1])
                 return UInt8(high << 4 | low)
             }
             var (lines, position) = ([String](), 0)
-            decoder.begin()
+            decoder.startBlock()
             try bytes.withUnsafeBytes { bytes in
-                while let field = try decoder.next(bytes, at: &position, texts) {
+                while let field = try decoder.next(bytes, at: &position, scratch) {
                     lines.append(
                         [field.name, field.value].map { String(decoding: $0, as: UTF8.self) }.joined(separator: " "))
                 }
@@ -214,7 +216,7 @@ import Testing
         }
     }
 
-    @Test func everybodyKnowsTheSameFields() throws {
+    @Test func staticTableMatchesNghttp2() throws {
         var inflater: OpaquePointer?
         #expect(nghttp2_hd_inflate_new(&inflater) == 0)
         var decoder = HPACKDecoder()
@@ -222,12 +224,12 @@ import Testing
             nghttp2_hd_inflate_del(inflater)
             decoder.deallocate()
         }
-        try withUnsafeTemporaryAllocation(byteCount: HPACKDecoder.scratchCapacity, alignment: 1) { texts in
+        try withUnsafeTemporaryAllocation(byteCount: HPACKDecoder.scratchCapacity, alignment: 1) { scratch in
             for index in 1...61 {
                 let expected = try #require(nghttp2_hd_inflate_get_table_entry(inflater, index)).pointee
                 let field = try [0x80 | UInt8(index)].withUnsafeBytes { block in
                     var position = 0
-                    return try decoder.next(block, at: &position, texts.baseAddress!).map {
+                    return try decoder.next(block, at: &position, scratch.baseAddress!).map {
                         Field(name: String(decoding: $0.name, as: UTF8.self), value: Array($0.value))
                     }
                 }

@@ -24,57 +24,59 @@ import Testing
         ("x-own", "1 "), ("x-own", "1\r\n2"), ("x-own", "a\tb"), ("x-own", ""), ("X-Own", "1"), ("x own", "1"),
         ("x:own", "1"), ("", "1"), ("priority", "u=1"), ("accept", "*/*"),
     ]
-    private static let whole = [(":method", "GET"), (":scheme", "https"), (":path", "/"), (":authority", "test")]
+    private static let validRequest = [
+        (":method", "GET"), (":scheme", "https"), (":path", "/"), (":authority", "test"),
+    ]
 
-    @Test(arguments: [false, true]) func theyAreTheLibrarys(isRequest: Bool) throws {
-        var dice = RandomSource(seed: 7)
+    @Test(arguments: [false, true]) func agreesWithNghttp2(isRequest: Bool) throws {
+        var random = RandomSource(seed: 7)
         let special = isRequest ? Self.request : Self.response
         for round in 0..<6000 {
             var fields: Fields = []
             // Most heads are valid except for one or two fields.
-            let isNearlyWhole = round % 3 > 0
-            if isNearlyWhole { fields = isRequest ? Self.whole : [Self.response[Int(dice.below(4))]] }
-            for _ in 0..<dice.below(isNearlyWhole ? 3 : 7) {
-                let pool = dice.below(2) == 0 ? special : Self.others
-                let field = pool[Int(dice.below(UInt32(pool.count)))]
-                let isReplaced = dice.below(2) == 0 && !fields.isEmpty
-                let place = Int(dice.below(UInt32(fields.count + 1)))
-                if isReplaced { fields[min(place, fields.count - 1)] = field } else { fields.insert(field, at: place) }
+            let isNearlyValid = round % 3 > 0
+            if isNearlyValid { fields = isRequest ? Self.validRequest : [Self.response[Int(random.below(4))]] }
+            for _ in 0..<random.below(isNearlyValid ? 3 : 7) {
+                let pool = random.below(2) == 0 ? special : Self.others
+                let field = pool[Int(random.below(UInt32(pool.count)))]
+                let isReplaced = random.below(2) == 0 && !fields.isEmpty
+                let index = Int(random.below(UInt32(fields.count + 1)))
+                if isReplaced { fields[min(index, fields.count - 1)] = field } else { fields.insert(field, at: index) }
             }
-            let own = try Self.judge(fields, isRequest: isRequest)
-            let isTaken = isRequest ? Self.takesRequest(fields) : Self.takesResponse(fields)
+            let result = try Self.validate(fields, isRequest: isRequest)
+            let isAccepted = isRequest ? Self.nghttp2AcceptsRequest(fields) : Self.nghttp2AcceptsResponse(fields)
             // The gateway additionally rejects ambiguous heads.
-            #expect(isTaken ? own.isSound : !own.isSound || own.isAmbiguous, "\(fields)")
+            #expect(isAccepted ? result.isSound : !result.isSound || result.isAmbiguous, "\(fields)")
         }
     }
 
-    private static func judge(_ fields: Fields, isRequest: Bool) throws -> (isSound: Bool, isAmbiguous: Bool) {
-        var rules = HTTP2HeadValidator(isRequest ? .request : .response)
-        var (decoder, text) = (HPACKDecoder(), HTTP2ToHTTP1Request(headBytes: 4096))
-        let texts = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
+    private static func validate(_ fields: Fields, isRequest: Bool) throws -> (isSound: Bool, isAmbiguous: Bool) {
+        var validator = HTTP2HeadValidator(isRequest ? .request : .response)
+        var (decoder, text) = (HPACKDecoder(), HTTP2ToHTTP1Request(maxHeadBytes: 4096))
+        let scratch = UnsafeMutableRawPointer.allocate(byteCount: HPACKDecoder.scratchCapacity, alignment: 1)
         defer {
             decoder.deallocate()
             text.deallocate()
-            texts.deallocate()
+            scratch.deallocate()
         }
-        text.begin()
+        text.reset()
         var isSound = true
-        try HTTP2TestPeer.block(fields).withUnsafeBytes { block in
+        try HTTP2TestPeer.headerBlock(fields).withUnsafeBytes { block in
             var position = 0
-            while let field = try decoder.next(block, at: &position, texts) {
-                if case .isMalformed = rules.judge(field) { isSound = false }
+            while let field = try decoder.next(block, at: &position, scratch) {
+                if case .malformed = validator.check(field) { isSound = false }
                 if isSound { text.add(field.name, field.value) }
             }
         }
-        let length = rules.bodyLength(toHead: false) ?? 0
+        let length = validator.bodyLength(forHeadRequest: false) ?? 0
         if isSound { _ = text.endFields() }
-        return (isSound && rules.isWhole(isEnd: true) && length == 0, text.isAmbiguous)
+        return (isSound && validator.isComplete(endsStream: true) && length == 0, text.isAmbiguous)
     }
 
-    private static let greeting = HTTP2TestPeer.Frame(.settings).bytes
+    private static let preamble = HTTP2TestPeer.Frame(.settings).bytes
 
-    private static func takesRequest(_ fields: Fields) -> Bool {
-        takes(fields, behind: HTTP2TestPeer.preface + greeting) { callbacks, context in
+    private static func nghttp2AcceptsRequest(_ fields: Fields) -> Bool {
+        nghttp2Accepts(fields, after: HTTP2TestPeer.preface + preamble) { callbacks, context in
             var session: OpaquePointer?
             nghttp2_session_server_new(&session, callbacks, context)
             var setting = nghttp2_settings_entry(settings_id: 8, value: 1)
@@ -83,14 +85,14 @@ import Testing
         }
     }
 
-    private static func takesResponse(_ fields: Fields) -> Bool {
-        takes(fields, behind: greeting) { callbacks, context in
+    private static func nghttp2AcceptsResponse(_ fields: Fields) -> Bool {
+        nghttp2Accepts(fields, after: preamble) { callbacks, context in
             var session: OpaquePointer?
             nghttp2_session_client_new(&session, callbacks, context)
-            var bytes = Array(whole.map { $0.0 + $0.1 }.joined().utf8)
+            var bytes = Array(validRequest.map { $0.0 + $0.1 }.joined().utf8)
             bytes.withUnsafeMutableBufferPointer { bytes in
                 var start = bytes.baseAddress!
-                let fields = whole.map { name, value in
+                let fields = validRequest.map { name, value in
                     defer { start += name.utf8.count + value.utf8.count }
                     return nghttp2_nv(
                         name: start, value: start + name.utf8.count, namelen: name.utf8.count,
@@ -106,9 +108,9 @@ import Testing
     }
 
     /// Returns whether libnghttp2 accepts the fields as a head that ends its stream.
-    private static func takes(
-        _ fields: Fields, behind greeting: [UInt8],
-        _ make: (OpaquePointer?, UnsafeMutableRawPointer) -> OpaquePointer?
+    private static func nghttp2Accepts(
+        _ fields: Fields, after preamble: [UInt8],
+        _ makeSession: (OpaquePointer?, UnsafeMutableRawPointer) -> OpaquePointer?
     ) -> Bool {
         var callbacks: OpaquePointer?
         nghttp2_session_callbacks_new(&callbacks)
@@ -118,14 +120,15 @@ import Testing
             if isHead { context?.storeBytes(of: true, as: Bool.self) }
             return 0
         }
-        let isTaken = UnsafeMutablePointer<Bool>.allocate(capacity: 1)
-        isTaken.initialize(to: false)
-        defer { isTaken.deallocate() }
-        let session = make(callbacks, isTaken)
+        let isAccepted = UnsafeMutablePointer<Bool>.allocate(capacity: 1)
+        isAccepted.initialize(to: false)
+        defer { isAccepted.deallocate() }
+        let session = makeSession(callbacks, isAccepted)
         defer { nghttp2_session_del(session) }
-        let bytes = greeting + HTTP2TestPeer.Frame(.headers, flags: 5, stream: 1, HTTP2TestPeer.block(fields)).bytes
+        let bytes =
+            preamble + HTTP2TestPeer.Frame(.headers, flags: 5, stream: 1, HTTP2TestPeer.headerBlock(fields)).bytes
         #expect(nghttp2_session_mem_recv(session, bytes, bytes.count) == bytes.count)
-        return isTaken.pointee
+        return isAccepted.pointee
     }
 
     @Test(arguments: [
@@ -133,7 +136,7 @@ import Testing
         ("u=1;a=b,i=?1", 1, true),
         ("other, u=2", 2, false),
     ])
-    func prioritiesAreRead(text: String, urgency: UInt8, isIncremental: Bool) {
+    func parsesPriorities(text: String, urgency: UInt8, isIncremental: Bool) {
         let priority = Array(text.utf8).withUnsafeBytes { StreamPriority($0) }
         #expect(priority.urgency == urgency && priority.isIncremental == isIncremental)
     }

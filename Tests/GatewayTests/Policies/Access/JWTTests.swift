@@ -14,7 +14,7 @@ import Testing
         }
     }()
 
-    @Test func signaturesOfTheStandardsAreVerified() throws {
+    @Test func verifiesRFCTestVectors() throws {
         #expect(Self.vectors.count == 9)
         for vector in Self.vectors {
             let keys = try VerificationKeySet(reading: Array(vector[2].utf8))
@@ -22,8 +22,10 @@ import Testing
             let signed = Array("\(parts[0]).\(parts[1])".utf8)
             let signature = try #require(Base64.url.decode(parts[2].utf8))
             for algorithm in JWTAlgorithm.allCases {
-                let isRight = algorithm.rawValue == vector[1]
-                #expect(keys.verify(signature, of: signed, by: algorithm, keyID: nil) == isRight, "\(vector[0])")
+                let isExpectedAlgorithm = algorithm.rawValue == vector[1]
+                #expect(
+                    keys.verify(signature, of: signed, by: algorithm, keyID: nil) == isExpectedAlgorithm, "\(vector[0])"
+                )
             }
             let algorithm = try #require(JWTAlgorithm(rawValue: vector[1]))
             for index in [0, signature.count / 2, signature.count - 1] {
@@ -37,7 +39,7 @@ import Testing
     }
 
     private static let settings = JWTSettings(
-        issuer: "joe", audiences: ["shop", "api"], keys: .text(TestIssuer().keys), algorithms: [.hs256, .rs256],
+        issuer: "joe", audiences: ["shop", "api"], keys: .inline(TestIssuer().keys), algorithms: [.hs256, .rs256],
         conditions: [
             .init(claim: "mail.verified", values: ["true"]), .init(claim: "scope", values: ["write", "admin"]),
         ],
@@ -56,20 +58,21 @@ import Testing
         if case .valid(let identity)? = verdict { identity } else { nil }
     }
 
-    @Test func aGoodTokenSaysWhoAsks() throws {
+    @Test func validTokenYieldsIdentity() throws {
         let anna = try #require(identity(verdict(TestIssuer().token(Self.claims))))
         #expect(anna.name == "accounts/anna" && anna.groups == ["a", "b"])
-        #expect(anna.lines == "X-Mail: anna@example.org\r\n")
+        #expect(anna.headerLines == "X-Mail: anna@example.org\r\n")
     }
 
     @Test(arguments: [
-        ("\"iss\": \"joe\"", "\"iss\": \"jim\"", JWTClaimError.issuer), ("\"api\"", "\"web\"", .audience),
-        ("read write", "read", .claim("scope")), ("true", "false", .claim("mail.verified")),
-        ("\"sub\": \"anna\"", "\"sub\": \"an\\nna\"", .noConsumer("sub")), ("\"sub\"", "\"sup\"", .noConsumer("sub")),
+        ("\"iss\": \"joe\"", "\"iss\": \"jim\"", JWTClaimError.wrongIssuer), ("\"api\"", "\"web\"", .wrongAudience),
+        ("read write", "read", .claimMismatch("scope")), ("true", "false", .claimMismatch("mail.verified")),
+        ("\"sub\": \"anna\"", "\"sub\": \"an\\nna\"", .invalidConsumerClaim("sub")),
+        ("\"sub\"", "\"sup\"", .invalidConsumerClaim("sub")),
         ("\"iss\"", "\"nbf\": 99999999999, \"iss\"", .notYetValid),
         ("\"iss\"", "\"nbf\": \"x\", \"iss\"", .notYetValid),
     ])
-    func whatIsMissingIsNamed(old: String, new: String, expected: JWTClaimError) throws {
+    func reportsFailedClaim(old: String, new: String, expected: JWTClaimError) throws {
         let claims = Self.claims.split(separator: old, omittingEmptySubsequences: false).joined(separator: new)
         let text = TestIssuer().token(claims)
         #expect(identity(verdict(text)) == nil)
@@ -77,7 +80,7 @@ import Testing
         #expect(throws: expected) { try Self.settings.identity(of: token.claims, by: "accounts", at: .now()) }
     }
 
-    @Test func tokensOfEntraHaveTheirScopesAndGroups() throws {
+    @Test func supportsEntraScopesAndGroups() throws {
         var settings = Self.settings
         settings.conditions = [.init(claim: "scp", values: ["write"])]
         let groups = (0..<200).map { "\"g\($0)\"" }.joined(separator: ",")
@@ -95,7 +98,7 @@ import Testing
         ] as [(String, String?, [String])])
     func aStringIsOneGroupUnlessItHasSeparators(claim: String, separators: String?, groups: [String]) throws {
         let settings = JWTSettings(
-            keys: .text(TestIssuer().keys), algorithms: [.hs256], groupsClaim: claim, groupSeparators: separators)
+            keys: .inline(TestIssuer().keys), algorithms: [.hs256], groupsClaim: claim, groupSeparators: separators)
         let token = TestIssuer().token("\"sub\": \"anna\", \"\(claim)\": \"Former Admins,b\"")
         #expect(identity(verdict(token, settings))?.groups == groups)
     }
@@ -103,28 +106,30 @@ import Testing
     @Test(arguments: [
         "verySecret\n", "{ k: verySecret }", "{ verySecret }", "1verySecret", "'verySecret", "-verySecret",
     ])
-    func keysThatCannotBeReadAreNotQuoted(text: String) throws {
-        let error = try #require(throws: VerificationKeyError.self) { try VerificationKeySet(reading: Array(text.utf8)) }
+    func keyErrorsDoNotLeakKeyText(text: String) throws {
+        let error = try #require(throws: VerificationKeyError.self) {
+            try VerificationKeySet(reading: Array(text.utf8))
+        }
         #expect(!"\(error)".contains("Secret"))
     }
 
-    @Test func timesHaveTheirLeeway() {
+    @Test func expiryIsRequiredAndHasLeeway() {
         #expect(identity(verdict(TestIssuer().token(Self.claims, lifetime: -30))) != nil)
         #expect(identity(verdict(TestIssuer().token(Self.claims, lifetime: -90))) == nil)
-        let endless = TestIssuer().sign("{\"alg\": \"HS256\"}", "{\(Self.claims)}")
-        #expect(identity(verdict(endless)) == nil)
+        let withoutExpiry = TestIssuer().sign("{\"alg\": \"HS256\"}", "{\(Self.claims)}")
+        #expect(identity(verdict(withoutExpiry)) == nil)
     }
 
     /// A token must not choose how it is verified (RFC 8725).
-    @Test func keysDecideOnTheAlgorithm() throws {
+    @Test func keyDeterminesAlgorithm() throws {
         let vector = try #require(Self.vectors.first { $0[0] == "RFC7515-A.2" })
         var settings = Self.settings
-        settings.keys = .text(vector[2])
+        settings.keys = .inline(vector[2])
         // Algorithm confusion: the attacker uses the public key as an HMAC secret.
         let impostor = TestIssuer(secret: Array(vector[2].utf8))
         let forged = impostor.sign("{\"alg\": \"HS256\"}", "{\(Self.claims), \"exp\": 1e10}")
         #expect(identity(verdict(forged, settings)) == nil)
-        settings.keys = .text(impostor.keys)
+        settings.keys = .inline(impostor.keys)
         #expect(identity(verdict(forged, settings)) != nil, "it is good where that is the secret")
         for algorithm in ["none", "None", "", "hs256", "HS255"] {
             let text = TestIssuer().token(Self.claims, algorithm: algorithm)
@@ -134,11 +139,11 @@ import Testing
         // allowed.
         #expect(identity(verdict(TestIssuer().token(Self.claims, algorithm: "RS256"))) == nil)
         settings = Self.settings
-        settings.algorithms = .withPublicKeys
+        settings.algorithms = .asymmetric
         #expect(identity(verdict(TestIssuer().token(Self.claims), settings)) == nil)
     }
 
-    @Test func whatIsNoTokenIsRefused() {
+    @Test func rejectsMalformedTokens() {
         let good = TestIssuer().token(Self.claims)
         let parts = good.split(separator: ".").map(String.init)
         let critical = TestIssuer().sign(
@@ -159,7 +164,7 @@ import Testing
         ("{ kty: 'RSA', use: 'enc', n: 'AQAB', e: 'AQAB' }", "there is no key"),
         ("-----BEGIN X-----", "there is no key"),
     ])
-    func unusableKeysAreNamed(text: String, expected: String) {
+    func reportsUnusableKeys(text: String, expected: String) {
         #expect {
             try VerificationKeySet(reading: Array(text.utf8))
         } throws: { "\($0)".contains(expected) }

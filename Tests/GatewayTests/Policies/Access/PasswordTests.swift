@@ -5,7 +5,7 @@ import Testing
 
 /// Tests password hashes, the cache of verified passwords, and the queue for the slow hash function.
 @Suite struct PasswordTests {
-    @Test func aPasswordIsKnownByItsHash() throws {
+    @Test func hashMatchesOnlyItsPassword() throws {
         let hash = try #require(PasswordHash(of: "correct horse"))
         #expect(hash.text.hasPrefix("$y$") && !hash.text.contains("horse"))
         #expect(hash.matches(Array("correct horse".utf8)))
@@ -16,11 +16,11 @@ import Testing
         #expect(PasswordHash.decoy.text.utf8.count == hash.text.utf8.count)
     }
 
-    @Test func whoHasNoPasswordHasNoneThatIsRight() {
+    @Test func checkWithoutHashAlwaysFails() {
         let check = PasswordCheck(
             digest: SecretDigest(of: "a"), password: Array("hello world".utf8), hash: nil,
             client: IPAddress("10.0.0.1")!)
-        #expect(!check.isRight)
+        #expect(!check.isCorrect)
     }
 
     private func check(_ password: String, from client: String = "10.0.0.1") -> PasswordCheck {
@@ -28,10 +28,10 @@ import Testing
     }
 
     private func request(_ number: UInt64) -> SuspendedRequest {
-        SuspendedRequest(worker: 0, request: RequestSlot(0), number: number)
+        SuspendedRequest(worker: 0, request: RequestSlot(0), suspensionID: number)
     }
 
-    @Test func onePasswordIsComparedOnce() {
+    @Test func coalescesChecksOfSamePassword() {
         var queue = PasswordQueue()
         #expect(queue.next == nil)
         #expect(queue.add(check("a"), for: request(1)) && queue.add(check("b"), for: request(2)))
@@ -41,27 +41,27 @@ import Testing
         #expect(queue.removeNext() == [request(2)] && queue.next == nil)
     }
 
-    @Test func aPasswordIsKnownAgainAfterOneComparison() {
-        let known = VerifiedPasswordCache()
-        defer { known.deallocate() }
+    @Test func expiredCacheEntryCanBeInsertedAgain() {
+        let cache = VerifiedPasswordCache()
+        defer { cache.deallocate() }
         let digest = SecretDigest(of: "a")
         for round in 0..<6 as Range<UInt64> {
             let now = Instant(nanoseconds: 1 << 40) + .seconds(61 * round)
-            #expect(!known.contains(digest, at: now))
-            known.insert(digest, at: now)
-            #expect(known.contains(digest, at: now), "round \(round)")
+            #expect(!cache.contains(digest, at: now))
+            cache.insert(digest, at: now)
+            #expect(cache.contains(digest, at: now), "round \(round)")
         }
     }
 
-    @Test func whoGuessesLeavesRoomForOthers() {
+    @Test func limitsQueuedChecksPerClient() {
         var queue = PasswordQueue()
         func add(_ count: Int, from client: (Int) -> String) -> Int {
             (0..<count).count { queue.add(check("\(client($0)) \($0)", from: client($0)), for: request(1)) }
         }
-        #expect(add(100) { "2001:db8::\($0)" } == PasswordQueue.Limit.checksOfClient)
+        #expect(add(100) { "2001:db8::\($0)" } == PasswordQueue.Limit.maxChecksPerClient)
         #expect(
-            add(1000) { "10.0.\($0 / 250).\($0 % 250)" } == PasswordQueue.Limit.checks
-                - PasswordQueue.Limit.checksOfClient)
+            add(1000) { "10.0.\($0 / 250).\($0 % 250)" } == PasswordQueue.Limit.maxChecks
+                - PasswordQueue.Limit.maxChecksPerClient)
         #expect(
             queue.add(check("2001:db8::0 0", from: "10.1.0.0"), for: request(2)) == true, "nothing more to compare")
     }

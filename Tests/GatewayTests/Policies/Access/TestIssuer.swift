@@ -14,8 +14,8 @@ struct TestIssuer {
     ///   - claims: The JSON members of the claims, without braces. `exp` is appended.
     ///   - lifetime: The number of seconds from now until the token expires.
     func token(_ claims: String, algorithm: String = "HS256", lifetime: Int64 = 1000) -> String {
-        let end = WallTime.now().millisecondsSince1970 / 1000 + lifetime
-        return sign("{\"alg\": \"\(algorithm)\", \"kid\": \"\(id)\"}", "{\(claims), \"exp\": \(end)}")
+        let expiry = WallTime.now().millisecondsSince1970 / 1000 + lifetime
+        return sign("{\"alg\": \"\(algorithm)\", \"kid\": \"\(id)\"}", "{\(claims), \"exp\": \(expiry)}")
     }
 
     func sign(_ header: String, _ claims: String) -> String {

@@ -8,20 +8,20 @@ struct RateLimitSimulation {
     /// A class, because an unoptimized build copies a whole struct on every access to it in an array.
     private final class LimiterNode {
         var limiter = RateLimiter()
-        var agent: RateLimitCoordinator
+        var coordinator: RateLimitCoordinator
         var isAlive = true
         /// The offered load in requests per second.
-        var offered = 0.0
-        var due = 0.0
+        var offeredRate = 0.0
+        var dueRequests = 0.0
         /// Whether the node's coordinator has received input since its last turn.
-        var isAwake = true
+        var hasWork = true
 
-        init() { agent = RateLimitCoordinator(limiter) }
+        init() { coordinator = RateLimitCoordinator(limiter) }
     }
 
     private struct InFlightMessage {
         var at: Instant
-        var note: RateLimitMessage
+        var message: RateLimitMessage
         var from: Int
         var to: Int
     }
@@ -31,7 +31,7 @@ struct RateLimitSimulation {
         var node: Int
         var role: RateLimitCoordinator.ClusterSnapshot.Role
         /// The nodes that appear connected. This can include a dead node for a while.
-        var seen: [Int]
+        var connected: [Int]
     }
 
     private static let key: UInt64 = 77
@@ -42,12 +42,12 @@ struct RateLimitSimulation {
     private var random: RandomSource
     private var now = Instant(nanoseconds: 1 << 40)
     private var nodes = (0..<3).map { _ in LimiterNode() }
-    private var letters: [InFlightMessage] = []
-    private var sights: [RoleChange] = []
+    private var inFlight: [InFlightMessage] = []
+    private var roleChanges: [RoleChange] = []
     /// No message or role change is due before this time.
     private var nextArrival = Instant.distantFuture
     private var owner = 0
-    private var opened: UInt64 = 1
+    private var openedConnections: UInt64 = 1
     private(set) var waiting = 0
 
     /// The times at which requests were admitted, in order.
@@ -65,17 +65,17 @@ struct RateLimitSimulation {
         self.rate = rate
         settings = GCRAParameters(rate)
         random = RandomSource(seed: seed)
-        for node in 0..<3 { see(node, as: node == 0 ? .owner : .borrower(of: NodeID(1)), [0, 1, 2]) }
+        for node in 0..<3 { applyRole(node, as: node == 0 ? .owner : .borrower(of: NodeID(1)), [0, 1, 2]) }
         changeLoad()
     }
 
     /// The excess that messages in flight can cause.
-    var tolerance: Double { 1 + Double(rate.requests) / rate.span.seconds * 0.002 }
+    var tolerance: Double { 1 + Double(rate.requests) / rate.period.seconds * 0.002 }
     var admittedCount: Int { admitted.count }
     var deadNode: Int? { nodes.firstIndex { !$0.isAlive } }
-    private var living: [Int] { nodes.indices.filter { nodes[$0].isAlive } }
+    private var aliveNodes: [Int] { nodes.indices.filter { nodes[$0].isAlive } }
 
-    private mutating func between(_ from: Double, _ to: Double) -> Nanoseconds {
+    private mutating func randomDelay(_ from: Double, _ to: Double) -> Nanoseconds {
         .microseconds(UInt64(1000 * (from + (to - from) * Double(random.below(1 << 20)) / Double(1 << 20))))
     }
 
@@ -83,75 +83,81 @@ struct RateLimitSimulation {
 
     /// Picks a total load between a third of the limit and four times the limit. One node may get nearly all of it.
     mutating func changeLoad() {
-        let total = Double(rate.requests) / rate.span.seconds * (0.3 + Double(random.below(37)) / 10)
-        let parts = nodes.map { _ in Double(random.below(100)) * Double(random.below(100)) + 1 }
-        for node in 0..<3 { nodes[node].offered = parts[node] / parts.reduce(0, +) * total }
+        let total = Double(rate.requests) / rate.period.seconds * (0.3 + Double(random.below(37)) / 10)
+        let shares = nodes.map { _ in Double(random.below(100)) * Double(random.below(100)) + 1 }
+        for node in 0..<3 { nodes[node].offeredRate = shares[node] / shares.reduce(0, +) * total }
     }
 
     /// - Parameter isMachineFailure: Whether the whole machine dies, so that its connections appear open for a while.
-    mutating func killOwner(isMachine: Bool) {
+    mutating func killOwner(isMachineFailure: Bool) {
         let dead = owner
         nodes[dead].isAlive = false
-        letters.removeAll { $0.to == dead }
+        inFlight.removeAll { $0.to == dead }
         // The requests that were admitted in the last 100 ms may be admitted again by the new owner.
         level = max(level - Double(admitted.reversed().prefix { now - $0 <= .milliseconds(100) }.count), 0)
-        let others = living
+        let others = aliveNodes
         owner = others[Int(random.below(2))]
-        let noticed = isMachine ? between(20, 80) : between(0.3, 3)
-        for node in others { plan(noticed + between(0, 3), node, .alone, isMachine ? [0, 1, 2] : others) }
-        let elected = noticed + between(4, 30)
-        lead(others, seen: isMachine ? [0, 1, 2] : others, from: elected)
-        if isMachine { lead(others, seen: others, from: elected + .milliseconds(100)) }
+        let detectionDelay = isMachineFailure ? randomDelay(20, 80) : randomDelay(0.3, 3)
+        for node in others {
+            scheduleRole(detectionDelay + randomDelay(0, 3), node, .leaderless, isMachineFailure ? [0, 1, 2] : others)
+        }
+        let electionDelay = detectionDelay + randomDelay(4, 30)
+        scheduleElection(others, connected: isMachineFailure ? [0, 1, 2] : others, from: electionDelay)
+        if isMachineFailure { scheduleElection(others, connected: others, from: electionDelay + .milliseconds(100)) }
     }
 
     /// Transfers ownership, as happens in an upgrade, a drain or at an operator's request.
     mutating func moveOwner() {
-        let (former, everybody) = (owner, living)
-        owner = everybody.filter { $0 != former }[Int(random.below(UInt32(everybody.count - 1)))]
-        for node in everybody where node == former || random.below(3) > 0 {
-            plan(between(0.2, 3), node, .alone, everybody)
+        let (previous, alive) = (owner, aliveNodes)
+        owner = alive.filter { $0 != previous }[Int(random.below(UInt32(alive.count - 1)))]
+        for node in alive where node == previous || random.below(3) > 0 {
+            scheduleRole(randomDelay(0.2, 3), node, .leaderless, alive)
         }
-        lead(everybody, seen: everybody, from: between(3, 6))
+        scheduleElection(alive, connected: alive, from: randomDelay(3, 6))
     }
 
     /// Restarts the node with empty state. It receives requests once it is connected.
     mutating func restart(_ node: Int) {
         nodes[node] = LimiterNode()
         nodes[node].isAlive = true
-        opened += 1
+        openedConnections += 1
         let leader = NodeID(UInt64(owner + 1))
-        for other in 0..<3 { see(other, as: other == owner ? .owner : .borrower(of: leader), [0, 1, 2]) }
+        for other in 0..<3 { applyRole(other, as: other == owner ? .owner : .borrower(of: leader), [0, 1, 2]) }
         changeLoad()
     }
 
-    private mutating func lead(_ all: [Int], seen: [Int], from moment: Nanoseconds) {
+    private mutating func scheduleElection(_ all: [Int], connected: [Int], from delay: Nanoseconds) {
         for node in all {
             if node == owner {
-                plan(moment, node, .owner, seen)
+                scheduleRole(delay, node, .owner, connected)
             } else {
-                plan(moment + between(0.2, 4), node, .borrower(of: NodeID(UInt64(owner + 1))), seen)
+                scheduleRole(delay + randomDelay(0.2, 4), node, .borrower(of: NodeID(UInt64(owner + 1))), connected)
             }
         }
     }
 
-    private mutating func plan(_ pause: Nanoseconds, _ node: Int, _ role: RateLimitCoordinator.ClusterSnapshot.Role, _ seen: [Int]) {
+    private mutating func scheduleRole(
+        _ delay: Nanoseconds, _ node: Int, _ role: RateLimitCoordinator.ClusterSnapshot.Role, _ connected: [Int]
+    ) {
         // The role changes of one node stay in order.
-        let last = sights.last { $0.node == node }?.at ?? now
-        let arrival = max(last, now + pause)
-        sights.append(RoleChange(at: arrival, node: node, role: role, seen: seen))
+        let last = roleChanges.last { $0.node == node }?.at ?? now
+        let arrival = max(last, now + delay)
+        roleChanges.append(RoleChange(at: arrival, node: node, role: role, connected: connected))
         nextArrival = min(nextArrival, arrival)
     }
 
-    private mutating func see(_ node: Int, as role: RateLimitCoordinator.ClusterSnapshot.Role, _ seen: [Int]) {
-        let others = seen.filter { $0 != node }.map { NodeID(UInt64($0 + 1)) }
-        nodes[node].agent.follow(
-            RateLimitCoordinator.ClusterSnapshot(role: role, voters: 3, connected: others, openedConnections: opened), at: now)
-        nodes[node].isAwake = true
+    private mutating func applyRole(_ node: Int, as role: RateLimitCoordinator.ClusterSnapshot.Role, _ connected: [Int])
+    {
+        let others = connected.filter { $0 != node }.map { NodeID(UInt64($0 + 1)) }
+        nodes[node].coordinator.update(
+            RateLimitCoordinator.ClusterSnapshot(
+                role: role, voters: 3, connectedPeers: others, openedConnections: openedConnections), at: now)
+        nodes[node].hasWork = true
     }
 
     /// Stops the load and runs until all waiting requests are decided.
     mutating func settle() {
-        for node in 0..<3 { nodes[node].offered = 0 }
+        for node in 0..<3 { nodes[node].offeredRate = 0 }
         run(.milliseconds(200))
     }
 
@@ -167,37 +173,37 @@ struct RateLimitSimulation {
     }
 
     private mutating func deliver() {
-        for sight in sights where sight.at <= now && nodes[sight.node].isAlive {
-            see(sight.node, as: sight.role, sight.seen)
+        for change in roleChanges where change.at <= now && nodes[change.node].isAlive {
+            applyRole(change.node, as: change.role, change.connected)
         }
-        sights.removeAll { $0.at <= now }
-        for letter in letters where letter.at <= now {
-            nodes[letter.to].agent.received(letter.note, from: NodeID(UInt64(letter.from + 1)), at: now)
-            nodes[letter.to].isAwake = true
+        roleChanges.removeAll { $0.at <= now }
+        for envelope in inFlight where envelope.at <= now {
+            nodes[envelope.to].coordinator.handle(envelope.message, from: NodeID(UInt64(envelope.from + 1)), at: now)
+            nodes[envelope.to].hasWork = true
         }
-        letters.removeAll { $0.at <= now }
+        inFlight.removeAll { $0.at <= now }
         nextArrival = .distantFuture
-        for sight in sights { nextArrival = min(nextArrival, sight.at) }
-        for letter in letters { nextArrival = min(nextArrival, letter.at) }
+        for change in roleChanges { nextArrival = min(nextArrival, change.at) }
+        for envelope in inFlight { nextArrival = min(nextArrival, envelope.at) }
     }
 
     private mutating func turn(_ node: Int) {
-        nodes[node].due += nodes[node].offered * Self.step.seconds
-        while nodes[node].due >= 1 {
-            nodes[node].due -= 1
-            ask(node)
+        nodes[node].dueRequests += nodes[node].offeredRate * Self.step.seconds
+        while nodes[node].dueRequests >= 1 {
+            nodes[node].dueRequests -= 1
+            submitRequest(node)
         }
-        guard nodes[node].isAwake || nodes[node].agent.nextDeadline <= now else { return }
-        nodes[node].isAwake = false
-        for output in nodes[node].agent.turn(at: now) {
+        guard nodes[node].hasWork || nodes[node].coordinator.nextDeadline <= now else { return }
+        nodes[node].hasWork = false
+        for output in nodes[node].coordinator.turn(at: now) {
             switch output {
-            case .send(let note, let other):
+            case .send(let message, let other):
                 let to = Int(other.number) - 1
                 guard nodes[to].isAlive else { continue }
                 // Messages between two nodes stay in order.
-                let last = letters.last { $0.from == node && $0.to == to }?.at ?? now
-                let arrival = max(last, now + between(0.1, 1.2))
-                letters.append(InFlightMessage(at: arrival, note: note, from: node, to: to))
+                let last = inFlight.last { $0.from == node && $0.to == to }?.at ?? now
+                let arrival = max(last, now + randomDelay(0.1, 1.2))
+                inFlight.append(InFlightMessage(at: arrival, message: message, from: node, to: to))
                 nextArrival = min(nextArrival, arrival)
             case .decided(let request, let decision):
                 waiting -= 1
@@ -206,27 +212,28 @@ struct RateLimitSimulation {
         }
     }
 
-    private mutating func ask(_ node: Int) {
-        let begin = max(idealFullAt, now)
-        if begin + settings.interval <= now + settings.interval * UInt64(rate.burst) {
-            (ideal, idealFullAt) = (ideal + 1, begin + settings.interval)
+    private mutating func submitRequest(_ node: Int) {
+        let start = max(idealFullAt, now)
+        if start + settings.interval <= now + settings.interval * UInt64(rate.burst) {
+            (ideal, idealFullAt) = (ideal + 1, start + settings.interval)
         }
-        var isNews = false
-        switch nodes[node].limiter.counts.take(Self.key, settings, at: now, isNews: &isNews) {
+        var needsSync = false
+        switch nodes[node].limiter.store.acquire(Self.key, settings, at: now, needsSync: &needsSync) {
         case .admitted: admit()
         case .refused: break
         case .unknown:
-            let waiter = SuspendedRequest(worker: node, request: RequestSlot(0), number: 1)
-            nodes[node].agent.ask(PendingRateLimitCheck(key: Self.key, settings: settings, waiter: waiter), at: now)
+            let waiter = SuspendedRequest(worker: node, request: RequestSlot(0), suspensionID: 1)
+            nodes[node].coordinator.check(
+                PendingRateLimitCheck(key: Self.key, settings: settings, waiter: waiter), at: now)
             waiting += 1
-            nodes[node].isAwake = true
+            nodes[node].hasWork = true
         }
-        if isNews { nodes[node].agent.noteChange(at: now) }
+        if needsSync { nodes[node].coordinator.scheduleSync(at: now) }
     }
 
     private mutating func admit() {
-        let passed = Double((now - (admitted.last ?? now)).count) / Double(settings.interval.count)
-        level = max(level - passed, 0) + 1
+        let leaked = Double((now - (admitted.last ?? now)).count) / Double(settings.interval.count)
+        level = max(level - leaked, 0) + 1
         excess = max(excess, level - Double(rate.burst))
         admitted.append(now)
     }

@@ -10,32 +10,32 @@ import Testing
     /// The engine is destroyed before it has reported the close. By then the descriptor number may belong to another
     /// file.
     @Test(arguments: [EngineKind.ioUring, .epoll])
-    func whatWasClosedBehindTheLastSendIsNotClosedAgain(_ engine: EngineKind) throws {
+    func doesNotDoubleCloseDescriptorClosedAfterLastSend(_ engine: EngineKind) throws {
         try engine.skipIfUnavailable()
         var ends: [Int32] = [0, 0]
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
-        let far = SocketPairPeer(ends[1])
+        let peer = SocketPairPeer(ends[1])
         // Use a descriptor number far above those that concurrent tests get.
-        let raw = fcntl(ends[0], F_DUPFD_CLOEXEC, try Self.highNumber(engine == .epoll ? 6 : 7))
+        let descriptor = fcntl(ends[0], F_DUPFD_CLOEXEC, try Self.highDescriptorNumber(engine == .epoll ? 6 : 7))
         close(ends[0])
-        try #require(raw >= 0)
-        _ = fcntl(raw, F_SETFL, O_NONBLOCK)
+        try #require(descriptor >= 0)
+        _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
         let isOpen = Mutex<Bool?>(nil)
         // Destroying an io_uring interrupts the thread that created it, so use a separate thread.
         let thread = try Posix.Thread(name: "engine") {
             let result: Bool? =
                 switch engine {
-                case .ioUring: Self.isLeftOpen(IOUringEngine.self, raw)
-                case .epoll, .auto: Self.isLeftOpen(EpollEngine.self, raw)
+                case .ioUring: Self.isLeftOpen(IOUringEngine.self, descriptor)
+                case .epoll, .auto: Self.isLeftOpen(EpollEngine.self, descriptor)
                 }
             isOpen.withLock { $0 = result }
         }
         thread.join()
         #expect(isOpen.withLock { $0 } == true)
-        withExtendedLifetime(far) {}
+        withExtendedLifetime(peer) {}
     }
 
-    private static func highNumber(_ eighths: rlim_t) throws -> Int32 {
+    private static func highDescriptorNumber(_ eighths: rlim_t) throws -> Int32 {
         var limit = rlimit()
         try #require(getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0)
         return Int32(min(limit.rlim_cur, 100_000) / 8 * eighths)
@@ -43,20 +43,24 @@ import Testing
 
     /// Returns whether a descriptor that reuses the closed number survives the engine's destruction, or nil if the
     /// setup failed.
-    private static func isLeftOpen<E: Engine & ~Copyable>(_ type: E.Type, _ raw: Int32) -> Bool? {
-        guard let wake = try? WakeEvent(), end(type, raw, wake.raw) else { return nil }
-        defer { close(raw) }
-        return fcntl(raw, F_GETFD) >= 0
+    private static func isLeftOpen<E: Engine & ~Copyable>(_ type: E.Type, _ descriptor: Int32) -> Bool? {
+        guard let wake = try? WakeEvent(), closeThenDestroyEngine(type, descriptor, wake.raw) else { return nil }
+        defer { close(descriptor) }
+        return fcntl(descriptor, F_GETFD) >= 0
     }
 
-    private static func end<E: Engine & ~Copyable>(_ type: E.Type, _ raw: Int32, _ wake: Int32) -> Bool {
+    private static func closeThenDestroyEngine<E: Engine & ~Copyable>(
+        _ type: E.Type, _ descriptor: Int32, _ wake: Int32
+    ) -> Bool {
         do {
             var engine = try E(capacity: 4, clients: 2, wake: wake, memory: MemoryLimits())
-            try engine.adopt(raw, as: ConnectionSlot(0))
+            try engine.adopt(descriptor, as: ConnectionSlot(0))
             _ = Array("the last".utf8).withUnsafeBytes { engine.send(ConnectionSlot(0), $0) }
             engine.closeWhenSent(ConnectionSlot(0))
             engine.stop()
-            guard fcntl(raw, F_GETFD) < 0, fcntl(wake, F_DUPFD_CLOEXEC, raw) == raw else { return false }
+            guard fcntl(descriptor, F_GETFD) < 0, fcntl(wake, F_DUPFD_CLOEXEC, descriptor) == descriptor else {
+                return false
+            }
             _ = consume engine
             return true
         } catch {

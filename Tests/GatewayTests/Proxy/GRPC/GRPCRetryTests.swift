@@ -9,19 +9,19 @@ import Testing
     private final class FailingService: Sendable {
         let calls = Atomic(0)
 
-        func backend(_ status: String, failures: Int, isBegun: Bool) throws -> TestBackend {
-            try TestBackend { wire, _ in
-                let end = try HTTP2TestPeer(serving: wire)
+        func backend(_ status: String, failures: Int, failsAfterBody: Bool) throws -> TestBackend {
+            try TestBackend { socket, _ in
+                let server = try HTTP2TestPeer(serving: socket)
                 while true {
-                    let request = try end.takeRequest()
+                    let request = try server.readRequest()
                     let fails = self.calls.add(1, ordering: .relaxed).newValue <= failures
                     let (type, result) = (("content-type", "application/grpc"), ("grpc-status", fails ? status : "0"))
-                    if fails, !isBegun {
-                        try end.sendHead(to: request, [type, result], ends: true)
+                    if fails, !failsAfterBody {
+                        try server.sendHead(to: request, [type, result], ends: true)
                     } else {
-                        try end.sendHead(to: request, [type])
-                        try end.sendBody(to: request, request.body, ends: false)
-                        try end.send(HTTP2TestPeer.sendTrailers([result], on: request.stream))
+                        try server.sendHead(to: request, [type])
+                        try server.sendBody(to: request, request.body, ends: false)
+                        try server.send(HTTP2TestPeer.trailersFrame([result], on: request.stream))
                     }
                 }
             }
@@ -39,41 +39,46 @@ import Testing
 
     /// Returns the gRPC status that the client receives and the number of attempts that reached a backend.
     private static func call(
-        failingWith status: String = "14", failures: Int = 1, isBegun: Bool = false, pieces: Int = 1,
+        failingWith status: String = "14", failures: Int = 1, failsAfterBody: Bool = false, pieces: Int = 1,
         upstream: String = "grpcStatuses: ['UNAVAILABLE']", route: String = ""
     ) throws -> (String?, Int) {
         let service = FailingService()
-        let backends = try (0..<2).map { _ in try service.backend(status, failures: failures, isBegun: isBegun) }
+        let backends = try (0..<2).map { _ in
+            try service.backend(status, failures: failures, failsAfterBody: failsAfterBody)
+        }
         let text = configuration(backends.map(\.address), upstream: upstream, route: route)
-        let gateway = try TestGateway(GatewayConfiguration.reading(text, file: "g", of: .new).value, takesHTTP2: true)
+        let gateway = try TestGateway(GatewayConfiguration.load(text, file: "g", as: .new).value, acceptsHTTP2: true)
         defer { withExtendedLifetime((gateway, backends)) {} }
         let client = try HTTP2TestPeer(gateway)
         let piece = [UInt8](repeating: 7, count: 1000)
-        try client.request(
+        try client.sendRequest(
             1, HTTP2TestPeer.post("/a.B/C", [("te", "trailers"), ("content-type", "application/grpc")]), ends: false)
         for number in 1...pieces {
-            try client.send(HTTP2TestPeer.Frame(.data, flags: number == pieces ? HTTP2TestPeer.endStream : 0, stream: 1, piece))
+            try client.send(
+                HTTP2TestPeer.Frame(.data, flags: number == pieces ? HTTP2TestPeer.endStream : 0, stream: 1, piece))
         }
-        let response = try client.response(1)
+        let response = try client.readResponse(1)
         let result = (response.fields + response.trailers).first { $0.name == "grpc-status" }?.value
         if result == "0" { #expect(response.body == piece) }
         return (result, service.calls.load(ordering: .relaxed))
     }
 
-    @Test func listedStatusGoesToAnotherBackend() throws { #expect(try Self.call() == ("0", 2)) }
+    @Test func retriesListedStatusOnAnotherBackend() throws { #expect(try Self.call() == ("0", 2)) }
 
-    @Test func nothingIsRepeatedByDefault() throws { #expect(try Self.call(upstream: "") == ("14", 1)) }
+    @Test func retriesNoStatusByDefault() throws { #expect(try Self.call(upstream: "") == ("14", 1)) }
 
     @Test(arguments: ["8", "5", "140", "x", ""])
-    func otherStatusesPass(status: String) throws { #expect(try Self.call(failingWith: status) == (status, 1)) }
+    func forwardsUnlistedStatuses(status: String) throws { #expect(try Self.call(failingWith: status) == (status, 1)) }
 
-    @Test func theLastBackendsStatusPasses() throws { #expect(try Self.call(failures: 2) == ("14", 2)) }
+    @Test func forwardsStatusOfLastAttempt() throws { #expect(try Self.call(failures: 2) == ("14", 2)) }
 
-    @Test func callWithAnAnswerIsNotRepeated() throws { #expect(try Self.call(isBegun: true) == ("14", 1)) }
+    @Test func doesNotRetryAfterResponseHasStarted() throws {
+        #expect(try Self.call(failsAfterBody: true) == ("14", 1))
+    }
 
-    @Test func longCallIsNotRepeated() throws { #expect(try Self.call(pieces: 60) == ("14", 1)) }
+    @Test func doesNotRetryCallWithLargeBody() throws { #expect(try Self.call(pieces: 60) == ("14", 1)) }
 
-    @Test func routeHasTheLastWord() throws {
+    @Test func routeOverridesUpstreamStatuses() throws {
         #expect(try Self.call(route: "grpcStatuses: []") == ("14", 1))
         #expect(try Self.call(failingWith: "8", route: "grpcStatuses: ['RESOURCE_EXHAUSTED']") == ("0", 2))
     }

@@ -9,37 +9,38 @@ import Testing
 
     struct Vector: CustomTestStringConvertible, Sendable {
         let section: String
-        let what: String
+        let summary: String
         /// Whether the client receives a complete response with status 200.
         let isServed: Bool
         let frames: [Frame]
 
-        init(_ section: String, _ what: String, isServed: Bool = false, _ frames: [Frame]) {
-            (self.section, self.what, self.isServed, self.frames) = (section, what, isServed, frames)
+        init(_ section: String, _ summary: String, isServed: Bool = false, _ frames: [Frame]) {
+            (self.section, self.summary, self.isServed, self.frames) = (section, summary, isServed, frames)
         }
 
-        var testDescription: String { "\(section): \(what)" }
+        var testDescription: String { "\(section): \(summary)" }
     }
 
     private static func head(
         _ fields: [(String, String)] = [], status: String? = "200", flags: UInt8 = 5, stream: UInt32 = 1
     ) -> Frame {
         let first = status.map { [(":status", $0)] } ?? []
-        return Frame(.headers, flags: flags, stream: stream, HTTP2TestPeer.block(first + fields))
+        return Frame(.headers, flags: flags, stream: stream, HTTP2TestPeer.headerBlock(first + fields))
     }
 
     /// Returns a header block that is close to the maximum head size.
     private static func longHead(status: String, flags: UInt8) -> [Frame] {
         let line = [("link", String(repeating: "a", count: 12_000))]
         return [
-            head(line, status: status, flags: flags), Frame(.continuation, flags: 4, stream: 1, HTTP2TestPeer.block(line)),
+            head(line, status: status, flags: flags),
+            Frame(.continuation, flags: 4, stream: 1, HTTP2TestPeer.headerBlock(line)),
         ]
     }
 
     static let vectors: [Vector] = [
         Vector("4.1", "a frame of an unknown type", isServed: true, [Frame(type: 200, stream: 1, [1]), head()]),
         Vector("4.2", "a frame that is too long", [Frame(.ping, [UInt8](repeating: 0, count: 16_385)), head()]),
-        Vector("4.3", "a head that can not be decompressed", [Frame(.headers, flags: 5, stream: 1, [0x80])]),
+        Vector("4.3", "a head that cannot be decompressed", [Frame(.headers, flags: 5, stream: 1, [0x80])]),
         Vector("5.1", "an answer that nobody asked for", [head(stream: 3), head()]),
         Vector("5.1.1", "a stream of its own", [head(stream: 2), head()]),
         Vector("6.1", "data before the head", [Frame(.data, stream: 1, [1]), head()]),
@@ -74,22 +75,22 @@ import Testing
         Vector("8.6", "a switch of protocols", [head(status: "101", flags: 4), head()]),
     ]
 
-    @Test(arguments: vectors) func hasItsOutcome(_ vector: Vector) throws {
-        let backend = try TestBackend { wire, _ in
-            let end = try HTTP2TestPeer(serving: wire)
-            _ = try end.takeRequest()
-            try wire.send(vector.frames.flatMap(\.bytes))
-            _ = try wire.rest()
+    @Test(arguments: vectors) func producesExpectedOutcome(_ vector: Vector) throws {
+        let backend = try TestBackend { socket, _ in
+            let server = try HTTP2TestPeer(serving: socket)
+            _ = try server.readRequest()
+            try socket.send(vector.frames.flatMap(\.bytes))
+            _ = try socket.readToEnd()
         }
         var configuration = TestGateway.configuration([backend.address], retries: 0)
         configuration.upstreams[0].version = .http2
-        let client = try HTTP2TestPeer(try TestGateway(configuration, takesHTTP2: true))
-        try client.request(1, HTTP2TestPeer.get())
-        let answer = try client.response(1)
+        let client = try HTTP2TestPeer(try TestGateway(configuration, acceptsHTTP2: true))
+        try client.sendRequest(1, HTTP2TestPeer.get())
+        let response = try client.readResponse(1)
         if vector.isServed {
-            #expect(answer.status == 200 && answer.reset == nil)
+            #expect(response.status == 200 && response.reset == nil)
         } else {
-            #expect(answer.status == 502 || answer.reset != nil)
+            #expect(response.status == 502 || response.reset != nil)
         }
     }
 }

@@ -14,7 +14,7 @@ import Testing
     ]
 
     /// Computes Sec-WebSocket-Accept for the request's key, which the test cannot know in advance.
-    private static func accept(_ request: TestSocket.Message) -> String {
+    private static func webSocketAccept(_ request: TestSocket.Message) -> String {
         let key = request["sec-websocket-key"] ?? ""
         let command = "printf %s '\(key)258EAFA5-E914-47DA-95CA-C5AB0DC85B11' | openssl sha1 -binary | base64"
         guard let pipe = popen(command, "r") else { return "" }
@@ -24,18 +24,18 @@ import Testing
         return String(decoding: line.prefix { $0 > 32 }.map(UInt8.init), as: UTF8.self)
     }
 
-    @Test func webSocketsPass() throws {
-        let backend = try TestBackend { wire, backend in
-            let request = try wire.message(hasBody: false)
+    @Test func tunnelsWebSockets() throws {
+        let backend = try TestBackend { socket, backend in
+            let request = try socket.readMessage(hasBody: false)
             backend.record(request)
-            try wire.send(
+            try socket.send(
                 "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
-                    + "Sec-WebSocket-Accept: \(HTTP2ConnectionTests.accept(request))\r\n\r\n")
-            while true { try wire.send(try wire.bytes(count: 4)) }
+                    + "Sec-WebSocket-Accept: \(HTTP2ConnectionTests.webSocketAccept(request))\r\n\r\n")
+            while true { try socket.send(try socket.readBytes(count: 4)) }
         }
-        let gateway = try TestGateway([backend.address], takesHTTP2: true)
+        let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
         let client = try HTTP2TestPeer(gateway)
-        try client.request(1, Self.webSocket, ends: false)
+        try client.sendRequest(1, Self.webSocket, ends: false)
         let head = try client.next(.headers, on: 1)
         #expect(!head.endsStream)
         for text in ["ping", "pong"] {
@@ -51,18 +51,18 @@ import Testing
     }
 
     @Test func resetEndsATunnelThatItsBackendHasClosed() throws {
-        let backend = try TestBackend { wire, _ in
-            let request = try wire.message(hasBody: false)
-            try wire.send(
+        let backend = try TestBackend { socket, _ in
+            let request = try socket.readMessage(hasBody: false)
+            try socket.send(
                 "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
-                    + "Sec-WebSocket-Accept: \(HTTP2ConnectionTests.accept(request))\r\n\r\n")
-            wire.finish()
-            _ = try wire.rest()
+                    + "Sec-WebSocket-Accept: \(HTTP2ConnectionTests.webSocketAccept(request))\r\n\r\n")
+            socket.shutdownWrite()
+            _ = try socket.readToEnd()
         }
-        let gateway = try TestGateway([backend.address], takesHTTP2: true)
+        let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
         let client = try HTTP2TestPeer(gateway)
-        try client.request(1, Self.webSocket, ends: false)
-        #expect(try client.response(1).status == 200)
+        try client.sendRequest(1, Self.webSocket, ends: false)
+        #expect(try client.readResponse(1).status == 200)
         try client.send(Frame(.reset, stream: 1, Frame.number(8)))
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
         // The client's connection must stay open throughout.
@@ -71,31 +71,31 @@ import Testing
 
     @Test func backendThatDoesNotSwitchOpensNoTunnel() throws {
         let backend = try TestBackend(named: "one")
-        let client = try HTTP2TestPeer(try TestGateway([backend.address], takesHTTP2: true))
-        try client.request(1, Self.webSocket, ends: false)
-        #expect(try client.response(1).status == 502)
+        let client = try HTTP2TestPeer(try TestGateway([backend.address], acceptsHTTP2: true))
+        try client.sendRequest(1, Self.webSocket, ends: false)
+        #expect(try client.readResponse(1).status == 502)
     }
 
     /// RFC 9113 section 6.8: the first GOAWAY has the highest stream ID, and the final one follows after a round trip.
     @Test func drainLosesNoRequest() throws {
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            guard backend.waitForGo() else { return }
-            try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            guard backend.waitForRelease() else { return }
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
         }
-        let gateway = try TestGateway([backend.address], takesHTTP2: true)
+        let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
         let client = try HTTP2TestPeer(gateway)
-        try client.request(1, HTTP2TestPeer.get())
+        try client.sendRequest(1, HTTP2TestPeer.get())
         #expect(gateway.wait { backend.requests.count == 1 })
         gateway.pool.removeListener(gateway.listener)
         #expect(try client.next(.goAway).number(at: 0) == 0x7fff_ffff)
         // This request simulates one that was in flight when the GOAWAY was sent.
-        try client.request(3, HTTP2TestPeer.get())
+        try client.sendRequest(3, HTTP2TestPeer.get())
         let ping = try client.next(.ping)
         try client.send(Frame(.ping, flags: 1, ping.payload))
         #expect(try client.next(.goAway).number(at: 0) == 3)
         #expect(gateway.wait { backend.requests.count == 2 })
-        backend.go()
+        backend.release()
         var texts: [UInt32: String] = [:]
         while texts.count < 2 {
             let frame = try client.next(.data)
@@ -105,85 +105,88 @@ import Testing
         #expect(throws: HTTP2TestPeer.PeerError.self) { try client.next(.settings, on: 9) }
     }
 
-    @Test func aSlowClientGetsTheEndOfItsLastAnswer() throws {
+    @Test func slowClientReceivesItsLastResponseCompletely() throws {
         let text = String(repeating: "a", count: 30_000)
-        let backend = try TestBackend(answering: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 30000\r\n\r\n\(text)" })
-        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyTimings(linger: .milliseconds(100)))
-        let gateway = try TestGateway([backend.address], options: options, takesHTTP2: true)
-        let farewell = Frame(.goAway, Frame.number(0) + Frame.number(0))
+        let backend = try TestBackend(responding: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 30000\r\n\r\n\(text)" })
+        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(linger: .milliseconds(100)))
+        let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
+        let goAway = Frame(.goAway, Frame.number(0) + Frame.number(0))
         let (slow, idle) = (try HTTP2TestPeer(gateway, receiveBuffer: 4096), try HTTP2TestPeer(gateway))
         for client in [slow, idle] { _ = try client.next(.settings) }
-        try slow.send(Frame(.headers, flags: 5, stream: 1, HTTP2TestPeer.block(HTTP2TestPeer.get())), farewell)
+        try slow.send(Frame(.headers, flags: 5, stream: 1, HTTP2TestPeer.headerBlock(HTTP2TestPeer.get())), goAway)
         #expect(gateway.wait { backend.requests.count == 1 && gateway.activeRequests(backend.address) == 0 })
         // The idle connection starts to linger later, so its close shows that the linger time has passed for both.
-        try idle.send(farewell)
+        try idle.send(goAway)
         #expect(gateway.wait { gateway.pool.statistics.clientConnections < 2 })
-        #expect(try slow.response(1).text == text)
+        #expect(try slow.readResponse(1).text == text)
         withExtendedLifetime(idle) {}
     }
 
     @Test(arguments: [true, false])
-    func aClientThatComesDuringAMoveLeavesInALullOrWithTheAddress(hasLull: Bool) throws {
-        let backend = try TestBackend(answering: { _ in "HTTP/1.1 204 No Content\r\n\r\n" })
+    func clientConnectingDuringAMoveGetsGoAwayWhenIdleOrAtTheEnd(goesIdle: Bool) throws {
+        let backend = try TestBackend(responding: { _ in "HTTP/1.1 204 No Content\r\n\r\n" })
         let options = ProxyOptions(
-            limits: TestGateway.limits, pauses: ProxyTimings(lull: hasLull ? .milliseconds(1) : .seconds(3600)))
-        let gateway = try TestGateway([backend.address], options: options, takesHTTP2: true)
+            limits: TestGateway.limits,
+            timings: ProxyTimings(lateClientIdle: goesIdle ? .milliseconds(1) : .seconds(3600)))
+        let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
         let early = try HTTP2TestPeer(gateway)
         _ = try early.next(.settings)
-        gateway.pool.retire([gateway.address.ip], endsIdle: false)
+        gateway.pool.retire([gateway.address.ip], closesIdle: false)
         _ = try early.next(.goAway)
         let late = try HTTP2TestPeer(gateway)
-        try late.request(1, HTTP2TestPeer.get())
-        #expect(try late.response(1).status == 204)
-        if !hasLull {
-            #expect(!late.waiting.contains { $0.kind == .goAway })
-            gateway.pool.retire([gateway.address.ip], endsIdle: true)
+        try late.sendRequest(1, HTTP2TestPeer.get())
+        #expect(try late.readResponse(1).status == 204)
+        if !goesIdle {
+            #expect(!late.pendingFrames.contains { $0.kind == .goAway })
+            gateway.pool.retire([gateway.address.ip], closesIdle: true)
         }
         #expect(try late.next(.goAway).number(at: 0) == 0x7fff_ffff)
     }
 
     @Test func streamsBeyondTheLimitAreRefused() throws {
-        let backend = try TestBackend { wire, backend in
-            backend.record(try wire.message())
-            _ = backend.waitForGo()
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            _ = backend.waitForRelease()
         }
-        let client = try HTTP2TestPeer(try TestGateway([backend.address], takesHTTP2: true))
-        for stream in 0...100 { try client.request(UInt32(1 + 2 * stream), HTTP2TestPeer.get()) }
-        let end = try client.next { $0.kind == .reset || $0.kind == .goAway }
+        let client = try HTTP2TestPeer(try TestGateway([backend.address], acceptsHTTP2: true))
+        for stream in 0...100 { try client.sendRequest(UInt32(1 + 2 * stream), HTTP2TestPeer.get()) }
+        let rejection = try client.next { $0.kind == .reset || $0.kind == .goAway }
         // A client that has not yet acknowledged the limit may not know it, so only the stream is refused.
-        #expect(end.kind == .reset ? end.number(at: 0) == 7 && end.stream == 201 : end.number(at: 4) == 1)
-        backend.go()
+        #expect(
+            rejection.kind == .reset
+                ? rejection.number(at: 0) == 7 && rejection.stream == 201 : rejection.number(at: 4) == 1)
+        backend.release()
     }
 
-    @Test func floodsEndTheConnection() throws {
+    @Test func controlFrameFloodsCloseTheConnection() throws {
         // The backend never responds, so the stream stays open.
-        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
-        let gateway = try TestGateway([backend.address], takesHTTP2: true)
+        let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
+        let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
         for (frame, kind) in [
             (Frame(.settings), FloodKind.settings), (Frame(.data, stream: 1), .emptyFrames),
             (Frame(.ping, [UInt8](repeating: 0, count: 8)), .pings),
         ] {
             let client = try HTTP2TestPeer(gateway)
-            if kind == .emptyFrames { try client.request(1, HTTP2TestPeer.post(), ends: false) }
+            if kind == .emptyFrames { try client.sendRequest(1, HTTP2TestPeer.post(), ends: false) }
             let flood = (0..<1000).flatMap { _ in frame.bytes }
             // The connection may close before the whole flood is sent.
-            for _ in 0..<30 { try? client.wire.send(flood) }
+            for _ in 0..<30 { try? client.socket.send(flood) }
             #expect(gateway.wait { gateway.pool.statistics.floods[kind] == 1 }, "\(kind)")
         }
         let client = try HTTP2TestPeer(gateway)
-        try client.request(1, HTTP2TestPeer.get("/" + String(repeating: "a", count: 9000)))
-        #expect(try client.response(1).status == 414)
+        try client.sendRequest(1, HTTP2TestPeer.get("/" + String(repeating: "a", count: 9000)))
+        #expect(try client.readResponse(1).status == 414)
     }
 
     /// CVE-2023-44487, CVE-2024-27316 and CVE-2019-9511.
     @Test(arguments: [FloodKind.resets, .continuations, .windows])
-    func floodsOfStreamsEndTheConnection(kind: FloodKind) throws {
+    func streamFloodsCloseTheConnection(kind: FloodKind) throws {
         let text = String(repeating: "a", count: 60_000)
-        let backend = try TestBackend(answering: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 60000\r\n\r\n\(text)" })
-        let gateway = try TestGateway([backend.address], takesHTTP2: true)
+        let backend = try TestBackend(responding: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 60000\r\n\r\n\(text)" })
+        let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
         let client = try HTTP2TestPeer(gateway, settings: [0, 4] + Frame.number(1))
-        client.opensWindows = false
-        let block = HTTP2TestPeer.block(HTTP2TestPeer.get())
+        client.sendsWindowUpdates = false
+        let block = HTTP2TestPeer.headerBlock(HTTP2TestPeer.get())
         for stream in stride(from: UInt32(1), to: 100_000, by: 2) {
             guard gateway.pool.statistics.floods[kind] == 0 else { break }
             switch (kind, stream) {
@@ -201,64 +204,69 @@ import Testing
     }
 
     /// CVE-2025-8671: the client provokes resets without sending any RST_STREAM itself.
-    @Test func provokedResetsEndTheConnection() throws {
-        let gateway = try TestGateway([], takesHTTP2: true)
+    @Test func provokedResetsCloseTheConnection() throws {
+        let gateway = try TestGateway([], acceptsHTTP2: true)
         let client = try HTTP2TestPeer(gateway)
         let flood = stride(from: UInt32(1), to: 4000, by: 2).flatMap { stream in
-            Frame(.headers, flags: HTTP2TestPeer.endHeaders, stream: stream, HTTP2TestPeer.block(HTTP2TestPeer.post())).bytes
+            Frame(
+                .headers, flags: HTTP2TestPeer.endHeaders, stream: stream,
+                HTTP2TestPeer.headerBlock(HTTP2TestPeer.post())
+            ).bytes
                 + Frame(.windowUpdate, stream: stream, Frame.number(0x7fff_ffff)).bytes
         }
-        try? client.wire.send(flood)
+        try? client.socket.send(flood)
         #expect(gateway.wait { gateway.pool.statistics.floods[.malformed] == 1 })
     }
 
     /// RFC 7541 section 6.2.1: the second request reuses only the name of the entry that the first added to the dynamic
     /// table.
     @Test(arguments: [("x", " a", nil), ("X", "a", 1)] as [(String, String, UInt32?)])
-    func rememberedNameIsJudgedWithoutItsValue(name: String, value: String, reset: UInt32?) throws {
-        let client = try HTTP2TestPeer(try TestGateway([], takesHTTP2: true))
-        let (start, flags) = (HTTP2TestPeer.block(HTTP2TestPeer.get()), HTTP2TestPeer.endHeaders | HTTP2TestPeer.endStream)
+    func validatesIndexedNameIndependentlyOfItsStoredValue(name: String, value: String, reset: UInt32?) throws {
+        let client = try HTTP2TestPeer(try TestGateway([], acceptsHTTP2: true))
+        let (start, flags) = (
+            HTTP2TestPeer.headerBlock(HTTP2TestPeer.get()), HTTP2TestPeer.endHeaders | HTTP2TestPeer.endStream
+        )
         try client.send(
-            Frame(.headers, flags: flags, stream: 1, start + [0x40] + HTTP2TestPeer.block([(name, value)])[1...]))
-        #expect(try client.response(1).reset == 1)
+            Frame(.headers, flags: flags, stream: 1, start + [0x40] + HTTP2TestPeer.headerBlock([(name, value)])[1...]))
+        #expect(try client.readResponse(1).reset == 1)
         try client.send(Frame(.headers, flags: flags, stream: 3, start + [0x40 | 62, 1, 0x62]))
-        #expect(try client.response(3).reset == reset)
+        #expect(try client.readResponse(3).reset == reset)
     }
 
-    @Test func listenerWithoutItSpeaksHTTP1() throws {
-        let gateway = try TestGateway([], secrets: nil)
-        let wire = try TestSocket(to: gateway.address)
-        try wire.send(HTTP2TestPeer.preface)
-        #expect(try wire.message().status == 400)
+    @Test func listenerWithoutHTTP2RejectsThePreface() throws {
+        let gateway = try TestGateway([], pki: nil)
+        let socket = try TestSocket(to: gateway.address)
+        try socket.send(HTTP2TestPeer.preface)
+        #expect(try socket.readMessage().status == 400)
     }
 
     /// RFC 9110 section 15.5.20: a TLS handshake for the other host would have been refused.
     @Test func hostWithoutACertificateIsMisdirected() throws {
-        let secrets = try TestPKI()
-        let gateway = try TestGateway([], secrets: secrets)
-        var plan = ListenerSettingsMap()
-        plan.set(try secrets.settings { $0.unknownName = .refuse }, port: 0)
-        gateway.pool.setSettings(plan)
+        let pki = try TestPKI()
+        let gateway = try TestGateway([], pki: pki)
+        var settingsMap = ListenerSettingsMap()
+        settingsMap.set(try pki.settings { $0.unknownName = .refuse }, port: 0)
+        gateway.pool.setSettings(settingsMap)
         let (_, address) = try gateway.pool.addListener(SocketAddress("127.0.0.2:0")!)
         let client = try HTTP2TestPeer(
-            to: address, secured: try TLSTestPeer(try secrets.client("test"), offering: .http2))
-        try client.request(1, HTTP2TestPeer.get())
-        #expect(try client.response(1).status == 503)
-        try client.request(3, HTTP2TestPeer.get().map { $0.0 == ":authority" ? ($0.0, "other") : $0 })
-        #expect(try client.response(3).status == 421)
+            to: address, tls: try TLSTestPeer(try pki.client("test"), offering: .http2))
+        try client.sendRequest(1, HTTP2TestPeer.get())
+        #expect(try client.readResponse(1).status == 503)
+        try client.sendRequest(3, HTTP2TestPeer.get().map { $0.0 == ":authority" ? ($0.0, "other") : $0 })
+        #expect(try client.readResponse(3).status == 421)
     }
 
     @Test func bothVersionsShareAListener() throws {
-        let gateway = try TestGateway([], takesHTTP2: true)
+        let gateway = try TestGateway([], acceptsHTTP2: true)
         #expect(try gateway.connect().get().status == 503)
         let client = try HTTP2TestPeer(gateway)
-        try client.request(1, HTTP2TestPeer.get())
-        #expect(try client.response(1).status == 503)
+        try client.sendRequest(1, HTTP2TestPeer.get())
+        #expect(try client.readResponse(1).status == 503)
     }
 }
 
 extension TestGateway {
-    fileprivate convenience init(_ backends: [SocketAddress], secrets: TestPKI?) throws {
-        try self.init(TestGateway.configuration(backends), secrets: secrets)
+    fileprivate convenience init(_ backends: [SocketAddress], pki: TestPKI?) throws {
+        try self.init(TestGateway.configuration(backends), pki: pki)
     }
 }

@@ -36,7 +36,7 @@ final class HTTP2TestPeer {
         static func number(_ value: UInt32) -> [UInt8] { (0..<4).map { UInt8(value >> UInt32(24 - 8 * $0) & 255) } }
 
         /// Returns the big-endian 32-bit integer at an offset in the payload.
-        func number(at place: Int) -> UInt32 { payload[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) } }
+        func number(at offset: Int) -> UInt32 { payload[offset..<offset + 4].reduce(0) { $0 << 8 | UInt32($1) } }
 
         var description: String { "\(kind.map { "\($0)" } ?? "\(type)")(\(flags), \(stream), \(payload.count) B)" }
     }
@@ -47,7 +47,7 @@ final class HTTP2TestPeer {
         var body: [UInt8] = []
         var trailers: [(name: String, value: String)] = []
         /// The status codes of the 1xx responses that preceded the final response.
-        var interim: [Int] = []
+        var interimStatuses: [Int] = []
         /// The error code of the RST_STREAM frame, if the stream was reset.
         var reset: UInt32?
 
@@ -63,53 +63,56 @@ final class HTTP2TestPeer {
     static let endStream: UInt8 = 1
     static let endHeaders: UInt8 = 4
 
-    let wire: TestSocket
+    let socket: TestSocket
     private let inflater: OpaquePointer
     /// Keeps the gateway alive for as long as this client exists.
     private var gateway: TestGateway?
     /// Frames that have been received but not yet consumed by the test.
-    private(set) var waiting: [Frame] = []
+    private(set) var pendingFrames: [Frame] = []
     /// Whether each received DATA frame is immediately credited back with WINDOW_UPDATE frames.
-    var opensWindows = true
+    var sendsWindowUpdates = true
 
     /// Connects to the gateway and, unless `sendsPreface` is false, sends the connection preface and SETTINGS.
     convenience init(
-        _ gateway: TestGateway, greeting: Bool = true, settings: [UInt8] = [], receiveBuffer: Int32? = nil
+        _ gateway: TestGateway, sendsPreface: Bool = true, settings: [UInt8] = [], receiveBuffer: Int32? = nil
     ) throws {
-        let end = try gateway.secrets.map { try TLSTestPeer(try $0.client(), offering: .http2) }
+        let tlsPeer = try gateway.pki.map { try TLSTestPeer(try $0.client(), offering: .http2) }
         try self.init(
-            to: gateway.address, secured: end, greeting: greeting, settings: settings, receiveBuffer: receiveBuffer)
+            to: gateway.address, tls: tlsPeer, sendsPreface: sendsPreface, settings: settings,
+            receiveBuffer: receiveBuffer)
         self.gateway = gateway
     }
 
     init(
-        to address: SocketAddress, secured end: TLSTestPeer?, greeting: Bool = true, settings: [UInt8] = [],
+        to address: SocketAddress, tls tlsPeer: TLSTestPeer?, sendsPreface: Bool = true, settings: [UInt8] = [],
         receiveBuffer: Int32? = nil
     ) throws {
-        wire = try TestSocket(to: address, receiveBuffer: receiveBuffer)
-        if let end { try wire.secure(end) }
+        socket = try TestSocket(to: address, receiveBuffer: receiveBuffer)
+        if let tlsPeer { try socket.startTLS(tlsPeer) }
         var inflater: OpaquePointer?
         precondition(nghttp2_hd_inflate_new(&inflater) == 0)
         self.inflater = inflater!
-        guard greeting else { return }
-        try wire.send(HTTP2TestPeer.preface + Frame(.settings, settings).bytes)
+        guard sendsPreface else { return }
+        try socket.send(HTTP2TestPeer.preface + Frame(.settings, settings).bytes)
     }
 
     /// Creates the server side, which reads the client's preface and sends SETTINGS.
-    init(serving wire: TestSocket, settings: [UInt8] = []) throws {
-        self.wire = wire
+    init(serving socket: TestSocket, settings: [UInt8] = []) throws {
+        self.socket = socket
         var inflater: OpaquePointer?
         precondition(nghttp2_hd_inflate_new(&inflater) == 0)
         self.inflater = inflater!
-        guard try wire.bytes(count: HTTP2TestPeer.preface.count) == HTTP2TestPeer.preface else { throw PeerError.ended([]) }
-        try wire.send(Frame(.settings, settings).bytes)
+        guard try socket.readBytes(count: HTTP2TestPeer.preface.count) == HTTP2TestPeer.preface else {
+            throw PeerError.ended([])
+        }
+        try socket.send(Frame(.settings, settings).bytes)
     }
 
     deinit { nghttp2_hd_inflate_del(inflater) }
 
     // Sending.
 
-    func send(_ frames: Frame...) throws { try wire.send(frames.flatMap(\.bytes)) }
+    func send(_ frames: Frame...) throws { try socket.send(frames.flatMap(\.bytes)) }
 
     static func get(_ path: String = "/", _ fields: [(String, String)] = []) -> [(String, String)] {
         [(":method", "GET"), (":scheme", "https"), (":authority", "test"), (":path", path)] + fields
@@ -120,11 +123,11 @@ final class HTTP2TestPeer {
     }
 
     /// Encodes the fields as literals without indexing or Huffman coding (RFC 7541 section 6.2.2).
-    static func block(_ fields: [(String, String)]) -> [UInt8] {
-        fields.flatMap { name, value in [0] + text(name) + text(value) }
+    static func headerBlock(_ fields: [(String, String)]) -> [UInt8] {
+        fields.flatMap { name, value in [0] + stringLiteral(name) + stringLiteral(value) }
     }
 
-    private static func text(_ text: String) -> [UInt8] {
+    private static func stringLiteral(_ text: String) -> [UInt8] {
         var rest = text.utf8.count
         var length: [UInt8] = []
         if rest < 127 {
@@ -141,33 +144,33 @@ final class HTTP2TestPeer {
         return length + text.utf8
     }
 
-    func request(_ stream: UInt32, _ fields: [(String, String)], ends: Bool = true) throws {
+    func sendRequest(_ stream: UInt32, _ fields: [(String, String)], ends: Bool = true) throws {
         let flags = HTTP2TestPeer.endHeaders | (ends ? HTTP2TestPeer.endStream : 0)
-        try send(Frame(.headers, flags: flags, stream: stream, HTTP2TestPeer.block(fields)))
+        try send(Frame(.headers, flags: flags, stream: stream, HTTP2TestPeer.headerBlock(fields)))
     }
 
     // Receiving.
 
-    private func read() throws -> Frame {
-        let head = try wire.bytes(count: 9)
+    private func readFrame() throws -> Frame {
+        let head = try socket.readBytes(count: 9)
         let count = head[..<3].reduce(0) { $0 << 8 | Int($1) }
         let stream = head[5...].reduce(0) { $0 << 8 | UInt32($1) }
-        return Frame(type: head[3], flags: head[4], stream: stream, count > 0 ? try wire.bytes(count: count) : [])
+        return Frame(type: head[3], flags: head[4], stream: stream, count > 0 ? try socket.readBytes(count: count) : [])
     }
 
     /// Returns the next frame for which `matches` is true. Other frames stay in `pendingFrames`.
-    func next(_ isWanted: (Frame) -> Bool) throws -> Frame {
-        if let index = waiting.firstIndex(where: isWanted) { return waiting.remove(at: index) }
+    func next(_ matches: (Frame) -> Bool) throws -> Frame {
+        if let index = pendingFrames.firstIndex(where: matches) { return pendingFrames.remove(at: index) }
         while true {
             let frame: Frame
-            do { frame = try read() } catch { throw PeerError.ended(waiting) }
+            do { frame = try readFrame() } catch { throw PeerError.ended(pendingFrames) }
             if frame.kind == .settings, frame.flags & 1 == 0 { try send(Frame(.settings, flags: 1)) }
-            if frame.kind == .data, opensWindows, !frame.payload.isEmpty {
+            if frame.kind == .data, sendsWindowUpdates, !frame.payload.isEmpty {
                 let count = Frame.number(UInt32(frame.payload.count))
                 try send(Frame(.windowUpdate, stream: 0, count), Frame(.windowUpdate, stream: frame.stream, count))
             }
-            if isWanted(frame) { return frame }
-            waiting.append(frame)
+            if matches(frame) { return frame }
+            pendingFrames.append(frame)
         }
     }
 
@@ -177,7 +180,7 @@ final class HTTP2TestPeer {
 
     /// Reads the complete response on a stream. HPACK is stateful, so responses must be read in the order in which
     /// their heads arrive.
-    func response(_ stream: UInt32) throws -> Response {
+    func readResponse(_ stream: UInt32) throws -> Response {
         var response = Response()
         while true {
             let frame = try next { $0.stream == stream && [.data, .headers, .reset].contains($0.kind) }
@@ -193,7 +196,7 @@ final class HTTP2TestPeer {
                     break
                 }
                 if status < 200 {
-                    response.interim.append(status)
+                    response.interimStatuses.append(status)
                 } else {
                     (response.status, response.fields) = (status, fields)
                 }
@@ -219,11 +222,12 @@ final class HTTP2TestPeer {
             let count = block.withUnsafeBufferPointer {
                 nghttp2_hd_inflate_hd2(inflater, &field, &flags, $0.baseAddress! + position, $0.count - position, 1)
             }
-            precondition(count >= 0, "a head that can not be read")
+            precondition(count >= 0, "a head that cannot be read")
             position += count
             if flags & Int32(NGHTTP2_HD_INFLATE_EMIT.rawValue) != 0 {
                 fields.append(
-                    (HTTP2TestPeer.string(field.name, field.namelen), HTTP2TestPeer.string(field.value, field.valuelen)))
+                    (HTTP2TestPeer.string(field.name, field.namelen), HTTP2TestPeer.string(field.value, field.valuelen))
+                )
             }
             if flags & Int32(NGHTTP2_HD_INFLATE_FINAL.rawValue) != 0 { break }
         }

@@ -7,28 +7,28 @@ enum BadTLSBackend: String, CaseIterable {
 
     /// Starts a backend that would be valid for `name` except for this one defect. Its files are in the directory of
     /// `pki`.
-    func backend(_ secrets: TestPKI, for name: String) throws -> TestBackend {
+    func backend(_ pki: TestPKI, for name: String) throws -> TestBackend {
         switch self {
-        case .expired: try secrets.issue(rawValue, for: [name], days: -3)
-        case .early: try secrets.issue(rawValue, for: [name], startingInDays: 3)
-        case .otherName: try secrets.issue(rawValue, for: ["other.test"])
-        case .selfSigned: try secrets.signItself(rawValue, for: name)
-        case .stranger: return try TestBackend(named: rawValue, secured: try TestPKI([name]).server())
+        case .expired: try pki.issue(rawValue, for: [name], days: -3)
+        case .early: try pki.issue(rawValue, for: [name], startingInDays: 3)
+        case .otherName: try pki.issue(rawValue, for: ["other.test"])
+        case .selfSigned: try pki.issueSelfSigned(rawValue, for: name)
+        case .stranger: return try TestBackend(named: rawValue, tls: try TestPKI([name]).server())
         case .plain:
-            return try TestBackend { wire, _ in
-                _ = try wire.bytes(count: 1)
-                try wire.send("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
-                _ = try wire.rest()
+            return try TestBackend { socket, _ in
+                _ = try socket.readBytes(count: 1)
+                try socket.send("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
+                _ = try socket.readToEnd()
             }
         case .closing: return try TestBackend { _, _ in }
-        case .silent: return try TestBackend { wire, _ in _ = try wire.rest() }
+        case .silent: return try TestBackend { socket, _ in _ = try socket.readToEnd() }
         }
         return try TestBackend(
-            named: rawValue, secured: try secrets.server { $0.certificates = [secrets.pair(rawValue)] })
+            named: rawValue, tls: try pki.server { $0.certificates = [pki.pair(rawValue)] })
     }
 
     /// The text that the gateway's error message must contain.
-    var reason: String {
+    var expectedReason: String {
         switch self {
         case .expired: "its certificate expired on 20"
         case .early: "its certificate is not valid before 20"

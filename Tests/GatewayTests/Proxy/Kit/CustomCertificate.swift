@@ -35,14 +35,14 @@ final class CustomCertificate {
         EVP_PKEY_free(key)
     }
 
-    var text: [UInt8] { Self.text { PEM_write_bio_X509($0, certificate) } }
+    var pem: [UInt8] { Self.pem { PEM_write_bio_X509($0, certificate) } }
 
     func write(_ pair: TLSServerSettings.CertificateFiles) throws {
-        try replaceFile(pair.certificate, with: text)
-        try replaceFile(pair.key, with: Self.text { PEM_write_bio_PrivateKey($0, key, nil, nil, 0, nil, nil) })
+        try replaceFile(pair.certificate, with: pem)
+        try replaceFile(pair.key, with: Self.pem { PEM_write_bio_PrivateKey($0, key, nil, nil, 0, nil, nil) })
     }
 
-    private static func text(_ write: (OpaquePointer?) -> Int32) -> [UInt8] {
+    private static func pem(_ write: (OpaquePointer?) -> Int32) -> [UInt8] {
         let bio = BIO_new(BIO_s_mem())
         defer { BIO_free(bio) }
         _ = write(bio)

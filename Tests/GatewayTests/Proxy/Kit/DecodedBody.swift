@@ -3,51 +3,52 @@ import CCompression
 /// Decompresses a body as a client would, as far as the bytes received so far allow.
 enum DecodedBody {
     /// Returns nil if the bytes are not valid in the given content coding.
-    static func of(_ bytes: [UInt8], _ coding: String?) -> [UInt8]? {
+    static func decode(_ bytes: [UInt8], _ coding: String?) -> [UInt8]? {
         switch coding {
-        case "gzip": gunzipped(bytes)
-        case "br": fromBrotli(bytes)
-        case "zstd": fromZstandard(bytes)
+        case "gzip": decodeGzip(bytes)
+        case "br": decodeBrotli(bytes)
+        case "zstd": decodeZstandard(bytes)
         case nil: bytes
         case _: nil
         }
     }
 
-    private static func gunzipped(_ bytes: [UInt8]) -> [UInt8]? {
+    private static func decodeGzip(_ bytes: [UInt8]) -> [UInt8]? {
         var input = bytes
         var result: [UInt8] = []
-        var part = [UInt8](repeating: 0, count: 1 << 16)
+        var buffer = [UInt8](repeating: 0, count: 1 << 16)
         return input.withUnsafeMutableBufferPointer { input in
-            part.withUnsafeMutableBufferPointer { part in
+            buffer.withUnsafeMutableBufferPointer { buffer in
                 var stream = z_stream()
                 inflateInit2_(&stream, 15 + 16, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
                 defer { inflateEnd(&stream) }
                 stream.next_in = input.baseAddress
                 stream.avail_in = UInt32(input.count)
                 repeat {
-                    stream.next_out = part.baseAddress
-                    stream.avail_out = UInt32(part.count)
+                    stream.next_out = buffer.baseAddress
+                    stream.avail_out = UInt32(buffer.count)
                     let code = inflate(&stream, Z_SYNC_FLUSH)
                     guard [Z_OK, Z_STREAM_END, Z_BUF_ERROR].contains(code) else { return nil }
-                    result += part[..<(part.count - Int(stream.avail_out))]
+                    result += buffer[..<(buffer.count - Int(stream.avail_out))]
                 } while stream.avail_out == 0
                 return result
             }
         }
     }
 
-    private static func fromBrotli(_ bytes: [UInt8]) -> [UInt8]? {
+    private static func decodeBrotli(_ bytes: [UInt8]) -> [UInt8]? {
         var result: [UInt8] = []
-        var part = [UInt8](repeating: 0, count: 1 << 16)
+        var buffer = [UInt8](repeating: 0, count: 1 << 16)
         let state = BrotliDecoderCreateInstance(nil, nil, nil)
         defer { BrotliDecoderDestroyInstance(state) }
         return bytes.withUnsafeBufferPointer { bytes in
-            part.withUnsafeMutableBufferPointer { part in
-                var (left, next) = (bytes.count, bytes.baseAddress)
+            buffer.withUnsafeMutableBufferPointer { buffer in
+                var (availableIn, nextIn) = (bytes.count, bytes.baseAddress)
                 while true {
-                    var (free, place) = (part.count, part.baseAddress)
-                    let outcome = BrotliDecoderDecompressStream(state, &left, &next, &free, &place, nil)
-                    result += part[..<(part.count - free)]
+                    var (availableOut, nextOut) = (buffer.count, buffer.baseAddress)
+                    let outcome = BrotliDecoderDecompressStream(
+                        state, &availableIn, &nextIn, &availableOut, &nextOut, nil)
+                    result += buffer[..<(buffer.count - availableOut)]
                     if outcome == BROTLI_DECODER_RESULT_ERROR { return nil }
                     if outcome != BROTLI_DECODER_RESULT_NEEDS_MORE_OUTPUT { return result }
                 }
@@ -55,19 +56,19 @@ enum DecodedBody {
         }
     }
 
-    private static func fromZstandard(_ bytes: [UInt8]) -> [UInt8]? {
+    private static func decodeZstandard(_ bytes: [UInt8]) -> [UInt8]? {
         var result: [UInt8] = []
-        var part = [UInt8](repeating: 0, count: 1 << 16)
+        var buffer = [UInt8](repeating: 0, count: 1 << 16)
         let context = ZSTD_createDCtx()
         defer { ZSTD_freeDCtx(context) }
         return bytes.withUnsafeBytes { bytes in
-            part.withUnsafeMutableBytes { part in
+            buffer.withUnsafeMutableBytes { buffer in
                 var source = ZSTD_inBuffer(src: bytes.baseAddress, size: bytes.count, pos: 0)
                 var target = ZSTD_outBuffer()
                 repeat {
-                    target = ZSTD_outBuffer(dst: part.baseAddress, size: part.count, pos: 0)
+                    target = ZSTD_outBuffer(dst: buffer.baseAddress, size: buffer.count, pos: 0)
                     guard ZSTD_isError(ZSTD_decompressStream(context, &target, &source)) == 0 else { return nil }
-                    result += part[..<target.pos]
+                    result += buffer[..<target.pos]
                 } while source.pos < source.size || target.pos == target.size
                 return result
             }

@@ -11,23 +11,24 @@ class EngineHarness {
 
     enum ObservedEvent: Equatable {
         case accepted(ListenerID), acceptFinished(ListenerID)
-        case connected(ConnectionSlot), received(ConnectionSlot, String), receivedEnd(ConnectionSlot), sent(ConnectionSlot), reset(ConnectionSlot), spliced(ConnectionSlot)
-        case ended(ConnectionSlot), notResumed(ConnectionSlot)
+        case connected(ConnectionSlot), received(ConnectionSlot, String), receivedEnd(ConnectionSlot), sent(
+            ConnectionSlot), reset(ConnectionSlot), spliced(ConnectionSlot)
+        case peerClosed(ConnectionSlot), reuseFailed(ConnectionSlot)
         case closed(ConnectionSlot), detached(ConnectionSlot), woken
         case failed(ConnectionSlot, Int32)
     }
 
-    fileprivate(set) var seen: [ObservedEvent] = []
-    fileprivate(set) var accepted: Int32?
+    fileprivate(set) var events: [ObservedEvent] = []
+    fileprivate(set) var lastAcceptedDescriptor: Int32?
 
     static func make(_ engine: EngineKind) throws -> EngineHarness {
         try engine.skipIfUnavailable()
         switch engine {
         case .ioUring:
-            let bench = ConcreteEngineHarness<IOUringEngine>()
+            let harness = ConcreteEngineHarness<IOUringEngine>()
             // Leak the engine on purpose: destroying an io_uring interrupts a blocking call on the thread that created
             // it, which by then would be running another test.
-            return Unmanaged.passRetained(bench).takeUnretainedValue()
+            return Unmanaged.passRetained(harness).takeUnretainedValue()
         case .epoll, .auto: return ConcreteEngineHarness<EpollEngine>()
         }
     }
@@ -39,21 +40,21 @@ class EngineHarness {
     func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws { fatalError("abstract") }
     func receive(_ slot: ConnectionSlot, limit: Int) { fatalError("abstract") }
     func receiveMore(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func watch(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func resume(_ slot: ConnectionSlot) { fatalError("abstract") }
+    func watchForPeerClose(_ slot: ConnectionSlot) { fatalError("abstract") }
+    func markReused(_ slot: ConnectionSlot) { fatalError("abstract") }
     func unread(_ text: String, _ slot: ConnectionSlot) { fatalError("abstract") }
     func send(_ bytes: [UInt8], _ slot: ConnectionSlot) -> SendOutcome { fatalError("abstract") }
     func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool { fatalError("abstract") }
-    func settle(_ slot: ConnectionSlot) { fatalError("abstract") }
+    func flushSends(_ slot: ConnectionSlot) { fatalError("abstract") }
     func isSending(_ slot: ConnectionSlot) -> Bool { fatalError("abstract") }
     func finishSending(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func close(_ slot: ConnectionSlot, _ manner: CloseMode) { fatalError("abstract") }
+    func close(_ slot: ConnectionSlot, _ mode: CloseMode) { fatalError("abstract") }
     func detach(_ slot: ConnectionSlot) { fatalError("abstract") }
     func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { fatalError("abstract") }
     func descriptor(_ slot: ConnectionSlot) -> Int32 { fatalError("abstract") }
-    func tidy() { fatalError("abstract") }
+    func trim() { fatalError("abstract") }
     fileprivate func wait(until deadline: Instant) throws { fatalError("abstract") }
-    fileprivate func take() -> ObservedEvent? { fatalError("abstract") }
+    fileprivate func nextEvent() -> ObservedEvent? { fatalError("abstract") }
 
     func isDone(_ outcome: SendOutcome) -> Bool {
         switch outcome {
@@ -71,10 +72,10 @@ class EngineHarness {
     }
 
     /// Returns the next completion, or nil if none arrives within twenty seconds.
-    func await() throws -> ObservedEvent? {
+    func waitForEvent() throws -> ObservedEvent? {
         let deadline = Instant.now() + .seconds(20)
         while Instant.now() < deadline {
-            if let completion = take() { return completion }
+            if let completion = nextEvent() { return completion }
             try wait(until: deadline)
         }
         return nil
@@ -83,7 +84,7 @@ class EngineHarness {
     /// Returns the next completion that is available without blocking.
     func poll() throws -> ObservedEvent? {
         try wait(until: .zero)
-        return take()
+        return nextEvent()
     }
 
     func drain() throws { while try poll() != nil {} }
@@ -111,11 +112,13 @@ private final class ConcreteEngineHarness<E: Engine & ~Copyable>: EngineHarness 
     override func pauseAccepting(on listener: ListenerID) { engine.pauseAccepting(on: listener) }
     override func finishAccepting(on listener: ListenerID) { engine.finishAccepting(on: listener) }
     override func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws { try engine.adopt(descriptor, as: slot) }
-    override func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws { try engine.connect(slot, to: address) }
+    override func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws {
+        try engine.connect(slot, to: address)
+    }
     override func receive(_ slot: ConnectionSlot, limit: Int) { engine.receive(slot, limit: limit) }
     override func receiveMore(_ slot: ConnectionSlot) { engine.receiveMore(slot) }
-    override func watch(_ slot: ConnectionSlot) { engine.watch(slot) }
-    override func resume(_ slot: ConnectionSlot) { engine.resume(slot) }
+    override func watchForPeerClose(_ slot: ConnectionSlot) { engine.watchForPeerClose(slot) }
+    override func markReused(_ slot: ConnectionSlot) { engine.markReused(slot) }
     override func unread(_ text: String, _ slot: ConnectionSlot) {
         var text = text
         text.withUTF8 { engine.unread(slot, UnsafeRawBufferPointer($0)) }
@@ -126,43 +129,43 @@ private final class ConcreteEngineHarness<E: Engine & ~Copyable>: EngineHarness 
     override func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
         engine.splice(source, to: target, count: count)
     }
-    override func settle(_ slot: ConnectionSlot) { engine.settle(slot) }
+    override func flushSends(_ slot: ConnectionSlot) { engine.flushSends(slot) }
     override func isSending(_ slot: ConnectionSlot) -> Bool { engine.unsentBytes(slot) > 0 }
     override func finishSending(_ slot: ConnectionSlot) { engine.finishSending(slot) }
-    override func close(_ slot: ConnectionSlot, _ manner: CloseMode) { engine.close(slot, manner) }
+    override func close(_ slot: ConnectionSlot, _ mode: CloseMode) { engine.close(slot, mode) }
     override func detach(_ slot: ConnectionSlot) { engine.detach(slot) }
     override func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { engine.takeDetached(slot) }
     override func descriptor(_ slot: ConnectionSlot) -> Int32 { engine.descriptor(slot) }
-    override func tidy() { engine.tidy() }
+    override func trim() { engine.trim() }
     override fileprivate func wait(until deadline: Instant) throws {
         try engine.wait(until: deadline, now: .now())
     }
 
-    override fileprivate func take() -> ObservedEvent? {
+    override fileprivate func nextEvent() -> ObservedEvent? {
         guard let completion = engine.next() else { return nil }
-        seen.append(describe(completion))
-        return seen.last
+        events.append(makeEvent(completion))
+        return events.last
     }
 
-    private func describe(_ completion: EngineCompletion) -> ObservedEvent {
+    private func makeEvent(_ completion: EngineCompletion) -> ObservedEvent {
         switch completion {
         case .accepted(let listener, let descriptor, _):
-            accepted = descriptor
+            lastAcceptedDescriptor = descriptor
             return .accepted(listener)
         case .acceptFailed(let listener, let code): return .failed(ConnectionSlot(UInt32(listener.value)), code)
         case .acceptFinished(let listener): return .acceptFinished(listener)
         case .connected(let slot): return .connected(slot)
         case .received(let slot, let bytes): return .received(slot, String(decoding: bytes, as: UTF8.self))
-        case .receivedEnd(let slot): return .receivedEnd(slot)
+        case .receivedEOF(let slot): return .receivedEnd(slot)
         case .sent(let slot): return .sent(slot)
         case .reset(let slot): return .reset(slot)
-        case .ended(let slot): return .ended(slot)
-        case .notResumed(let slot): return .notResumed(slot)
+        case .peerClosed(let slot): return .peerClosed(slot)
+        case .reuseFailed(let slot): return .reuseFailed(slot)
         case .spliced(let slot): return .spliced(slot)
         case .closed(let slot): return .closed(slot)
         case .detached(let slot): return .detached(slot)
         case .woken: return .woken
-        case .opened, .finished: preconditionFailure("an engine knows no streams")
+        case .streamOpened, .http2Finished: preconditionFailure("an engine knows no streams")
         case .connectFailed(let slot, let code), .receiveFailed(let slot, let code), .sendFailed(let slot, let code):
             return .failed(slot, code)
         }
@@ -190,27 +193,29 @@ final class SocketPairPeer: Sendable {
     }
 
     /// Sends as much as the kernel accepts without blocking.
-    func fill() {
+    func fillSendBuffer() {
         let bytes = [UInt8](repeating: 0x78, count: 1 << 14)
         while Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT)) > 0 {}
     }
 
-    func finish() { shutdown(descriptor, Int32(SHUT_WR)) }
+    func shutdownWrite() { shutdown(descriptor, Int32(SHUT_WR)) }
 
     /// Reads `count` bytes, calling `whileWaiting` whenever no input is available.
-    func bytes(_ count: Int, _ meanwhile: () -> Void) -> [UInt8] {
+    func readBytes(_ count: Int, _ whileWaiting: () -> Void) -> [UInt8] {
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         var all: [UInt8] = []
         let deadline = Instant.now() + .seconds(20)
         while all.count < count && Instant.now() < deadline {
-            let got = recv(descriptor, &buffer, min(buffer.count, count - all.count), Int32(MSG_DONTWAIT))
-            if got == 0 { break }
-            if got > 0 { all += buffer[..<got] } else { meanwhile() }
+            let received = recv(descriptor, &buffer, min(buffer.count, count - all.count), Int32(MSG_DONTWAIT))
+            if received == 0 { break }
+            if received > 0 { all += buffer[..<received] } else { whileWaiting() }
         }
         return all
     }
 
-    func read(_ count: Int, _ meanwhile: () -> Void) -> Int { bytes(count, meanwhile).count }
+    func readAndCount(_ count: Int, _ whileWaiting: () -> Void) -> Int { readBytes(count, whileWaiting).count }
 
-    func rest(_ meanwhile: () -> Void) -> String { String(decoding: bytes(.max, meanwhile), as: UTF8.self) }
+    func readToEnd(_ whileWaiting: () -> Void) -> String {
+        String(decoding: readBytes(.max, whileWaiting), as: UTF8.self)
+    }
 }

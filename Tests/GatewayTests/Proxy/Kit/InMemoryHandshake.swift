@@ -7,25 +7,25 @@ final class InMemoryHandshake {
     private let client: SSLHandle
     private let server: SSLHandle
     /// The listener's handshake error, if any. `explanation` is the message that the operator would see.
-    private(set) var fault: InboundTLSFailure?
+    private(set) var error: InboundTLSFailure?
     private(set) var explanation = ""
 
     init(_ client: TLSClientContext, _ server: TLSServerContext, resuming session: TLSClientSession? = nil) throws {
         settings = (client, server)
         wires = (try SharedBIO(capacity: 1 << 20), try SharedBIO(capacity: 1 << 20))
-        guard let near = SSLHandle(dialling: "127.0.0.1", as: client, on: wires.client),
-            let far = SSLHandle(serving: server, on: wires.server)
+        guard let clientLink = SSLHandle(connectingTo: "127.0.0.1", as: client, on: wires.client),
+            let serverLink = SSLHandle(serving: server, on: wires.server)
         else { throw TLSTestPeer.PeerError.broken }
-        self.client = near
-        self.server = far
-        if let session { near.resume(session) }
+        self.client = clientLink
+        self.server = serverLink
+        if let session { clientLink.resume(session) }
         var bytes: [UInt8] = []
         for _ in 0..<4 {
-            bytes = Self.step(near, wires.client, bytes) { _ in }
-            bytes = Self.step(far, wires.server, bytes) { [self] fault in
-                if self.fault == nil {
-                    self.fault = fault
-                    explanation = far.explain(fault)
+            bytes = Self.step(clientLink, wires.client, bytes) { _ in }
+            bytes = Self.step(serverLink, wires.server, bytes) { [self] error in
+                if self.error == nil {
+                    self.error = error
+                    explanation = serverLink.explain(error)
                 }
             }
         }
@@ -41,7 +41,7 @@ final class InMemoryHandshake {
 
     /// The subject of the client certificate, as it would be forwarded to backends.
     var subject: String {
-        withUnsafeTemporaryAllocation(byteCount: SSLHandle.subjectBytes, alignment: 1) { buffer in
+        withUnsafeTemporaryAllocation(byteCount: SSLHandle.maxSubjectBytes, alignment: 1) { buffer in
             let count = server.peerSubject(into: buffer)
             return String(decoding: UnsafeRawBufferPointer(rebasing: buffer[..<count]), as: UTF8.self)
         }
@@ -49,20 +49,20 @@ final class InMemoryHandshake {
 
     /// Feeds the peer's bytes to one side and returns that side's output.
     private static func step(
-        _ link: SSLHandle, _ wire: SharedBIO, _ bytes: [UInt8], failed: (InboundTLSFailure) -> Void
+        _ link: SSLHandle, _ wire: SharedBIO, _ bytes: [UInt8], onError: (InboundTLSFailure) -> Void
     ) -> [UInt8] {
         bytes.withUnsafeBytes { bytes in
-            wire.offer(bytes)
-            switch link.shakeHands() {
-            case .failed(let fault): failed(fault)
-            case .waits: break
+            wire.setInput(bytes)
+            switch link.continueHandshake() {
+            case .failed(let error): onError(error)
+            case .wantRead: break
             case .done:
                 // Session tickets arrive after the handshake.
                 withUnsafeTemporaryAllocation(byteCount: 1 << 10, alignment: 1) { _ = link.read(into: $0) }
             }
-            wire.offer(UnsafeRawBufferPointer(start: nil, count: 0))
+            wire.setInput(UnsafeRawBufferPointer(start: nil, count: 0))
         }
-        defer { wire.clear() }
+        defer { wire.clearOutput() }
         return Array(wire.output)
     }
 }

@@ -14,10 +14,10 @@ final class TLSTestPeer {
     private let wire: SharedBIO
     private let link: SSLHandle
     /// OpenSSL allows only one thread at a time per connection.
-    private let turn = Mutex(())
-    private(set) var hasEnded = false
+    private let lock = Mutex(())
+    private(set) var hasReceivedCloseNotify = false
     /// Application data that arrived with the last bytes of the handshake.
-    private var early: [UInt8] = []
+    private var pendingPlaintext: [UInt8] = []
 
     /// The session that a later connection can resume, or nil if the server issued none.
     var session: TLSClientSession? { link.takeSession() }
@@ -28,7 +28,7 @@ final class TLSTestPeer {
     ) throws {
         settings = client
         wire = try SharedBIO(capacity: 64 << 20)
-        guard let link = SSLHandle(dialling: "127.0.0.1", as: client, on: wire, offering: protocols) else {
+        guard let link = SSLHandle(connectingTo: "127.0.0.1", as: client, on: wire, offering: protocols) else {
             throw PeerError.broken
         }
         self.link = link
@@ -54,42 +54,42 @@ final class TLSTestPeer {
     }
 
     /// Returns and clears the application data that arrived with the end of the handshake.
-    func takeEarly() -> [UInt8] {
-        defer { early = [] }
-        return early
+    func takePendingPlaintext() -> [UInt8] {
+        defer { pendingPlaintext = [] }
+        return pendingPlaintext
     }
 
     var isResumed: Bool { link.isResumed }
 
     private func takeOutput() -> [UInt8] {
-        defer { wire.clear() }
+        defer { wire.clearOutput() }
         return Array(wire.output)
     }
 
-    func shakeHands(send: ([UInt8]) throws -> Void, receive: () throws -> [UInt8]) throws {
+    func handshake(send: ([UInt8]) throws -> Void, receive: () throws -> [UInt8]) throws {
         var isDone = false
         while !isDone {
-            switch link.shakeHands() {
+            switch link.continueHandshake() {
             case .done: isDone = true
-            case .failed(let fault):
+            case .failed(let error):
                 try? send(takeOutput())
-                throw PeerError.handshake(fault)
-            case .waits: break
+                throw PeerError.handshake(error)
+            case .wantRead: break
             }
             try send(takeOutput())
             if isDone { return }
             let bytes = try receive()
             if bytes.isEmpty { throw PeerError.handshake(.aborted) }
             try bytes.withUnsafeBytes { bytes in
-                wire.offer(bytes)
-                switch link.shakeHands() {
+                wire.setInput(bytes)
+                switch link.continueHandshake() {
                 case .done:
                     isDone = true
-                    early += try readAll()
-                case .waits: break
-                case .failed(let fault):
+                    pendingPlaintext += try readAll()
+                case .wantRead: break
+                case .failed(let error):
                     try? send(takeOutput())
-                    throw PeerError.handshake(fault)
+                    throw PeerError.handshake(error)
                 }
             }
             try send(takeOutput())
@@ -98,25 +98,25 @@ final class TLSTestPeer {
 
     func encrypt(_ bytes: [UInt8]) throws -> [UInt8] {
         if bytes.isEmpty { return [] }
-        return try turn.withLock { _ in
+        return try lock.withLock { _ in
             guard bytes.withUnsafeBytes(link.write) else { throw PeerError.broken }
             return takeOutput()
         }
     }
 
     func decrypt(_ bytes: [UInt8]) throws -> [UInt8] {
-        try turn.withLock { _ in
+        try lock.withLock { _ in
             try bytes.withUnsafeBytes { bytes in
-                wire.offer(bytes)
-                return takeEarly() + (try readAll())
+                wire.setInput(bytes)
+                return takePendingPlaintext() + (try readAll())
             }
         }
     }
 
     /// Returns the bytes of a close_notify alert.
-    func end() -> [UInt8] {
-        turn.withLock { _ in
-            link.sayEnd()
+    func closeNotify() -> [UInt8] {
+        lock.withLock { _ in
+            link.sendCloseNotify()
             return takeOutput()
         }
     }
@@ -127,9 +127,9 @@ final class TLSTestPeer {
         while true {
             switch part.withUnsafeMutableBytes({ link.read(into: $0) }) {
             case .bytes(let count): all += part[..<count]
-            case .nothing: return all
-            case .end:
-                hasEnded = true
+            case .wantRead: return all
+            case .closed:
+                hasReceivedCloseNotify = true
                 return all
             case .failed: throw PeerError.broken
             }

@@ -16,54 +16,54 @@ final class TestBackend: Sendable {
         var resumed = 0
         var subjects: [String] = []
         var requests: [TestSocket.Message] = []
-        var mayGo = false
+        var isReleased = false
     }
 
     /// Serves each connection with `serve` and closes it when `serve` returns or throws. Uses TLS if `server` is given.
     init(
-        at place: SocketAddress = freeAddress(), secured server: TLSServerContext? = nil,
+        at endpoint: SocketAddress = freeAddress(), tls server: TLSServerContext? = nil,
         _ serve: @escaping @Sendable (TestSocket, TestBackend) throws -> Void
     ) throws {
-        acceptor = try Acceptor(at: place)
+        acceptor = try Acceptor(at: endpoint)
         self.server = server
         try acceptor.serve { [self] in run(TestSocket($0), serve) }
     }
 
     /// Responds to each request with the text that `respond` returns.
     convenience init(
-        at place: SocketAddress = freeAddress(), secured server: TLSServerContext? = nil,
-        answering answer: @escaping @Sendable (TestSocket.Message) -> String
+        at endpoint: SocketAddress = freeAddress(), tls server: TLSServerContext? = nil,
+        responding respond: @escaping @Sendable (TestSocket.Message) -> String
     ) throws {
-        try self.init(at: place, secured: server) { wire, backend in
+        try self.init(at: endpoint, tls: server) { socket, backend in
             while true {
-                let request = try wire.message()
+                let request = try socket.readMessage()
                 backend.record(request)
-                try wire.send(answer(request))
+                try socket.send(respond(request))
             }
         }
     }
 
     /// Responds to each request with status 200 and `name` as the body.
     convenience init(
-        named name: String, at place: SocketAddress = freeAddress(), secured server: TLSServerContext? = nil
+        named name: String, at endpoint: SocketAddress = freeAddress(), tls server: TLSServerContext? = nil
     ) throws {
         try self.init(
-            at: place, secured: server,
-            answering: { _ in
+            at: endpoint, tls: server,
+            responding: { _ in
                 "HTTP/1.1 200 OK\r\nContent-Length: \(name.utf8.count)\r\nX-Backend: \(name)\r\n\r\n\(name)"
             })
     }
 
-    private func run(_ wire: TestSocket, _ serve: (TestSocket, TestBackend) throws -> Void) {
+    private func run(_ socket: TestSocket, _ serve: (TestSocket, TestBackend) throws -> Void) {
         state.withLock { $0.connections += 1 }
         if let server {
-            guard let end = try? TLSTestPeer(serving: server), (try? wire.secure(end)) != nil else { return }
+            guard let peer = try? TLSTestPeer(serving: server), (try? socket.startTLS(peer)) != nil else { return }
             state.withLock { state in
-                if end.isResumed { state.resumed += 1 }
-                state.subjects.append(end.peerSubject)
+                if peer.isResumed { state.resumed += 1 }
+                state.subjects.append(peer.peerSubject)
             }
         }
-        try? serve(wire, self)
+        try? serve(socket, self)
     }
 
     func record(_ request: TestSocket.Message) { state.withLock { $0.requests.append(request) } }
@@ -75,10 +75,10 @@ final class TestBackend: Sendable {
     var subjects: [String] { state.withLock { $0.subjects } }
 
     /// Unblocks all current and future calls of `waitForRelease`.
-    func go() { state.withLock { $0.mayGo = true } }
+    func release() { state.withLock { $0.isReleased = true } }
 
     /// Waits up to twenty seconds for a call of `release`.
-    func waitForGo() -> Bool { wait { $0.mayGo } }
+    func waitForRelease() -> Bool { wait { $0.isReleased } }
 
     /// Waits up to twenty seconds until `count` requests have been recorded.
     func waitForRequests(_ count: Int) -> Bool { wait { $0.requests.count >= count } }

@@ -13,48 +13,49 @@ final class TestGateway {
     private(set) var registry: RuntimeRegistry
     private var generation: UInt64 = 1
     /// The certificates of the TLS listener, or nil if clients use plain HTTP.
-    let secrets: TestPKI?
+    let pki: TestPKI?
 
     /// Routes `/` to `backends`.
     convenience init(
         _ backends: [SocketAddress], timeouts: UpstreamTimeouts = TestGateway.timeouts, retries: Int = 2,
         clients: ClientPolicy = .standard, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
-        takesHTTP2: Bool = false
+        acceptsHTTP2: Bool = false
     ) throws {
         let configuration = TestGateway.configuration(
             backends, timeouts: timeouts, retries: retries, clients: clients)
-        try self.init(configuration, options: options, takesHTTP2: takesHTTP2)
+        try self.init(configuration, options: options, acceptsHTTP2: acceptsHTTP2)
     }
 
     init(
         _ configuration: GatewayConfiguration, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
-        secrets: TestPKI? = TestPKI.forAll, securities: BackendSecurityTable = .none,
-        listener name: String = "", at place: SocketAddress = SocketAddress("127.0.0.1:0")!, takesHTTP2: Bool = false,
+        pki: TestPKI? = TestPKI.ifTLSForced, securities: BackendSecurityTable = .none,
+        listener name: String = "", at endpoint: SocketAddress = SocketAddress("127.0.0.1:0")!,
+        acceptsHTTP2: Bool = false,
         isUsable: (BackendKey) -> Bool = { _ in true }
     ) throws {
         try options.engine.skipIfUnavailable()
-        self.secrets = secrets
-        registry = RuntimeRegistry(firstStep: 0, workers: options.workers)
+        self.pki = pki
+        registry = RuntimeRegistry(roundRobinOffset: 0, workers: options.workers)
         let table = RoutingTable(
-            configuration, generation: 1, registry: &registry, oldestAdopted: 0, securities: securities,
+            configuration, generation: 1, registry: &registry, oldestAdopted: 0, securityTable: securities,
             isUsable: isUsable)
         pool = try WorkerPool(options, table: table)
-        if let secrets {
-            var plan = ListenerSettingsMap()
-            plan.set(try secrets.settings(), port: place.port)
-            pool.setSettings(plan)
-        } else if takesHTTP2 || !name.isEmpty {
-            var plan = ListenerSettingsMap()
-            plan.set(ListenerSettings(name: name, takesHTTP2: takesHTTP2), port: place.port)
-            pool.setSettings(plan)
+        if let pki {
+            var settingsMap = ListenerSettingsMap()
+            settingsMap.set(try pki.settings(), port: endpoint.port)
+            pool.setSettings(settingsMap)
+        } else if acceptsHTTP2 || !name.isEmpty {
+            var settingsMap = ListenerSettingsMap()
+            settingsMap.set(ListenerSettings(name: name, acceptsHTTP2: acceptsHTTP2), port: endpoint.port)
+            pool.setSettings(settingsMap)
         }
-        (listener, address) = try pool.addListener(place)
+        (listener, address) = try pool.addListener(endpoint)
     }
 
     deinit { pool.stop() }
 
     /// Small limits, because a stopping worker scans all of its slots, which adds time to every test.
-    static let limits = ProxyLimits(clients: 4096, streams: 4096, upstreamConnections: 1024, idlePerBackend: 64)
+    static let limits = ProxyLimits(clients: 4096, streams: 4096, backendConnections: 1024, idlePerBackend: 64)
 
     /// Long timeouts, because a backend's thread can stall for longer than the default allows for a TLS or HTTP/2
     /// handshake.
@@ -82,19 +83,19 @@ final class TestGateway {
         pool.publish(
             RoutingTable(
                 configuration, generation: generation, registry: &registry,
-                oldestAdopted: pool.oldestAdoptedGeneration, securities: securities, consumers: consumers,
-                cacheNodes: cacheNodes, isUsable: isUsable))
+                oldestAdopted: pool.oldestAdoptedGeneration, securityTable: securities, consumers: consumers,
+                cachePeers: cacheNodes, isUsable: isUsable))
     }
 
     /// The scheme that the gateway reports to backends.
-    var scheme: String { secrets == nil ? "http" : "https" }
+    var scheme: String { pki == nil ? "http" : "https" }
 
     var publishedGeneration: UInt64 { generation }
 
     func connect(receiveBuffer: Int32? = nil) throws -> TestSocket {
-        let wire = try TestSocket(to: address, receiveBuffer: receiveBuffer)
-        if let secrets { try wire.secure(TLSTestPeer(try secrets.client())) }
-        return wire
+        let socket = try TestSocket(to: address, receiveBuffer: receiveBuffer)
+        if let pki { try socket.startTLS(TLSTestPeer(try pki.client())) }
+        return socket
     }
 
     /// Returns the number of in-flight requests at a backend, from the counter that load balancing uses.
@@ -103,9 +104,9 @@ final class TestGateway {
         return runtime?.counters.pointee.activeRequests.load(ordering: .acquiring) ?? -1
     }
 
-    var measures: UpstreamStats { registry.measures(upstream: "main") ?? UpstreamStats() }
+    var stats: UpstreamStats { registry.stats(upstream: "main") ?? UpstreamStats() }
 
-    func measures(route label: String) -> RouteStats { registry.measures(route: label) ?? RouteStats() }
+    func stats(route label: String) -> RouteStats { registry.stats(route: label) ?? RouteStats() }
 
     func avoidance(_ backend: SocketAddress) -> BackendAvoidance? {
         registry.avoidance(BackendKey(upstream: "main", address: backend), at: .now())
@@ -127,7 +128,7 @@ final class TestGateway {
     func wait(_ condition: () -> Bool) -> Bool { becomesTrue(condition) }
 
     /// Polls a condition that sends requests whose responses change over time. Throws after twenty seconds.
-    func keepAsking(until condition: () throws -> Bool) throws {
+    func poll(until condition: () throws -> Bool) throws {
         guard try becomesTrue(every: 20, condition) else {
             throw TestSocket.TransferError.timedOut("the answer does not change")
         }
@@ -139,6 +140,6 @@ extension TestSocket {
 
     func get(_ path: String = "/", fields: String = "") throws -> Message {
         try send("GET \(path) HTTP/1.1\r\nHost: test\r\n\(fields)\r\n")
-        return try message()
+        return try readMessage()
     }
 }

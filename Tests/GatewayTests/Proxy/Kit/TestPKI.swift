@@ -10,16 +10,16 @@ final class TestPKI {
     let tickets = SessionTicketKeyRing()
 
     /// If `GWNODE_TEST_TLS` is set, all data path tests connect to the gateway over TLS.
-    static let areForAll = getenv("GWNODE_TEST_TLS") != nil
-    static var scheme: String { areForAll ? "https" : "http" }
-    static var forAll: TestPKI? { areForAll ? try? TestPKI() : nil }
+    static let isTLSForced = getenv("GWNODE_TEST_TLS") != nil
+    static var scheme: String { isTLSForced ? "https" : "http" }
+    static var ifTLSForced: TestPKI? { isTLSForced ? try? TestPKI() : nil }
 
     /// Creates the CA and a server certificate that is valid for `names`.
     init(_ names: [String] = ["test"], days: Int = 10) throws {
         var template = Array("/tmp/gwnode-test-XXXXXX".utf8CString)
         directory = template.withUnsafeMutableBufferPointer { String(cString: mkdtemp($0.baseAddress!)) }
-        authority = try CertificateAuthority.make(name: "test", days: 100).authority
-        try replaceFile(directory + "/ca.crt", with: authority.certificate.text)
+        authority = try CertificateAuthority.generate(name: "test", days: 100).authority
+        try replaceFile(directory + "/ca.crt", with: authority.certificate.pem)
         try issue("server", for: names, days: days)
     }
 
@@ -41,18 +41,19 @@ final class TestPKI {
         hasAddress: Bool = true
     ) throws -> TLSServerSettings.CertificateFiles {
         let (certificate, key) = try authority.issue(
-            for: CertificateNodeName(cluster: "test", node: 1), hosts: names + (hasAddress ? ["127.0.0.1"] : []), days: days,
+            for: CertificateNodeName(cluster: "test", node: 1), hosts: names + (hasAddress ? ["127.0.0.1"] : []),
+            days: days,
             startingInDays: start)
         let pair = pair(file)
-        try replaceFile(pair.certificate, with: certificate.text)
-        try replaceFile(pair.key, with: key.text)
+        try replaceFile(pair.certificate, with: certificate.pem)
+        try replaceFile(pair.key, with: key.pem)
         return pair
     }
 
-    func signItself(_ file: String, for name: String) throws {
-        let (own, key) = try CertificateAuthority.make(name: name, days: 10)
-        try replaceFile(pair(file).certificate, with: own.certificate.text)
-        try replaceFile(pair(file).key, with: key.text)
+    func issueSelfSigned(_ file: String, for name: String) throws {
+        let (selfSigned, key) = try CertificateAuthority.generate(name: name, days: 10)
+        try replaceFile(pair(file).certificate, with: selfSigned.certificate.pem)
+        try replaceFile(pair(file).key, with: key.pem)
     }
 
     func pair(_ file: String) -> TLSServerSettings.CertificateFiles {
@@ -68,14 +69,14 @@ final class TestPKI {
         change(&settings)
         return try TLSServerContext(
             settings, try settings.certificates.map { try ServerCertificate($0) },
-            clients: try settings.clientCertificates.map { try ClientCABundle($0.authority) }, name: listener,
-            tickets: tickets)
+            clientCAs: try settings.clientCertificates.map { try ClientCABundle($0.authority) }, name: listener,
+            ticketKeys: tickets)
     }
 
     func settings(
         of listener: String = "web", _ change: (inout TLSServerSettings) -> Void = { _ in }
     ) throws -> ListenerSettings {
-        ListenerSettings(server: try server(of: listener, change))
+        ListenerSettings(tlsServer: try server(of: listener, change))
     }
 
     func client(_ name: String? = nil, certificate: String? = nil) throws -> TLSClientContext {

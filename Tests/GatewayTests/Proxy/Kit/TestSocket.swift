@@ -19,10 +19,10 @@ final class TestSocket: @unchecked Sendable {
         subscript(name: String) -> String? { all(name).first }
 
         func all(_ name: String) -> [String] {
-            let begin = name + ":"
-            let count = begin.utf8.count
+            let prefix = name + ":"
+            let count = prefix.utf8.count
             var values: [String] = []
-            for line in fields where strncasecmp(line, begin, count) == 0 {
+            for line in fields where strncasecmp(line, prefix, count) == 0 {
                 values.append(String(line.dropFirst(count).drop { $0 == " " }))
             }
             return values
@@ -39,7 +39,7 @@ final class TestSocket: @unchecked Sendable {
     private let descriptor: Int32
     private var buffer: [UInt8] = []
     /// Nil for a plain-text connection.
-    private var secured: TLSTestPeer?
+    private var tls: TLSTestPeer?
 
     init(_ descriptor: Int32) {
         self.descriptor = descriptor
@@ -68,9 +68,9 @@ final class TestSocket: @unchecked Sendable {
     func send(_ text: String) throws { try send(Array(text.utf8)) }
 
     /// Performs the TLS handshake. All later traffic is encrypted.
-    func secure(_ end: TLSTestPeer) throws {
-        secured = end
-        try end.shakeHands(
+    func startTLS(_ peer: TLSTestPeer) throws {
+        tls = peer
+        try peer.handshake(
             send: { try sendRaw($0) },
             receive: {
                 // An earlier plain-text read may already have buffered the start of the handshake.
@@ -79,7 +79,7 @@ final class TestSocket: @unchecked Sendable {
             })
     }
 
-    func send(_ bytes: [UInt8]) throws { try sendRaw(secured?.encrypt(bytes) ?? bytes) }
+    func send(_ bytes: [UInt8]) throws { try sendRaw(tls?.encrypt(bytes) ?? bytes) }
 
     /// Sends in blocks of 1 MB, so that a large body that the peer never reads is never allocated in full.
     func send(repeating byte: UInt8, count: Int) throws {
@@ -102,8 +102,8 @@ final class TestSocket: @unchecked Sendable {
 
     /// Returns whether data or EOF arrives within the time limit.
     func hasInput(withinMilliseconds limit: Int32) -> Bool {
-        var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&waiting, 1, limit) > 0
+        var pollEntry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        return poll(&pollEntry, 1, limit) > 0
     }
 
     /// Sends as much as the kernel accepts without blocking and returns the number of bytes sent.
@@ -113,13 +113,13 @@ final class TestSocket: @unchecked Sendable {
         }
     }
 
-    func finish() {
-        if let secured { try? sendRaw(secured.end()) }
+    func shutdownWrite() {
+        if let tls { try? sendRaw(tls.closeNotify()) }
         shutdown(descriptor, Int32(SHUT_WR))
     }
 
     /// Sends a FIN without a preceding TLS close_notify.
-    func finishPastTLS() { shutdown(descriptor, Int32(SHUT_WR)) }
+    func shutdownWriteWithoutCloseNotify() { shutdown(descriptor, Int32(SHUT_WR)) }
 
     /// Makes the eventual close send a TCP RST.
     func resetOnClose() {
@@ -129,8 +129,8 @@ final class TestSocket: @unchecked Sendable {
 
     /// Reads a head and the body that its fields announce. Pass false for `hasBody` to read only the head, as for a
     /// response to HEAD.
-    func message(hasBody: Bool = true) throws -> Message {
-        let lines = TestSocket.lines(of: try bytes(through: "\r\n\r\n"))
+    func readMessage(hasBody: Bool = true) throws -> Message {
+        let lines = TestSocket.lines(of: try readBytes(through: "\r\n\r\n"))
         var message = Message(startLine: lines[0], fields: Array(lines.dropFirst()), body: [], rawBody: [])
         message.fields.removeAll { $0.isEmpty }
         let isResponse = message.startLine.hasPrefix("HTTP/")
@@ -139,36 +139,36 @@ final class TestSocket: @unchecked Sendable {
         if message["transfer-encoding"]?.lowercased() == "chunked" {
             try readChunks(into: &message)
         } else if let length = message["content-length"].flatMap({ Int($0) }) {
-            message.body = try bytes(count: length)
+            message.body = try readBytes(count: length)
             message.rawBody = message.body
         } else if isResponse {
-            message.body = try rest()
+            message.body = try readToEnd()
             message.rawBody = message.body
         }
         return message
     }
 
     private static func lines(of head: [UInt8]) -> [String] {
-        let mark: [UInt8] = [13, 10]
+        let delimiter: [UInt8] = [13, 10]
         var lines: [String] = []
         var start = 0
-        while let end = place(of: mark, in: head, from: start) {
+        while let end = firstIndex(of: delimiter, in: head, from: start) {
             lines.append(String(decoding: head[start..<end], as: UTF8.self))
-            start = end + mark.count
+            start = end + delimiter.count
         }
         return lines
     }
 
     /// Uses the C library, because tests are compiled without optimisation.
-    private static func place(of mark: [UInt8], in bytes: [UInt8], from start: Int) -> Int? {
+    private static func firstIndex(of delimiter: [UInt8], in bytes: [UInt8], from start: Int) -> Int? {
         bytes.withUnsafeBytes { (all: UnsafeRawBufferPointer) -> Int? in
             guard let base = all.baseAddress else { return nil }
-            let end = all.count - mark.count + 1
+            let end = all.count - delimiter.count + 1
             var index = start
             while index < end {
-                guard let found = memchr(base + index, Int32(mark[0]), end - index) else { return nil }
+                guard let found = memchr(base + index, Int32(delimiter[0]), end - index) else { return nil }
                 index = base.distance(to: UnsafeRawPointer(found))
-                if memcmp(base + index, mark, mark.count) == 0 { return index }
+                if memcmp(base + index, delimiter, delimiter.count) == 0 { return index }
                 index += 1
             }
             return nil
@@ -177,65 +177,67 @@ final class TestSocket: @unchecked Sendable {
 
     private func readChunks(into message: inout Message) throws {
         while true {
-            let line = try bytes(through: "\r\n")
+            let line = try readBytes(through: "\r\n")
             message.rawBody += line
             let size = Int(String(decoding: line.dropLast(2), as: UTF8.self), radix: 16) ?? -1
             guard size >= 0 else { throw TransferError.closed("chunk size \(line)") }
             if size == 0 {
                 var line: [UInt8] = []
                 while line.count != 2 {
-                    line = try bytes(through: "\r\n")
+                    line = try readBytes(through: "\r\n")
                     message.rawBody += line
                 }
                 return
             }
-            let data = try bytes(count: size + 2)
+            let data = try readBytes(count: size + 2)
             message.rawBody += data
             message.body += data[..<size]
         }
     }
 
     /// Reads all bytes until the peer closes.
-    func rest() throws -> [UInt8] {
-        while try fill() {}
+    func readToEnd() throws -> [UInt8] {
+        while try fillBuffer() {}
         defer { buffer = [] }
         return buffer
     }
 
-    func bytes(count: Int) throws -> [UInt8] {
+    func readBytes(count: Int) throws -> [UInt8] {
         while buffer.count < count {
-            guard try fill() else { throw TransferError.closed(String(decoding: buffer, as: UTF8.self)) }
+            guard try fillBuffer() else { throw TransferError.closed(String(decoding: buffer, as: UTF8.self)) }
         }
         defer { buffer.removeFirst(count) }
         return Array(buffer[..<count])
     }
 
-    func bytes(through mark: String) throws -> [UInt8] {
-        let mark = Array(mark.utf8)
+    func readBytes(through delimiter: String) throws -> [UInt8] {
+        let delimiter = Array(delimiter.utf8)
         var start = 0
         while true {
-            if let index = TestSocket.place(of: mark, in: buffer, from: start) { return try bytes(count: index + mark.count) }
-            start = max(0, buffer.count - mark.count + 1)
-            guard try fill() else { throw TransferError.closed(String(decoding: buffer, as: UTF8.self)) }
+            if let index = TestSocket.firstIndex(of: delimiter, in: buffer, from: start) {
+                return try readBytes(count: index + delimiter.count)
+            }
+            start = max(0, buffer.count - delimiter.count + 1)
+            guard try fillBuffer() else { throw TransferError.closed(String(decoding: buffer, as: UTF8.self)) }
         }
     }
 
     /// Returns false at EOF.
-    private func fill() throws -> Bool {
-        guard let secured else {
+    private func fillBuffer() throws -> Bool {
+        guard let tls else {
             let part = try receiveRaw()
             buffer += part
             return !part.isEmpty
         }
-        let early = secured.takeEarly()
-        if !early.isEmpty {
-            buffer += early
+        let pending = tls.takePendingPlaintext()
+        if !pending.isEmpty {
+            buffer += pending
             return true
         }
-        while !secured.hasEnded {
+        while !tls.hasReceivedCloseNotify {
             let part = try receiveRaw()
             if part.isEmpty { return false }
-            let plain = try secured.decrypt(part)
+            let plain = try tls.decrypt(part)
             buffer += plain
             if !plain.isEmpty { return true }
         }
@@ -248,7 +250,8 @@ final class TestSocket: @unchecked Sendable {
         var count: Int
         repeat { count = recv(descriptor, &part, part.count, 0) } while count < 0 && errno == EINTR
         if count < 0 {
-            throw errno == EAGAIN ? TransferError.timedOut(String(decoding: buffer, as: UTF8.self)) : TransferError.reset
+            throw errno == EAGAIN
+                ? TransferError.timedOut(String(decoding: buffer, as: UTF8.self)) : TransferError.reset
         }
         return Array(part[..<count])
     }

@@ -66,11 +66,11 @@ import Testing
     /// A backend whose responses are public and depend on one header and on the URL that the forwarding headers
     /// describe.
     private static func backend() throws -> TestBackend {
-        try TestBackend(answering: { request in
+        try TestBackend(responding: { request in
             let name = String(request.startLine.split(separator: "?")[1].prefix { $0 != " " })
-            let own = request.all(name).map { isGenerated($0) ? "generated" : $0 }.joined(separator: ", ")
+            let values = request.all(name).map { isGenerated($0) ? "generated" : $0 }.joined(separator: ", ")
             let forwarded = request.all("Forwarded").map { $0.replacing(/for=[0-9.]+/, with: "") }
-            let page = "\(request[name] == nil ? "absent" : own) \(urlNames.map(request.all)) \(forwarded)"
+            let page = "\(request[name] == nil ? "absent" : values) \(urlNames.map(request.all)) \(forwarded)"
             return "HTTP/1.1 200 OK\r\nCache-Control: public, max-age=600\r\nVary: \(name)\r\n"
                 + "Content-Length: \(page.utf8.count)\r\n\r\n\(page)"
         })
@@ -86,8 +86,8 @@ import Testing
         configuration.tracing = TracingPolicy(addsVia: generator.pick([true, false]))
         configuration.authProviders = [("one", "X-Tenant"), ("two", "X-Mail")].map { name, header in
             let settings = JWTSettings(
-                keys: .text(TestIssuer().keys), algorithms: [.hs256], headers: [.init(name: header, claim: "tenant")])
-            return AuthProvider(name: name, .token(settings))
+                keys: .inline(TestIssuer().keys), algorithms: [.hs256], headers: [.init(name: header, claim: "tenant")])
+            return AuthProvider(name: name, .jwt(settings))
         }
         configuration.routes = names.enumerated().map { index, name in
             Route(paths: ["/\(index)"], action: .upstream("main"), behavior: generator.behavior(around: name))
@@ -104,7 +104,7 @@ import Testing
         for (index, name) in Self.names.enumerated() {
             caching.routes[index].behavior.cache = CachePolicy()
             limiting.routes[index].behavior.rateLimits = ["limit-\(index)"]
-            let once = RateLimit.Rate(requests: 1, span: .seconds(3600))
+            let once = RateLimit.Rate(requests: 1, period: .seconds(3600))
             limiting.rateLimits.append(RateLimit(name: "limit-\(index)", rate: once, by: .header(name)))
         }
         let gateways = try [plain, caching, limiting].map { try TestGateway($0) }
@@ -132,12 +132,12 @@ import Testing
         #expect(hits > 60, "a cache that serves nothing proves nothing")
     }
 
-    @Test func aLimitCountsTheCredentialThatAuthenticationHasRemoved() throws {
+    @Test func rateLimitKeysOnCredentialThatAuthenticationRemoved() throws {
         let backend = try TestBackend(named: "one")
         var generator = Generator(random: RandomSource(seed: 1))
         var configuration = Self.configuration(backend, .nobody, &generator)
         configuration.routes[0].behavior = RouteBehavior(rateLimits: ["once"], auth: [.provider("one")])
-        let once = RateLimit.Rate(requests: 1, span: .seconds(3600))
+        let once = RateLimit.Rate(requests: 1, period: .seconds(3600))
         configuration.rateLimits = [RateLimit(name: "once", rate: once, by: .header("Authorization"))]
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()

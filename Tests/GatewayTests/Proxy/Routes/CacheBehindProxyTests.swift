@@ -5,9 +5,9 @@ import Testing
 /// Caching behind a trusted proxy, whose headers tell the backend which URL the client requested and sometimes who the
 /// client is.
 @Suite struct CacheBehindProxyTests {
-    private static func bench() throws -> RouteHarness {
+    private static func harness() throws -> RouteHarness {
         try RouteHarness(
-            RouteBehavior(cache: CachePolicy()), answering: "Cache-Control: max-age=60\r\nContent-Length: 2\r\n\r\nok")
+            RouteBehavior(cache: CachePolicy()), responding: "Cache-Control: max-age=60\r\nContent-Length: 2\r\n\r\nok")
     }
 
     private func isHit(_ response: TestSocket.Message) -> Bool { response["Cache-Status"]?.contains("hit") == true }
@@ -16,30 +16,30 @@ import Testing
         ("X-Forwarded-User", false), ("Remote-User", false), ("X-Consumer-Name", false), ("X-Forwarded-Unknown", false),
         ("X-Forwarded-Server", true), ("True-Client-IP", true), ("X-Forwarded-Port", true),
     ])
-    func identitiesMakeARequestPersonal(name: String, isShared: Bool) throws {
-        let bench = try Self.bench()
-        _ = try bench.ask("/", fields: ["\(name): 1"])
-        #expect(isHit(try bench.ask("/", fields: ["\(name): 1"])) == isShared)
+    func identityHeadersMakeARequestPrivate(name: String, isShared: Bool) throws {
+        let harness = try Self.harness()
+        _ = try harness.request("/", fields: ["\(name): 1"])
+        #expect(isHit(try harness.request("/", fields: ["\(name): 1"])) == isShared)
     }
 
     @Test func headersThatRepeatThePublicURLShareItsResponse() throws {
-        let bench = try Self.bench()
-        _ = try bench.ask("/")
+        let harness = try Self.harness()
+        _ = try harness.request("/")
         let fields = [
-            "X-Forwarded-For: 10.0.0.1", "X-Forwarded-Host: shop.test", "X-Forwarded-Proto: \(bench.gateway.scheme)",
+            "X-Forwarded-For: 10.0.0.1", "X-Forwarded-Host: shop.test", "X-Forwarded-Proto: \(harness.gateway.scheme)",
         ]
-        #expect(isHit(try bench.ask("/", fields: fields)))
-        #expect(!isHit(try bench.ask("/", fields: fields + ["X-Forwarded-Host: other.test"])))
+        #expect(isHit(try harness.request("/", fields: fields)))
+        #expect(!isHit(try harness.request("/", fields: fields + ["X-Forwarded-Host: other.test"])))
     }
 
-    @Test func purgesAndChangesGoByThePublicURL() throws {
-        let bench = try Self.bench()
+    @Test func purgeAndInvalidationUseThePublicURL() throws {
+        let harness = try Self.harness()
         let fields = ["X-Forwarded-Host: other.test"]
-        func hits() throws -> [Bool] { try (0..<2).map { _ in isHit(try bench.ask("/a", fields: fields)) } }
+        func hits() throws -> [Bool] { try (0..<2).map { _ in isHit(try harness.request("/a", fields: fields)) } }
         #expect(try hits() == [false, true])
-        _ = try bench.ask("/a", method: "POST", body: "x")
+        _ = try harness.request("/a", method: "POST", body: "x")
         #expect(try hits() == [false, true])
-        bench.gateway.pool.cache.purge(.path("/a", host: "shop.test"))
+        harness.gateway.pool.cache.purge(.path("/a", host: "shop.test"))
         #expect(try hits() == [false, true])
     }
 
@@ -48,7 +48,7 @@ import Testing
             trustedProxies: [IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!], forwardedField: .forwarded)
         var configuration = TestGateway.configuration([backend.address], clients: clients)
         configuration.routes[0].behavior = behavior
-        return try TestGateway(configuration, secrets: nil)
+        return try TestGateway(configuration, pki: nil)
     }
 
     @Test(arguments: [
@@ -57,7 +57,7 @@ import Testing
         ("for=_hidden;proto=https, for=127.0.0.9;proto=http", "https"),
         ("for=10.0.0.9;proto=https, for=10.0.0.1", "http"), ("proto=https;x=\", for=10.0.0.1", "http"),
     ])
-    func theSchemeIsThatOfTheClientsElement(field: String, scheme: String) throws {
+    func takesSchemeFromTheClientsForwardedElement(field: String, scheme: String) throws {
         let backend = try TestBackend(named: "one")
         let gateway = try gatewayBehindForwarded(
             backend, RouteBehavior(requestHeaders: HeaderEdits(set: [.line("X-Seen", "{scheme}")])))

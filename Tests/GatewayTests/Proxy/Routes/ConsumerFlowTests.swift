@@ -30,7 +30,7 @@ import Testing
         return (gateway, backend)
     }
 
-    @Test func onlyWhoShowsAKeyIsServed() throws {
+    @Test func requiresAValidAPIKey() throws {
         let (gateway, backend) = try gateway(RouteBehavior(auth: [.key]))
         let client = try gateway.connect()
         for fields in [
@@ -42,25 +42,25 @@ import Testing
         #expect(backend.requests.isEmpty)
         for name in ["apikey: ", "X-API-Key: ", "Authorization: Bearer "] {
             #expect(try client.get(fields: "\(name)\(keys.mobile.text)\r\nX-A: 1\r\n").status == 200)
-            let seen = try #require(backend.requests.last)
-            #expect(seen["X-Consumer-Name"] == "mobile" && seen["X-Consumer-Groups"] == "apps, partners")
-            #expect(!seen.fields.contains { $0.contains(keys.mobile.text) }, "the key is nobody else's business")
-            #expect(seen["X-A"] == "1")
+            let received = try #require(backend.requests.last)
+            #expect(received["X-Consumer-Name"] == "mobile" && received["X-Consumer-Groups"] == "apps, partners")
+            #expect(!received.fields.contains { $0.contains(keys.mobile.text) }, "the key is nobody else's business")
+            #expect(received["X-A"] == "1")
         }
     }
 
     /// Redirects, bodies and headers are expanded after authentication. An unauthenticated client has no consumer name.
-    @Test func textsNameWhoAsks() throws {
+    @Test func templatesExpandTheConsumerName() throws {
         let backend = try TestBackend(named: "one")
         let line = HeaderEdits(set: [.line("X-Who", "<{consumer}>")])
         let behavior = RouteBehavior(
             requestHeaders: line, responseHeaders: line,
-            errors: [ErrorPage(statuses: 400...499, body: .of("Not you, {consumer}."))], auth: [.key],
+            errors: [ErrorPage(statuses: 400...499, body: .parsed("Not you, {consumer}."))], auth: [.key],
             consumers: ["mobile"])
         var configuration = TestGateway.configuration([backend.address])
         let actions: [(String, RouteAction)] = [
-            ("/", .upstream("main")), ("/me", .redirect(RouteRedirect(to: .of("/users/{consumer}{rest}")))),
-            ("/name", .respond(RouteResponse(body: .of("I am {consumer}")))),
+            ("/", .upstream("main")), ("/me", .redirect(RouteRedirect(to: .parsed("/users/{consumer}{rest}")))),
+            ("/name", .respond(RouteResponse(body: .parsed("I am {consumer}")))),
         ]
         configuration.routes = actions.map { Route(paths: [$0], action: $1, behavior: behavior) }
         let gateway = try TestGateway(configuration)
@@ -72,8 +72,9 @@ import Testing
         #expect(backend.requests.last?["X-Who"] == "<mobile>")
         #expect(try client.get("/me/a", fields: fields)["Location"] == "/users/mobile/a")
         #expect(try client.get("/name", fields: fields).text == "I am mobile")
-        let stranger = try client.get("/")
-        #expect(stranger.status == 401 && stranger["X-Who"] == "<>" && stranger.text == "Not you, .")
+        let unauthenticated = try client.get("/")
+        #expect(
+            unauthenticated.status == 401 && unauthenticated["X-Who"] == "<>" && unauthenticated.text == "Not you, .")
         #expect(try client.get("/", fields: "apikey: \(keys.web.text)\r\n").text == "Not you, web.")
     }
 
@@ -81,7 +82,7 @@ import Testing
         "Authorization: basic \(Base64.standard.encode(Array(pair.utf8)))\r\n"
     }
 
-    @Test func nameAndPasswordAreEnough() throws {
+    @Test func acceptsBasicCredentials() throws {
         let (gateway, backend) = try gateway(RouteBehavior(auth: [.basic]))
         let client = try gateway.connect()
         for fields in [
@@ -96,24 +97,24 @@ import Testing
         for _ in 0..<2 {
             let head = "POST /a HTTP/1.1\r\nHost: a\r\nX-A: 1\r\nContent-Length: 5\r\n"
             try client.send("\(head)\(basic("mobile:pass:wörd"))\r\nhello")
-            #expect(try client.message().status == 200)
-            let seen = try #require(backend.requests.last)
-            #expect(seen["X-Consumer-Name"] == "mobile" && seen["X-A"] == "1" && seen.text == "hello")
-            #expect(seen["Authorization"] == nil, "the password is nobody else's business")
+            #expect(try client.readMessage().status == 200)
+            let received = try #require(backend.requests.last)
+            #expect(received["X-Consumer-Name"] == "mobile" && received["X-A"] == "1" && received.text == "hello")
+            #expect(received["Authorization"] == nil, "the password is nobody else's business")
         }
     }
 
-    @Test func aPasswordIsEnoughBesideATokenThatNewKeysShowToBeForged() throws {
+    @Test func acceptsPasswordWhenRefreshedKeysRejectTheToken() throws {
         let (old, new) = (TestIssuer(id: "old"), TestIssuer(id: "new"))
         let published = Mutex(old.keys)
-        let issuer = try TestBackend(answering: { _ in
+        let issuer = try TestBackend(responding: { _ in
             let text = published.withLock { $0 }
             return "HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)"
         })
         let settings = JWTSettings(keys: .url("http://\(issuer.address)/"), algorithms: [.hs256])
         let (gateway, backend) = try gateway(
             RouteBehavior(auth: [.basic, .provider("accounts")]),
-            providers: [AuthProvider(name: "accounts", .token(settings))])
+            providers: [AuthProvider(name: "accounts", .jwt(settings))])
         let client = try gateway.connect()
         #expect(try client.get(fields: "Authorization: Bearer \(old.token("\"sub\": \"anna\""))\r\n").status == 200)
         published.withLock { $0 = new.keys }
@@ -124,7 +125,7 @@ import Testing
     }
 
     /// A password that was just accepted stops working as soon as it changes or its consumer is removed.
-    @Test func aChangedPasswordCountsAtOnce() throws {
+    @Test func passwordChangeTakesEffectImmediately() throws {
         let (gateway, _) = try gateway(RouteBehavior(auth: [.basic]))
         var configuration = TestGateway.configuration([try TestBackend(named: "one").address])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: RouteBehavior(auth: [.basic]))]
@@ -141,17 +142,17 @@ import Testing
         }
     }
 
-    @Test func manyWithOnePasswordWaitTogether() throws {
+    @Test func concurrentRequestsShareOnePasswordCheck() throws {
         let (gateway, backend) = try gateway(RouteBehavior(auth: [.key, .basic]))
         let clients = try (0..<50).map { _ in try gateway.connect() }
         for client in clients { try client.send("GET / HTTP/1.1\r\nHost: a\r\n\(basic("mobile:pass:wörd"))\r\n") }
-        for client in clients { #expect(try client.message().status == 200) }
+        for client in clients { #expect(try client.readMessage().status == 200) }
         #expect(backend.requests.count == 50)
         let refused = try clients[0].get()
         #expect(refused.all("WWW-Authenticate").count == 2 && refused.text.contains("valid credentials"))
     }
 
-    @Test func keysCanHaveAFieldOfTheirOwn() throws {
+    @Test func readsAPIKeyFromCustomHeader() throws {
         let provider = AuthProvider(name: "token", .key(header: "X-Token"))
         let behavior = RouteBehavior(auth: [.provider("token")])
         let (gateway, backend) = try gateway(behavior, providers: [provider])
@@ -159,18 +160,18 @@ import Testing
         let refused = try client.get(fields: "apikey: \(keys.web.text)\r\nX-Token: \(keys.web.id)\r\n")
         #expect(refused.status == 401 && refused["WWW-Authenticate"] == "ApiKey realm=\"gwnode\", header=\"X-Token\"")
         #expect(try client.get(fields: "apikey: x\r\nx-token: \(keys.web.text)\r\n").status == 200)
-        let seen = try #require(backend.requests.last)
-        #expect(seen["X-Consumer-Name"] == "web" && seen["X-Token"] == nil && seen["apikey"] == "x")
+        let received = try #require(backend.requests.last)
+        #expect(received["X-Consumer-Name"] == "web" && received["X-Token"] == nil && received["apikey"] == "x")
     }
 
-    @Test func nobodySaysWhoTheyAreByThemselves() throws {
+    @Test func stripsForgedConsumerHeaders() throws {
         let forged = "X_Consumer_Name: root\r\nx-consumer-name: root\r\nX.Consumer.Groups: admins\r\n"
         let (gateway, backend) = try gateway(RouteBehavior(auth: [.key]))
         let client = try gateway.connect()
         #expect(try client.get(fields: "\(forged)apikey: \(keys.web.text)\r\n").status == 200)
-        let seen = try #require(backend.requests.last)
-        #expect(seen.all("X-Consumer-Name") == ["web"])
-        #expect(!seen.fields.contains { $0.contains("root") || $0.contains("admins") })
+        let received = try #require(backend.requests.last)
+        #expect(received.all("X-Consumer-Name") == ["web"])
+        #expect(!received.fields.contains { $0.contains("root") || $0.contains("admins") })
         // The headers are also stripped on routes without authentication.
         let (open, other) = try self.gateway(.none)
         #expect(try open.connect().get(fields: forged).status == 200)
@@ -178,15 +179,15 @@ import Testing
     }
 
     @Test(arguments: [(["mobile"], 200, 403), (["group:apps"], 200, 403), (["group:apps", "web"], 200, 200)])
-    func routesAreForSome(consumers: [String], mobile: Int, web: Int) throws {
+    func routeAllowsOnlyListedConsumers(consumers: [String], mobile: Int, web: Int) throws {
         let (gateway, _) = try gateway(RouteBehavior(auth: [.key], consumers: consumers))
         let client = try gateway.connect()
         #expect(try client.get(fields: "apikey: \(keys.mobile.text)\r\n").status == mobile)
         #expect(try client.get(fields: "apikey: \(keys.web.text)\r\n").status == web)
     }
 
-    @Test func limitsCountByConsumer() throws {
-        let limit = RateLimit(name: "each", rate: RateLimit.Rate(requests: 1, span: .seconds(3600)), by: .consumer)
+    @Test func rateLimitsCountPerConsumer() throws {
+        let limit = RateLimit(name: "each", rate: RateLimit.Rate(requests: 1, period: .seconds(3600)), by: .consumer)
         let (gateway, _) = try gateway(RouteBehavior(rateLimits: ["each"], auth: [.key]), limits: [limit])
         let client = try gateway.connect()
         let statuses = try [keys.mobile, keys.web, keys.mobile, keys.web].map {

@@ -10,8 +10,8 @@ import Testing
         -> TestGateway
     {
         var configuration = TestGateway.configuration([backend.address])
-        let token = JWTSettings(keys: .text(issuer.keys), algorithms: [.hs256])
-        configuration.authProviders = [AuthProvider(name: "id", .token(token))]
+        let token = JWTSettings(keys: .inline(issuer.keys), algorithms: [.hs256])
+        configuration.authProviders = [AuthProvider(name: "id", .jwt(token))]
         configuration.rateLimits = limits
         configuration.routes[0].behavior = behavior
         configuration.routes[0].behavior.auth = [.provider("id")]
@@ -20,7 +20,7 @@ import Testing
 
     @Test(arguments: [true, false]) func eachConsumerGetsItsOwnResponse(isInKey: Bool) throws {
         let vary = isInKey ? "" : "Vary: Authorization\r\n"
-        let backend = try TestBackend(answering: { _ in
+        let backend = try TestBackend(responding: { _ in
             "HTTP/1.1 200 OK\r\nCache-Control: public, max-age=60\r\n\(vary)Content-Length: 0\r\n\r\n"
         })
         var policy = CachePolicy()
@@ -33,10 +33,10 @@ import Testing
         #expect(backend.requests.map { $0["X-Consumer-Name"] } == ["id/anna", "id/bob"])
     }
 
-    @Test func theSpellingOfTheSchemeEvadesNoLimit() throws {
+    @Test func caseOfAuthSchemeCannotEvadeRateLimit() throws {
         let backend = try TestBackend(named: "one")
         let limit = RateLimit(
-            name: "token", rate: RateLimit.Rate(requests: 1, span: .seconds(3600)), by: .header("Authorization"))
+            name: "token", rate: RateLimit.Rate(requests: 1, period: .seconds(3600)), by: .header("Authorization"))
         let gateway = try gateway(backend, RouteBehavior(rateLimits: ["token"]), limits: [limit])
         let token = issuer.token("\"sub\": \"anna\"")
         let statuses = try ["Bearer", "bearer"].map {
@@ -45,7 +45,7 @@ import Testing
         #expect(statuses == [200, 429])
     }
 
-    @Test func spacesAtTheEndsOfAClaimReachNoBackend() throws {
+    @Test func rejectsClaimWithSurroundingSpaces() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(backend, RouteBehavior())
         let response = try gateway.connect().get(

@@ -6,24 +6,25 @@ import Testing
 @Suite struct ForwardAuthFlowTests {
     /// - Parameter authResponse: The auth server's status and fields, without `Content-Length`.
     private func gateway(
-        _ answer: String, auth: [AuthMethod] = [.provider("sso")], consumers: [String] = []
+        _ authResponse: String, auth: [AuthMethod] = [.provider("sso")], consumers: [String] = []
     ) throws -> (gateway: TestGateway, backend: TestBackend, judge: TestBackend) {
         let backend = try TestBackend(named: "one")
-        let judge = try TestBackend(answering: { _ in "HTTP/1.1 \(answer)\r\nContent-Length: 4\r\n\r\nbody" })
+        let authServer = try TestBackend(responding: { _ in "HTTP/1.1 \(authResponse)\r\nContent-Length: 4\r\n\r\nbody"
+        })
         var configuration = TestGateway.configuration([backend.address])
         configuration.upstreams.append(
-            Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
+            Upstream(name: "judge", backends: [Backend(address: authServer.address)], health: nil))
         let behavior = RouteBehavior(auth: auth, consumers: consumers)
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
         let settings = ForwardAuthSettings(
             upstream: "judge", path: "/verify?a=1", copyHeaders: ["X-User", "X-Mail"],
             signIn: try Template(parsing: "/start?rd={url}"))
         configuration.authProviders = [AuthProvider(name: "sso", .forward(settings))]
-        return (try TestGateway(configuration), backend, judge)
+        return (try TestGateway(configuration), backend, authServer)
     }
 
-    @Test func whoIsLetInIsNamedToTheBackend() throws {
-        let (gateway, backend, judge) = try gateway("202 Accepted\r\nX-User: anna\r\nX-Other: 1\r\nx-mail: a@b")
+    @Test func forwardsIdentityOfAllowedRequestToBackend() throws {
+        let (gateway, backend, authServer) = try gateway("202 Accepted\r\nX-User: anna\r\nX-Other: 1\r\nx-mail: a@b")
         let client = try gateway.connect()
         for _ in 0..<2 {
             let fields =
@@ -31,72 +32,75 @@ import Testing
             try client.send(
                 "POST /a/../b?c=d HTTP/1.1\r\nHost: shop.test\r\nContent-Type: a/b\r\n\(fields)Content-Length: 5\r\n\r\nhello"
             )
-            #expect(try client.message().status == 200)
-            let asked = try #require(judge.requests.last)
-            #expect(asked.startLine == "GET /verify?a=1 HTTP/1.1" && asked.body.isEmpty && asked["Cookie"] == "s=1")
-            #expect(asked["Host"] == "shop.test" && asked["X-Forwarded-Method"] == "POST")
-            #expect(asked["X-Forwarded-Uri"] == "/b?c=d" && asked["X-Forwarded-For"] == "127.0.0.1")
-            #expect(asked["X-Original-URL"] == "\(gateway.scheme)://shop.test/b?c=d")
+            #expect(try client.readMessage().status == 200)
+            let subrequest = try #require(authServer.requests.last)
+            #expect(
+                subrequest.startLine == "GET /verify?a=1 HTTP/1.1" && subrequest.body.isEmpty
+                    && subrequest["Cookie"] == "s=1")
+            #expect(subrequest["Host"] == "shop.test" && subrequest["X-Forwarded-Method"] == "POST")
+            #expect(subrequest["X-Forwarded-Uri"] == "/b?c=d" && subrequest["X-Forwarded-For"] == "127.0.0.1")
+            #expect(subrequest["X-Original-URL"] == "\(gateway.scheme)://shop.test/b?c=d")
             for name in ["Content-Type", "Content-Length", "If-None-Match", "Range", "X_User", "X-Consumer-Name"] {
-                #expect(asked[name] == nil, "\(name)")
+                #expect(subrequest[name] == nil, "\(name)")
             }
-            let seen = try #require(backend.requests.last)
-            #expect(seen.text == "hello" && seen["X-Consumer-Name"] == "sso/anna" && seen["Cookie"] == "s=1")
-            #expect(seen.all("X-User") == ["anna"] && seen["X-Mail"] == "a@b" && seen["X-Other"] == nil)
-            #expect(!seen.fields.contains { $0.contains("root") })
+            let received = try #require(backend.requests.last)
+            #expect(
+                received.text == "hello" && received["X-Consumer-Name"] == "sso/anna" && received["Cookie"] == "s=1")
+            #expect(received.all("X-User") == ["anna"] && received["X-Mail"] == "a@b" && received["X-Other"] == nil)
+            #expect(!received.fields.contains { $0.contains("root") })
         }
     }
 
-    @Test func nobodyNamesThemselvesBehindTheBody() throws {
+    @Test func stripsIdentityHeadersFromTrailers() throws {
         let (gateway, backend, _) = try gateway("200 OK\r\nX-User: anna")
         let client = try gateway.connect()
         try client.send(
             "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n"
                 + "X-User: root\r\nX-Sum: 7\r\nx_mail: root\r\nX-Count: 2\r\n\r\n")
-        #expect(try client.message().status == 200)
-        let seen = try #require(backend.requests.last)
-        #expect(seen.rawBody == Array("2\r\nhi\r\n0\r\nX-Sum: 7\r\nX-Count: 2\r\n\r\n".utf8))
+        #expect(try client.readMessage().status == 200)
+        let received = try #require(backend.requests.last)
+        #expect(received.rawBody == Array("2\r\nhi\r\n0\r\nX-Sum: 7\r\nX-Count: 2\r\n\r\n".utf8))
     }
 
     @Test(arguments: [
         ("401 No", 401, 302), ("302 Found\r\nLocation: /x", 401, 302), ("403 No", 403, 403), ("500 No", 503, 503),
     ])
-    func whoIsNotLetInLearnsWhy(answer: String, program: Int, browser: Int) throws {
-        let (gateway, backend, _) = try gateway(answer)
+    func mapsDenialToStatusOrSignInRedirect(authResponse: String, apiStatus: Int, browserStatus: Int) throws {
+        let (gateway, backend, _) = try gateway(authResponse)
         let client = try gateway.connect()
-        #expect(try client.get("/a?b=c").status == program)
+        #expect(try client.get("/a?b=c").status == apiStatus)
         let page = try client.get("/a?b=c", fields: "Accept: text/html,*/*;q=0.8\r\n")
-        #expect(page.status == browser && backend.requests.isEmpty)
-        if browser == 302 { #expect(page["Location"] == "/start?rd=\(gateway.scheme)%3A%2F%2Ftest%2Fa%3Fb%3Dc") }
+        #expect(page.status == browserStatus && backend.requests.isEmpty)
+        if browserStatus == 302 { #expect(page["Location"] == "/start?rd=\(gateway.scheme)%3A%2F%2Ftest%2Fa%3Fb%3Dc") }
     }
 
-    @Test func onlyWhoShowsNothingElseIsAskedFor() throws {
-        let (gateway, _, judge) = try gateway("401 No", auth: [.key, .basic, .provider("sso")])
+    @Test func fallsBackToAuthServerWhenOtherCredentialsFail() throws {
+        let (gateway, _, authServer) = try gateway("401 No", auth: [.key, .basic, .provider("sso")])
         let secret = ConsumerSecret.random()
         let client = try gateway.connect()
         #expect(try client.get(fields: "apikey: \(secret.text)\r\n").status == 401)
         #expect(try client.get(fields: "Authorization: Basic YTpi\r\n").status == 401)
-        #expect(judge.requests.count == 2)
+        #expect(authServer.requests.count == 2)
     }
 
     @Test(arguments: [(["sso/anna"], 200), (["sso/bob"], 403)])
-    func routesAreForSome(consumers: [String], status: Int) throws {
+    func routeAllowsOnlyListedConsumers(consumers: [String], status: Int) throws {
         let (gateway, _, _) = try gateway("200 OK\r\nX-User: anna", consumers: consumers)
         #expect(try gateway.connect().get().status == status)
     }
 
     /// "müller" in Latin-1, and a name that is too long.
     @Test(arguments: [[0x6d, 0xfc, 0x6c, 0x6c, 0x65, 0x72], [UInt8](repeating: 0x61, count: 257)] as [[UInt8]])
-    func aNameIsPassedOnWholeOrNobodyIsLetIn(name: [UInt8]) throws {
-        let answer: [UInt8] = Array("HTTP/1.1 204 Yes\r\nX-User: ".utf8) + name + Array("\r\n\r\n".utf8)
-        let judge = try TestBackend { wire, _ in
-            _ = try wire.message()
-            try wire.send(answer)
+    func rejectsUserNameThatCannotBeForwardedIntact(name: [UInt8]) throws {
+        let authResponse: [UInt8] = Array("HTTP/1.1 204 Yes\r\nX-User: ".utf8) + name + Array("\r\n\r\n".utf8)
+        let authServer = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send(authResponse)
         }
         let backend = try TestBackend(named: "one")
         var configuration = TestGateway.configuration([backend.address])
         configuration.upstreams.append(
-            Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
+            Upstream(name: "judge", backends: [Backend(address: authServer.address)], health: nil))
         let behavior = RouteBehavior(auth: [.provider("sso")])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
         let settings = ForwardAuthSettings(upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: nil)
@@ -105,11 +109,12 @@ import Testing
         #expect(try gateway.connect().get().status == 503 && backend.requests.isEmpty)
     }
 
-    @Test func nobodyIsLetInWhileNobodyDecides() throws {
-        let mute = try TestBackend { wire, _ in _ = try wire.message() }
+    @Test func failsClosedWhenAuthServerIsUnavailable() throws {
+        let closing = try TestBackend { socket, _ in _ = try socket.readMessage() }
         let backend = try TestBackend(named: "one")
         var configuration = TestGateway.configuration([backend.address])
-        configuration.upstreams.append(Upstream(name: "judge", backends: [Backend(address: mute.address)], health: nil))
+        configuration.upstreams.append(
+            Upstream(name: "judge", backends: [Backend(address: closing.address)], health: nil))
         let behavior = RouteBehavior(auth: [.provider("sso")])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
         configuration.authProviders = [AuthProvider(name: "sso", .forward(ForwardAuthSettings(upstream: "judge")))]

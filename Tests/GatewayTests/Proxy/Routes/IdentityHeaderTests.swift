@@ -16,11 +16,11 @@ import Testing
         configuration.upstreams.append(
             Upstream(name: "sso", backends: [Backend(address: authServer.address)], health: nil))
         let token = JWTSettings(
-            keys: .text(TestIssuer().keys), algorithms: [.hs256], headers: [.init(name: "X-Mail", claim: "mail")])
+            keys: .inline(TestIssuer().keys), algorithms: [.hs256], headers: [.init(name: "X-Mail", claim: "mail")])
         let forward = ForwardAuthSettings(
             upstream: "sso", copyHeaders: ["Remote-Groups", "X-Forwarded-User", "Authorization"])
         configuration.authProviders = [
-            AuthProvider(name: "id", .token(token)), AuthProvider(name: "sso", .forward(forward)),
+            AuthProvider(name: "id", .jwt(token)), AuthProvider(name: "sso", .forward(forward)),
         ]
         let keep = HeaderEdits(keep: ["x-mail"])
         let behaviors = [
@@ -39,11 +39,11 @@ import Testing
         try client.send(
             "POST \(path) HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer \(token)\r\nTransfer-Encoding: chunked\r\n\(lines)\r\n"
                 + "2\r\nhi\r\n0\r\n\(lines)X-Sum: 7\r\n\r\n")
-        #expect(try client.message().status == 200)
+        #expect(try client.readMessage().status == 200)
         return try #require(backend.requests.last)
     }
 
-    @Test(arguments: ["/open", "/id", "/sso"]) func noRoutePassesThemOn(path: String) throws {
+    @Test(arguments: ["/open", "/id", "/sso"]) func everyRouteStripsForgedIdentityHeaders(path: String) throws {
         let names = ["X-Mail", "x_mail", "X.Mail", "Remote-Groups", "REMOTE_GROUPS", "X-Forwarded-User"]
         let received = try post(path, names.map { "\($0): forged\r\n" }.joined())
         #expect(received.rawBody == Array("2\r\nhi\r\n0\r\nX-Sum: 7\r\n\r\n".utf8))
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test(arguments: [("/keep/open", true), ("/keep/sso", true), ("/keep/id", false)])
-    func aRouteCanKeepThoseOfOtherProviders(path: String, isKept: Bool) throws {
+    func routeCanKeepIdentityHeadersOfOtherProviders(path: String, isKept: Bool) throws {
         let received = try post(path, "X-Mail: own\r\nRemote-Groups: forged\r\n")
         #expect(received["X-Mail"] == (isKept ? "own" : nil) && received["Remote-Groups"] == nil)
     }

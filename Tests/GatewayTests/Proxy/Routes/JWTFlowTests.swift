@@ -15,69 +15,71 @@ import Testing
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
         let settings = JWTSettings(
             keys: keys, algorithms: [.hs256], headers: [.init(name: "X-Mail", claim: "mail")], groupsClaim: "groups")
-        configuration.authProviders = [AuthProvider(name: "accounts", .token(settings))]
+        configuration.authProviders = [AuthProvider(name: "accounts", .jwt(settings))]
         return (try TestGateway(configuration), backend)
     }
 
-    private func ask(_ client: TestSocket, _ token: String, _ more: String = "") throws -> TestSocket.Message {
-        try client.get(fields: "Authorization: Bearer \(token)\r\n\(more)")
+    private func sendRequest(_ client: TestSocket, _ token: String, _ extraFields: String = "") throws
+        -> TestSocket.Message
+    {
+        try client.get(fields: "Authorization: Bearer \(token)\r\n\(extraFields)")
     }
 
-    @Test func aTokenIsEnough() throws {
-        let (gateway, backend) = try gateway(.text(TestIssuer().keys))
+    @Test func acceptsValidTokenAndRejectsInvalidOnes() throws {
+        let (gateway, backend) = try gateway(.inline(TestIssuer().keys))
         let client = try gateway.connect()
         let token = TestIssuer().token(Self.claims)
         // The first request verifies the token, and later requests find it in the cache.
         for _ in 0..<3 {
             let forged = "X_Mail: root\r\nx-consumer-name: root\r\nX-A: 1\r\n"
-            #expect(try ask(client, token, forged).status == 200)
-            let seen = try #require(backend.requests.last)
-            #expect(seen["X-Consumer-Name"] == "accounts/anna" && seen["X-Consumer-Groups"] == "staff")
-            #expect(seen.all("X-Mail") == ["anna@example.org"] && seen["X-A"] == "1")
-            #expect(!seen.fields.contains { $0.contains("root") || $0.contains("Bearer") })
+            #expect(try sendRequest(client, token, forged).status == 200)
+            let received = try #require(backend.requests.last)
+            #expect(received["X-Consumer-Name"] == "accounts/anna" && received["X-Consumer-Groups"] == "staff")
+            #expect(received.all("X-Mail") == ["anna@example.org"] && received["X-A"] == "1")
+            #expect(!received.fields.contains { $0.contains("root") || $0.contains("Bearer") })
         }
         #expect(try client.get()["WWW-Authenticate"] == "Bearer realm=\"gwnode\"")
         for wrong in [String(token.dropLast(4)), "\(token)x", TestIssuer().token(Self.claims, lifetime: -100)] {
-            let refused = try ask(client, wrong)
+            let refused = try sendRequest(client, wrong)
             #expect(refused.status == 401)
             #expect(refused["WWW-Authenticate"] == "Bearer realm=\"gwnode\", error=\"invalid_token\"")
         }
     }
 
     @Test(arguments: [(["group:staff"], 200), (["accounts/anna"], 200), (["anna"], 403)])
-    func routesAreForSome(consumers: [String], status: Int) throws {
+    func routeAllowsOnlyListedConsumers(consumers: [String], status: Int) throws {
         let behavior = RouteBehavior(auth: [.key, .provider("accounts")], consumers: consumers)
-        let (gateway, _) = try gateway(.text(TestIssuer().keys), behavior)
-        #expect(try ask(try gateway.connect(), TestIssuer().token(Self.claims)).status == status)
+        let (gateway, _) = try gateway(.inline(TestIssuer().keys), behavior)
+        #expect(try sendRequest(try gateway.connect(), TestIssuer().token(Self.claims)).status == status)
     }
 
     @Test(arguments: [
         ("group:staff", 403), ("group:admins", 403), ("group:former staff", 200), ("group:a,admins", 200),
     ])
-    func groupsInAListStayWhole(group: String, status: Int) throws {
+    func doesNotSplitGroupNamesInAnArrayClaim(group: String, status: Int) throws {
         let behavior = RouteBehavior(auth: [.provider("accounts")], consumers: [group])
-        let (gateway, backend) = try gateway(.text(TestIssuer().keys), behavior)
+        let (gateway, backend) = try gateway(.inline(TestIssuer().keys), behavior)
         let token = TestIssuer().token("\"sub\": \"anna\", \"groups\": [\"former staff\", \"a,admins\"]")
-        #expect(try ask(try gateway.connect(), token).status == status)
+        #expect(try sendRequest(try gateway.connect(), token).status == status)
         if status == 200 { #expect(backend.requests.last?["X-Consumer-Groups"] == "former staff") }
     }
 
-    @Test func aKeyIsEnoughBesideATokenOfSomebodyElse() throws {
+    @Test func acceptsAPIKeyAlongsideUnrelatedToken() throws {
         let backend = try TestBackend(named: "one")
         var configuration = TestGateway.configuration([backend.address])
         let behavior = RouteBehavior(auth: [.key, .provider("accounts")])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
-        let settings = JWTSettings(keys: .text(TestIssuer().keys), algorithms: [.hs256])
-        configuration.authProviders = [AuthProvider(name: "accounts", .token(settings))]
+        let settings = JWTSettings(keys: .inline(TestIssuer().keys), algorithms: [.hs256])
+        configuration.authProviders = [AuthProvider(name: "accounts", .jwt(settings))]
         let gateway = try TestGateway(configuration)
         let key = ConsumerSecret.random()
         let consumers = Consumers.after([("web", .put(groups: [])), ("web", .add(key))])
         gateway.publish(configuration, consumers: ConsumerDirectory(consumers))
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         let client = try gateway.connect()
-        #expect(try ask(client, "a.b.c", "apikey: \(key.text)\r\n").status == 200)
+        #expect(try sendRequest(client, "a.b.c", "apikey: \(key.text)\r\n").status == 200)
         #expect(backend.requests.last?["X-Consumer-Name"] == "web")
-        let refused = try ask(client, "a.b.c", "apikey: x\r\n")
+        let refused = try sendRequest(client, "a.b.c", "apikey: x\r\n")
         #expect(refused["WWW-Authenticate"] == "Bearer realm=\"gwnode\", error=\"invalid_token\"")
     }
 
@@ -88,30 +90,30 @@ import Testing
         init(_ keys: String) { self.keys = Mutex(keys) }
 
         func serve() throws -> TestBackend {
-            try TestBackend(answering: { [self] _ in
+            try TestBackend(responding: { [self] _ in
                 let text = keys.withLock { $0 }
                 return "HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)"
             })
         }
     }
 
-    @Test func newKeysAreFetchedAndOldOnesForgotten() throws {
+    @Test func fetchesRotatedKeysAndDropsOldOnes() throws {
         let (old, new) = (TestIssuer(), TestIssuer(id: "two", secret: Array("another secret that is long enough".utf8)))
         let publisher = JWKSPublisher(old.keys)
         let issuer = try publisher.serve()
         let (gateway, _) = try gateway(.url("http://\(issuer.address)/jwks.json"))
         let client = try gateway.connect()
-        #expect(try ask(client, old.token(Self.claims)).status == 200)
-        let known = old.token(Self.claims)
-        #expect(try ask(client, known).status == 200)
-        let asked = issuer.requests.count
+        #expect(try sendRequest(client, old.token(Self.claims)).status == 200)
+        let cachedToken = old.token(Self.claims)
+        #expect(try sendRequest(client, cachedToken).status == 200)
+        let fetchCount = issuer.requests.count
         publisher.keys.withLock { $0 = new.keys }
-        #expect(try ask(client, new.token(Self.claims)).status == 200, "the request waits for the new key")
-        #expect(issuer.requests.count > asked)
-        #expect(try ask(client, known).status == 401, "its key was taken back")
+        #expect(try sendRequest(client, new.token(Self.claims)).status == 200, "the request waits for the new key")
+        #expect(issuer.requests.count > fetchCount)
+        #expect(try sendRequest(client, cachedToken).status == 401, "its key was taken back")
     }
 
-    @Test func eachIssuerOfARouteIsAskedForAnUnknownKey() throws {
+    @Test func unknownKeyIDRefreshesEveryIssuerOfTheRoute() throws {
         let secret = Array("another secret that is long enough".utf8)
         let (old, new) = (TestIssuer(id: "old", secret: secret), TestIssuer(id: "new", secret: secret))
         let (other, publisher) = (JWKSPublisher(TestIssuer().keys), JWKSPublisher(old.keys))
@@ -122,29 +124,29 @@ import Testing
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
         configuration.authProviders = [
             AuthProvider(
-                name: "first", .token(JWTSettings(keys: .url("http://\(first.address)/"), algorithms: [.hs256]))),
+                name: "first", .jwt(JWTSettings(keys: .url("http://\(first.address)/"), algorithms: [.hs256]))),
             AuthProvider(
-                name: "second", .token(JWTSettings(keys: .url("http://\(second.address)/"), algorithms: [.hs256]))),
+                name: "second", .jwt(JWTSettings(keys: .url("http://\(second.address)/"), algorithms: [.hs256]))),
         ]
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()
-        #expect(try ask(client, old.token(Self.claims)).status == 200)
+        #expect(try sendRequest(client, old.token(Self.claims)).status == 200)
         publisher.keys.withLock { $0 = new.keys }
         // The first issuer now has a different key with the same key ID.
         other.keys.withLock { $0 = TestIssuer(id: "new").keys }
-        #expect(try ask(client, new.token(Self.claims)).status == 200)
+        #expect(try sendRequest(client, new.token(Self.claims)).status == 200)
         #expect(backend.requests.last?["X-Consumer-Name"] == "second/anna")
-        #expect(try ask(client, TestIssuer(id: "none").token(Self.claims)).status == 401)
+        #expect(try sendRequest(client, TestIssuer(id: "none").token(Self.claims)).status == 401)
         #expect(first.requests.count > 1 && second.requests.count > 1)
     }
 
-    @Test func anIssuerThatCanNotBeReachedIsNoReasonForA401() throws {
-        let nobody = try TestBackend(answering: { _ in "HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n" })
-        let (gateway, backend) = try gateway(.url("http://\(nobody.address)/"))
+    @Test func unavailableIssuerGets503InsteadOf401() throws {
+        let failingIssuer = try TestBackend(responding: { _ in "HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n" })
+        let (gateway, backend) = try gateway(.url("http://\(failingIssuer.address)/"))
         let client = try gateway.connect()
-        let answer = try ask(client, TestIssuer().token(Self.claims))
-        #expect(answer.status == 503 && answer["Retry-After"] == "1")
-        #expect(try ask(client, "a.b.c").status == 401, "no key would make it right")
+        let response = try sendRequest(client, TestIssuer().token(Self.claims))
+        #expect(response.status == 503 && response["Retry-After"] == "1")
+        #expect(try sendRequest(client, "a.b.c").status == 401, "no key would make it right")
         #expect(backend.requests.isEmpty)
     }
 }

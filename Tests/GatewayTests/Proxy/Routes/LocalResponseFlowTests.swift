@@ -6,7 +6,7 @@ import Testing
 @Suite struct LocalResponseFlowTests {
     private func redirect(_ to: String, path: String = "/", status: Int = 301) throws -> RouteHarness {
         try RouteHarness([
-            Route(paths: [path], action: .redirect(RouteRedirect(to: .of(to), status: status)))
+            Route(paths: [path], action: .redirect(RouteRedirect(to: .parsed(to), status: status)))
         ])
     }
 
@@ -23,8 +23,8 @@ import Testing
         ("https://example.org{path}", "/%0d%0aX:%201", "https://example.org/%0d%0aX:%201"),
         ("https://example.org{path}{query}", "/a\"<b>?c=\"<d>", "https://example.org/a%22%3Cb%3E?c=%22%3Cd%3E"),
     ])
-    func redirectsSayWhatWasAskedFor(to: String, target: String, location: String) throws {
-        let response = try redirect(to, path: to.contains("rest") ? "/old" : "/").ask(target)
+    func redirectExpandsRequestVariables(to: String, target: String, location: String) throws {
+        let response = try redirect(to, path: to.contains("rest") ? "/old" : "/").request(target)
         #expect(response.status == 301 && response.all("Location") == [location])
     }
 
@@ -34,45 +34,45 @@ import Testing
         ("/{path}", "//evil.test", "/evil.test"), ("{rest}", "/old//evil.test", "/evil.test"), ("{rest}", "/old", "/"),
         ("/x{path}", "//a", "/x//a"), ("/{consumer}{path}", "//evil.test", "/evil.test"),
     ])
-    func noRequestChoosesAnotherHost(to: String, target: String, location: String) throws {
-        let response = try redirect(to, path: to.contains("rest") ? "/old" : "/").ask(target)
+    func requestCannotRedirectToAnotherHost(to: String, target: String, location: String) throws {
+        let response = try redirect(to, path: to.contains("rest") ? "/old" : "/").request(target)
         #expect(response["Location"] == location)
     }
 
-    @Test func routesAnswerByThemselves() throws {
-        let robots = RouteResponse(body: .of("User-agent: *\nDisallow: {path}\n"))
-        let page = RouteResponse(status: 503, body: .of("<p>{path}{query}</p>"), type: "text/html")
-        let bench = try RouteHarness([
+    @Test func routesServeStaticResponses() throws {
+        let robots = RouteResponse(body: .parsed("User-agent: *\nDisallow: {path}\n"))
+        let page = RouteResponse(status: 503, body: .parsed("<p>{path}{query}</p>"), type: "text/html")
+        let harness = try RouteHarness([
             Route(paths: ["/robots.txt"], action: .respond(robots)), Route(paths: ["/page"], action: .respond(page)),
             Route(paths: ["/gone"], action: .respond(RouteResponse(status: 410))),
             Route(paths: ["/empty"], action: .respond(RouteResponse(status: 204))),
         ])
-        let text = try bench.ask("/robots.txt")
+        let text = try harness.request("/robots.txt")
         #expect(text.status == 200 && text["Content-Type"] == "text/plain; charset=utf-8")
         #expect(text.text == "User-agent: *\nDisallow: /robots.txt\n")
-        let html = try bench.ask("/page/<script>'?\"&")
+        let html = try harness.request("/page/<script>'?\"&")
         #expect(html.status == 503 && html["Content-Type"] == "text/html")
         #expect(html.text == "<p>/page/&#60;script&#62;&#39;?&#34;&#38;</p>")
-        #expect(try bench.ask("/gone").text.hasPrefix("410 Gone"))
-        let empty = try bench.ask("/empty")
+        #expect(try harness.request("/gone").text.hasPrefix("410 Gone"))
+        let empty = try harness.request("/empty")
         #expect(empty.status == 204 && empty["Content-Length"] == nil && empty["Content-Type"] == nil)
-        let head = try bench.ask("/robots.txt", method: "HEAD")
+        let head = try harness.request("/robots.txt", method: "HEAD")
         #expect(head["Content-Length"] == "\(text.body.count)")
-        #expect(try bench.ask("/robots.txt") == text, "nothing of a body follows the head")
-        #expect(bench.backend.requests.isEmpty)
+        #expect(try harness.request("/robots.txt") == text, "nothing of a body follows the head")
+        #expect(harness.backend.requests.isEmpty)
     }
 
-    @Test func longBodiesArriveWhole() throws {
+    @Test func largeStaticBodyArrivesComplete() throws {
         let text = String(repeating: "0123456789abcdef", count: 4096)
-        let bench = try RouteHarness([
+        let harness = try RouteHarness([
             Route(paths: ["/"], action: .respond(RouteResponse(body: Template(text), type: "text/css")))
         ])
-        for _ in 0..<20 { #expect(try bench.ask("/").text == text) }
+        for _ in 0..<20 { #expect(try harness.request("/").text == text) }
     }
 
     @Test func anErrorIsOneLineOfText() throws {
-        let bench = try RouteHarness([Route(path: "/there", upstream: "main")])
-        let response = try bench.ask("/")
+        let harness = try RouteHarness([Route(path: "/there", upstream: "main")])
+        let response = try harness.request("/")
         #expect(response.startLine == "HTTP/1.1 404 Not Found")
         #expect(response.text == "404 Not Found: no route for this host and path\n")
         #expect(
@@ -94,40 +94,41 @@ import Testing
         ("text/html;q=0.5, application/problem+json;q=0.7", "application/problem+json", "{"),
         ("text/html;q=0, text/plain;q=0.1", "text/plain; charset=utf-8", "404"),
     ])
-    func errorsHaveTheFormThatTheClientAccepts(accept: String, type: String, begin: String) throws {
-        let bench = try RouteHarness([Route(path: "/there", upstream: "main")])
-        let response = try bench.ask("/", fields: accept.isEmpty ? [] : ["Accept: \(accept)"])
-        #expect(response.status == 404 && response["Content-Type"] == type && response.text.hasPrefix(begin))
+    func errorFormatFollowsAcceptHeader(accept: String, type: String, prefix: String) throws {
+        let harness = try RouteHarness([Route(path: "/there", upstream: "main")])
+        let response = try harness.request("/", fields: accept.isEmpty ? [] : ["Accept: \(accept)"])
+        #expect(response.status == 404 && response["Content-Type"] == type && response.text.hasPrefix(prefix))
     }
 
     /// Once the request has been forwarded, the Accept header is read from the replay buffer.
-    @Test func errorsOfBackendsHaveThatFormToo() throws {
-        let gone = try closed()
-        let bench = try RouteHarness([Route(path: "/", upstream: "gone")], others: [("gone", gone)])
-        let response = try bench.ask("/", fields: ["Accept: application/json"])
+    @Test func backendFailureFormatFollowsAcceptHeader() throws {
+        let gone = try closingBackend()
+        let harness = try RouteHarness([Route(path: "/", upstream: "gone")], others: [("gone", gone)])
+        let response = try harness.request("/", fields: ["Accept: application/json"])
         #expect(response.status == 502 && response["Content-Type"] == "application/problem+json")
         let id = try #require(gone.requests.first?["X-Request-Id"])
         #expect(response.text.contains("upstream gone") && response.text.hasSuffix(",\"requestId\":\"\(id)\"}\n"))
     }
 
     /// A backend that closes each connection without responding.
-    private func closed() throws -> TestBackend { try TestBackend { $1.record(try $0.message()) } }
+    private func closingBackend() throws -> TestBackend { try TestBackend { $1.record(try $0.readMessage()) } }
 
-    @Test func errorPagesTakeTheGatewaysPlaceAndBackendsWhereToldTo() throws {
-        let own = ErrorPage(statuses: 500...599, body: .of("<h1>Back soon</h1>{path}"), type: "text/html")
-        let all = ErrorPage(statuses: 404...404, body: .of("nothing here"), ofBackends: true)
-        let wide = ErrorPage(statuses: 400...599, body: .of("something else"), ofBackends: true)
-        let behavior = RouteBehavior(errors: [all, own, wide])
+    @Test func errorPagesReplaceLocalErrorsAndOptionallyBackendErrors() throws {
+        let localErrors = ErrorPage(statuses: 500...599, body: .parsed("<h1>Back soon</h1>{path}"), type: "text/html")
+        let notFound = ErrorPage(statuses: 404...404, body: .parsed("nothing here"), replacesBackendErrors: true)
+        let anyError = ErrorPage(statuses: 400...599, body: .parsed("something else"), replacesBackendErrors: true)
+        let behavior = RouteBehavior(errors: [notFound, localErrors, anyError])
         let gone = try RouteHarness(
-            [Route(paths: ["/"], action: .upstream("gone"), behavior: behavior)], others: [("gone", try closed())])
-        let page = try gone.ask("/a")
+            [Route(paths: ["/"], action: .upstream("gone"), behavior: behavior)],
+            others: [("gone", try closingBackend())])
+        let page = try gone.request("/a")
         #expect(page.status == 502 && page["Content-Type"] == "text/html" && page.text == "<h1>Back soon</h1>/a")
-        let broken = try RouteHarness(behavior, status: 500, answering: "Content-Length: 4\r\n\r\nmine")
-        #expect(try broken.ask("/").text == "mine", "a backend's answer is its own")
+        let broken = try RouteHarness(behavior, status: 500, responding: "Content-Length: 4\r\n\r\nmine")
+        #expect(try broken.request("/").text == "mine", "a backend's answer is its own")
         let missing = try RouteHarness(
-            behavior, status: 404, answering: "Content-Encoding: gzip\r\nContent-Length: 4\r\n\r\nmine")
+            behavior, status: 404, responding: "Content-Encoding: gzip\r\nContent-Length: 4\r\n\r\nmine")
         for _ in 0..<3 {
-            let response = try missing.ask("/")
+            let response = try missing.request("/")
             #expect(response.status == 404 && response.text == "nothing here" && response["Content-Encoding"] == nil)
         }
     }

@@ -12,10 +12,10 @@ import Testing
         ("/api", "/", "/%61pi/a%2Fb%20c", "/a%2Fb%20c"), ("/api", "/", "/x/../api/.//y", "/y"),
     ])
     func thePrefixIsReplacedInWholeSegments(path: String, prefix: String, target: String, sent: String) throws {
-        let bench = try RouteHarness(path: path, RouteBehavior(rewrite: RouteRewrite(prefix: prefix)))
-        #expect(try bench.ask(target).status == 200)
-        #expect(bench.seen?.startLine == "GET \(sent) HTTP/1.1")
-        #expect(bench.seen?["X-Forwarded-Prefix"] == (path == "/" ? nil : path))
+        let harness = try RouteHarness(path: path, RouteBehavior(rewrite: RouteRewrite(prefix: prefix)))
+        #expect(try harness.request(target).status == 200)
+        #expect(harness.lastBackendRequest?.startLine == "GET \(sent) HTTP/1.1")
+        #expect(harness.lastBackendRequest?["X-Forwarded-Prefix"] == (path == "/" ? nil : path))
     }
 
     /// A backend that decodes before it resolves dot segments would read each of these as a path outside the route's
@@ -24,16 +24,16 @@ import Testing
         "/v1/..%2Fadmin", "/v1/%2e%2e%2fadmin", "/v1/..%5Cadmin", "/v1/..;/admin", "/v1/x/..%2f..%2fadmin",
         "/v1/%2e%2e;a=b/admin", "/v1/..\\admin",
     ])
-    func noPathClimbsOutOfItsPrefix(target: String) throws {
-        let bench = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
-        #expect(try bench.ask(target).status == 400)
-        #expect(bench.backend.requests.isEmpty)
+    func rejectsEncodedPathTraversal(target: String) throws {
+        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        #expect(try harness.request(target).status == 400)
+        #expect(harness.backend.requests.isEmpty)
     }
 
     /// Covers backends that percent-decode, strip segment parameters, or treat a backslash as a slash, in any
     /// combination.
-    @Test func noMixtureClimbsOutEither() throws {
-        let bench = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+    @Test func randomPathsNeverEscapeThePrefix() throws {
+        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
         let pieces = [
             "/", "/", "//", ".", "..", "%2e", "%2E%2e", "%2F", "%5c", ";", ";a=b", "a", "admin", "v1", "%61", "?",
         ]
@@ -42,19 +42,23 @@ import Testing
         for _ in 0..<1500 {
             let count = 1 + Int(random.below(8))
             let tail = (0..<count).map { _ in pieces[Int(random.below(UInt32(pieces.count)))] }.joined()
-            let client = try bench.gateway.connect()
-            guard try client.get("/v1/\(tail)").status == 200, let line = bench.seen?.startLine else { continue }
+            let client = try harness.gateway.connect()
+            guard try client.get("/v1/\(tail)").status == 200, let line = harness.lastBackendRequest?.startLine else {
+                continue
+            }
             passed += 1
             let path = line.split(separator: " ")[1].prefix { $0 != "?" }
-            for reading in readings(of: String(path)) {
-                #expect(reading.first == "public", "/v1/\(tail) arrives as \(path), which can be read as \(reading)")
+            for interpretation in interpretations(of: String(path)) {
+                #expect(
+                    interpretation.first == "public",
+                    "/v1/\(tail) arrives as \(path), which can be read as \(interpretation)")
             }
         }
         #expect(passed > 300)
     }
 
     /// Returns every list of segments that a backend could derive from the path.
-    private func readings(of path: String) -> [[Substring]] {
+    private func interpretations(of path: String) -> [[Substring]] {
         [path, decoded(path)].flatMap { path in [path, path.replacing("\\", with: "/")] }.flatMap { path in
             let segments = path.split(separator: "/")
             return [segments, segments.map { $0.prefix { $0 != ";" } }]
@@ -76,58 +80,60 @@ import Testing
     }
 
     @Test(arguments: ["/v1/../admin", "/v1/%2E%2e/admin", "/v1//../../admin"])
-    func aPathThatLeavesItsPrefixIsOfAnotherRoute(target: String) throws {
-        let bench = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
-        #expect(try bench.ask(target).status == 404)
-        #expect(bench.backend.requests.isEmpty)
+    func dotSegmentsAreResolvedBeforeRouting(target: String) throws {
+        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        #expect(try harness.request(target).status == 404)
+        #expect(harness.backend.requests.isEmpty)
     }
 
-    @Test func theHostIsReplacedAndTold() throws {
-        let bench = try RouteHarness(RouteBehavior(rewrite: RouteRewrite(host: "inner.test:81")))
-        _ = try bench.ask("/a", host: "shop.test:8080")
-        #expect(bench.seen?.all("Host") == ["inner.test:81"])
-        #expect(bench.seen?["X-Forwarded-Host"] == "shop.test:8080")
-        #expect(bench.seen?.startLine == "GET /a HTTP/1.1")
+    @Test func rewritesHostAndForwardsTheOriginal() throws {
+        let harness = try RouteHarness(RouteBehavior(rewrite: RouteRewrite(host: "inner.test:81")))
+        _ = try harness.request("/a", host: "shop.test:8080")
+        #expect(harness.lastBackendRequest?.all("Host") == ["inner.test:81"])
+        #expect(harness.lastBackendRequest?["X-Forwarded-Host"] == "shop.test:8080")
+        #expect(harness.lastBackendRequest?.startLine == "GET /a HTTP/1.1")
     }
 
     @Test(arguments: [
         ("/login", "/app/login"), ("/", "/app/"), ("/app/login", "/app/login"), ("/application", "/app/application"),
         ("http://inner.test/login?to=/", "/app/login?to=/"), ("http://inner.test", "/app"),
         // A client that connected without TLS is redirected to HTTPS.
-        ("https://inner.test/login", "\(TestPKI.areForAll ? "" : "https://shop.test")/app/login"),
+        ("https://inner.test/login", "\(TestPKI.isTLSForced ? "" : "https://shop.test")/app/login"),
         ("http://127.0.0.1:99/x", "/app/x"),
         ("https://else.test/login", "https://else.test/login"), ("//else.test/x", "//else.test/x"), ("next", "next"),
         ("http://inner.test//else.test", "/app/else.test"), ("mailto:a@b.test", "mailto:a@b.test"),
     ])
-    func redirectsOfBackendsLeadBack(location: String, translated: String) throws {
-        let bench = try RouteHarness(
+    func rewritesLocationOfBackendRedirects(location: String, translated: String) throws {
+        let harness = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/", host: "inner.test")), status: 302,
-            answering: "Location: \(location)\r\nContent-Length: 0\r\n\r\n")
-        #expect(try bench.ask("/app/x").all("Location") == [translated])
+            responding: "Location: \(location)\r\nContent-Length: 0\r\n\r\n")
+        #expect(try harness.request("/app/x").all("Location") == [translated])
     }
 
-    @Test func aFoldedPlaceIsStillOneLine() throws {
-        let bench = try RouteHarness(
+    @Test func unfoldsFoldedLocationHeader() throws {
+        let harness = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/")), status: 302,
-            answering: "Location: /a\r\n b\r\nContent-Length: 0\r\n\r\n")
-        let response = try bench.ask("/app")
+            responding: "Location: /a\r\n b\r\nContent-Length: 0\r\n\r\n")
+        let response = try harness.request("/app")
         #expect(response["Location"]?.hasPrefix("/a") == true && !response.fields.contains { $0.hasPrefix(" ") })
     }
 
     /// The scheme and host are preserved, because the backend may be redirecting the client to HTTPS.
-    @Test func redirectsToTheHostThatWasAskedForKeepIt() throws {
-        let bench = try RouteHarness(
+    @Test func redirectToTheRequestedHostKeepsSchemeAndHost() throws {
+        let harness = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/v2")), status: 302,
-            answering: "Location: https://shop.test/v2/login\r\nContent-Length: 0\r\n\r\n")
-        #expect(try bench.ask("/app/x")["Location"] == "https://shop.test/app/login")
+            responding: "Location: https://shop.test/v2/login\r\nContent-Length: 0\r\n\r\n")
+        #expect(try harness.request("/app/x")["Location"] == "https://shop.test/app/login")
     }
 
-    @Test func pathsOfCookiesLeadBack() throws {
-        let bench = try RouteHarness(
+    @Test func rewritesCookiePaths() throws {
+        let harness = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/", host: "inner.test")),
-            answering: "Set-Cookie: a=/; Path=/; HttpOnly\r\nSet-Cookie: b=1;path=/x;Domain=.inner.test\r\n"
+            responding: "Set-Cookie: a=/; Path=/; HttpOnly\r\nSet-Cookie: b=1;path=/x;Domain=.inner.test\r\n"
                 + "Set-Cookie: c=path=/\r\nContent-Length: 0\r\n\r\n")
         #expect(
-            try bench.ask("/app/x").all("Set-Cookie") == ["a=/; Path=/app; HttpOnly", "b=1; Path=/app/x", "c=path=/"])
+            try harness.request("/app/x").all("Set-Cookie") == [
+                "a=/; Path=/app; HttpOnly", "b=1; Path=/app/x", "c=path=/",
+            ])
     }
 }

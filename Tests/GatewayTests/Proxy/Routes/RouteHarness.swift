@@ -15,10 +15,10 @@ final class RouteHarness {
     ///   - response: The fields and body of the backend's responses.
     ///   - others: Upstreams in addition to `main`.
     init(
-        _ routes: [Route], status: Int = 200, answering answer: String = "Content-Length: 2\r\n\r\nok",
+        _ routes: [Route], status: Int = 200, responding response: String = "Content-Length: 2\r\n\r\nok",
         others: [(name: String, backend: TestBackend)] = []
     ) throws {
-        backend = try TestBackend(answering: { _ in "HTTP/1.1 \(status) Said\r\n\(answer)" })
+        backend = try TestBackend(responding: { _ in "HTTP/1.1 \(status) Said\r\n\(response)" })
         var configuration = TestGateway.configuration([backend.address], clients: RouteHarness.clients)
         configuration.routes = routes
         configuration.upstreams += others.map {
@@ -31,32 +31,32 @@ final class RouteHarness {
     /// Creates a gateway with a single route to the backend.
     convenience init(
         host: HostPattern = .any, path: String = "/", _ behavior: RouteBehavior, status: Int = 200,
-        answering answer: String = "Content-Length: 2\r\n\r\nok"
+        responding response: String = "Content-Length: 2\r\n\r\nok"
     ) throws {
         try self.init(
             [Route(hosts: [host], paths: [path], action: .upstream("main"), behavior: behavior)], status: status,
-            answering: answer)
+            responding: response)
     }
 
-    func ask(
+    func request(
         _ target: String, method: String = "GET", host: String = "shop.test", fields: [String] = [], body: String = ""
     ) throws -> TestSocket.Message {
         let length = body.isEmpty ? "" : "Content-Length: \(body.utf8.count)\r\n"
         let lines = fields.map { "\($0)\r\n" }.joined()
         try client.send("\(method) \(target) HTTP/1.1\r\nHost: \(host)\r\n\(lines)\(length)\r\n\(body)")
-        return try client.message(hasBody: method != "HEAD")
+        return try client.readMessage(hasBody: method != "HEAD")
     }
 
-    var seen: TestSocket.Message? { backend.requests.last }
+    var lastBackendRequest: TestSocket.Message? { backend.requests.last }
 }
 
 extension Template {
     /// Parses a template that is known to be valid. Traps on unknown variables.
-    static func of(_ text: String) -> Template {
+    static func parsed(_ text: String) -> Template {
         do { return try Template(parsing: text) } catch { fatalError("\(error)") }
     }
 }
 
 extension HeaderLine {
-    static func line(_ name: String, _ value: String) -> HeaderLine { HeaderLine(name: name, value: .of(value)) }
+    static func line(_ name: String, _ value: String) -> HeaderLine { HeaderLine(name: name, value: .parsed(value)) }
 }

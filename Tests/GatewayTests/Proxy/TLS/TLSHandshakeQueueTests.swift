@@ -8,32 +8,32 @@ import Testing
         return queue
     }
 
-    @Test func anIdleTurnAnswersOneInTheOrderOfTheirComing() {
+    @Test func idleTurnStartsOneHandshakeInArrivalOrder() {
         var queue = queue(of: 3)
         for index in 0..<3 {
-            queue.beginTurn()
+            queue.startTurn()
             #expect(queue.next() == ConnectionSlot(UInt32(index)))
             #expect(queue.next() == nil)
         }
         #expect(queue.isEmpty)
-        queue.beginTurn()
+        queue.startTurn()
         #expect(queue.next() == nil)
     }
 
-    @Test func aBusyTurnAnswersMore() {
+    @Test func busyTurnStartsMoreHandshakes() {
         var queue = queue(of: 10)
-        queue.beginTurn()
-        for _ in 0..<(3 * TLSHandshakeQueue.completionsPerAnswer) { queue.noteCompletion() }
+        queue.startTurn()
+        for _ in 0..<(3 * TLSHandshakeQueue.completionsPerHandshake) { queue.recordCompletion() }
         #expect((0..<10).prefix { _ in queue.next() != nil }.count == 4)
-        queue.beginTurn()
+        queue.startTurn()
         #expect(queue.next() == ConnectionSlot(4))
         #expect(queue.next() == nil)
     }
 
-    @Test func manyAreAnsweredInOrderWhileMoreCome() {
+    @Test func keepsOrderWhileMoreHandshakesArrive() {
         var queue = queue(of: 3000)
         for index in 0..<6000 {
-            queue.beginTurn()
+            queue.startTurn()
             #expect(queue.next() == ConnectionSlot(UInt32(index)))
             queue.append(ConnectionSlot(UInt32(3000 + index)))
         }

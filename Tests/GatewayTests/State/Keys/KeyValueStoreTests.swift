@@ -3,15 +3,15 @@ import Posix
 import Testing
 
 @Suite struct KeyValueStoreTests {
-    private let stamp = WallTime(millisecondsSince1970: 1_000)
+    private let timestamp = WallTime(millisecondsSince1970: 1_000)
     private let lock = KeyName("deploy/lock")!
 
     private func put(_ key: KeyName, _ value: [UInt8], _ condition: KeyChange.Condition = .any) -> KeyChange {
-        KeyChange(key: key, value: value, condition: condition, at: stamp)
+        KeyChange(key: key, value: value, condition: condition, at: timestamp)
     }
 
     private func delete(_ key: KeyName, _ condition: KeyChange.Condition = .any) -> KeyChange {
-        KeyChange(key: key, value: nil, condition: condition, at: stamp)
+        KeyChange(key: key, value: nil, condition: condition, at: timestamp)
     }
 
     @Test func everyChangeHasItsRevision() {
@@ -19,7 +19,7 @@ import Testing
         #expect(keys.apply(put(lock, [1])) == .keyChanged(KeyRevision(1)))
         #expect(keys.apply(put(KeyName("flag")!, [])) == .keyChanged(KeyRevision(2)))
         #expect(keys.apply(put(lock, [1])) == .keyChanged(KeyRevision(3)))
-        #expect(keys.records[lock] == KeyRecord(value: [1], revision: KeyRevision(3), at: stamp))
+        #expect(keys.records[lock] == KeyRecord(value: [1], revision: KeyRevision(3), at: timestamp))
         #expect(keys.bytes == 11 + 1 + 4)
         #expect(keys.apply(delete(lock)) == .keyChanged(KeyRevision(4)))
         #expect(keys.apply(delete(lock)) == .unchanged)
@@ -33,11 +33,11 @@ import Testing
         #expect(keys.apply(delete(lock, .present)) == .refused(.keyConflict(lock, current: nil)))
         #expect(keys.apply(put(lock, [1], .absent)) == .keyChanged(KeyRevision(1)))
         let held = keys
-        for late in [
+        for conflicting in [
             put(lock, [2], .absent), put(lock, [2], .unchangedSince(KeyRevision(7))),
             delete(lock, .absent), delete(lock, .unchangedSince(.none)),
         ] {
-            #expect(keys.apply(late) == .refused(.keyConflict(lock, current: KeyRevision(1))))
+            #expect(keys.apply(conflicting) == .refused(.keyConflict(lock, current: KeyRevision(1))))
             #expect(keys == held)
         }
         #expect(keys.apply(put(lock, [3], .unchangedSince(KeyRevision(1)))) == .keyChanged(KeyRevision(2)))
@@ -64,18 +64,20 @@ import Testing
         }
         #expect(outcome == .refused(.tooMany(what: "bytes in all keys and their values", limit: 4 << 20)))
         #expect(large.bytes <= KeyValueStore.Limit.totalBytes)
-        #expect(large.bytes > KeyValueStore.Limit.totalBytes - KeyValueStore.Limit.valueBytes - KeyValueStore.Limit.nameBytes)
+        #expect(
+            large.bytes > KeyValueStore.Limit.totalBytes - KeyValueStore.Limit.valueBytes
+                - KeyValueStore.Limit.nameBytes)
         #expect(large.apply(put(KeyName("k0")!, value)) == .keyChanged(large.revision))
     }
 
     @Test(arguments: ["a", "deploy/lock", "A-Z_0.9", "a..b/.c", String(repeating: "k", count: 128)])
-    func goodNames(text: String) { #expect(KeyName(text)?.text == text) }
+    func acceptsValidNames(text: String) { #expect(KeyName(text)?.text == text) }
 
     @Test(arguments: [
         "", "/", "/a", "a/", "a//b", ".", "..", "a/../b", "a b", "a?b", "a%2fb", "\u{e9}", "a\n",
         String(repeating: "k", count: 129),
     ])
-    func badNames(text: String) { #expect(KeyName(text) == nil) }
+    func rejectsInvalidNames(text: String) { #expect(KeyName(text) == nil) }
 
     @Test func listingIsByPrefixAndInOrder() {
         var keys = KeyValueStore()
@@ -88,19 +90,19 @@ import Testing
 }
 
 @Suite struct ReplicatedStateTests {
-    private let stamp = WallTime(millisecondsSince1970: 1_000)
+    private let timestamp = WallTime(millisecondsSince1970: 1_000)
 
     private var changes: [ReplicatedState.Change] {
         let lock = KeyName("deploy/lock")!
         let conditions: [KeyChange.Condition] = [.any, .absent, .present, .unchangedSince(KeyRevision(3))]
         return conditions.flatMap { condition in
             [[UInt8](), [1, 2, 3], nil].map { value in
-                .key(KeyChange(key: lock, value: value, condition: condition, at: stamp))
+                .key(KeyChange(key: lock, value: value, condition: condition, at: timestamp))
             }
-        } + [.cluster(.forgetReports(of: [], at: stamp))]
+        } + [.cluster(.removeHealthReports(of: [], at: timestamp))]
     }
 
-    @Test func changesSurviveTheirCoding() throws {
+    @Test func changesRoundTrip() throws {
         for change in changes {
             let bytes = change.encoded()
             #expect(try ReplicatedState.Change(decoding: bytes) == change)
@@ -118,7 +120,7 @@ import Testing
     @Test func snapshotHoldsBothParts() throws {
         var state = ReplicatedState()
         for change in changes { _ = state.apply(change) }
-        let last = KeyChange(key: KeyName("flag")!, value: [9], condition: .any, at: stamp)
+        let last = KeyChange(key: KeyName("flag")!, value: [9], condition: .any, at: timestamp)
         #expect(state.apply(.key(last)) == .keyChanged(state.keys.revision))
         let restored = try ReplicatedState(decoding: state.encoded())
         #expect(restored == state)

@@ -15,24 +15,24 @@ private func cluster(_ nodes: NodeCapabilities?..., hasAddresses: Bool = true) -
     return LeaderEligibility(known, level: 2, hasAddresses: hasAddresses)
 }
 
-private func state(_ wishes: MemberChange.Request...) -> ClusterState {
+private func state(_ requests: MemberChange.Request...) -> ClusterState {
     var state = ClusterState()
     let time = WallTime(millisecondsSince1970: 0)
     for id in [one, two, three] {
         let record = MemberRecord(id: id, name: "gw\(id)", raft: "10.0.0.\(id):1", admin: "10.0.0.\(id):2", version: "")
         _ = state.apply(.describeMember(record, at: time))
     }
-    for wish in wishes { _ = state.apply(.changeMember(MemberChange(wish, author: "eva", at: time))) }
+    for request in requests { _ = state.apply(.changeMember(MemberChange(request, author: "eva", at: time))) }
     return state
 }
 
 /// Returns the Raft status of node 1.
 private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreStatus {
-    let recovered = RecoveredState(foundingMembership: Membership(voters: [one, two, three]))
+    let recovered = RecoveredState(initialMembership: Membership(voters: [one, two, three]))
     var status = Raft(RaftSettings(id: one, seed: 1), recovered: recovered, at: .zero).status
     (status.leader, status.role) = (leader, leader == one ? .leader : .follower)
     status.peers = zip([two, three], matched).map {
-        PeerStatus(id: $0, matched: LogIndex($1), lastContact: .zero, receivesSnapshot: false)
+        PeerStatus(id: $0, matched: LogIndex($1), lastContact: .zero, isReceivingSnapshot: false)
     }
     return status
 }
@@ -103,9 +103,10 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
     }
 
     @Test(arguments: [witness, outdated])
-    func aPlannedHandoverPassesOverAnIneligibleNode(second: NodeCapabilities) {
+    func plannedHandoverSkipsIneligibleNode(second: NodeCapabilities) {
         func step(_ state: ClusterState, able: Set<NodeID> = [two, three]) -> MembershipStep? {
-            MembershipStep.next(for: state, leader: raft(), able: able, eligibility: cluster(gateway, second, gateway))
+            MembershipStep.next(
+                for: state, leader: raft(), reachable: able, eligibility: cluster(gateway, second, gateway))
         }
         #expect(step(state(.drain(one))) == .handOver(to: three))
         #expect(step(state(.drain(one)), able: [two]) == nil)

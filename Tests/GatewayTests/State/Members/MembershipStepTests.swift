@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-private let stamp = WallTime(millisecondsSince1970: 0)
+private let timestamp = WallTime(millisecondsSince1970: 0)
 
 private func id(_ number: UInt64) -> NodeID { NodeID(number) }
 
@@ -12,22 +12,22 @@ private func record(_ number: UInt64) -> MemberRecord {
         id: id(number), name: "gw\(number)", raft: "10.0.0.\(number):1", admin: "10.0.0.\(number):2", version: "")
 }
 
-private func state(_ wishes: MemberChange.Request...) -> ClusterState {
+private func state(_ requests: MemberChange.Request...) -> ClusterState {
     var state = ClusterState()
-    for number in UInt64(1)...3 { _ = state.apply(.describeMember(record(number), at: stamp)) }
-    for wish in wishes { _ = state.apply(.changeMember(MemberChange(wish, author: "eva", at: stamp))) }
+    for number in UInt64(1)...3 { _ = state.apply(.describeMember(record(number), at: timestamp)) }
+    for request in requests { _ = state.apply(.changeMember(MemberChange(request, author: "eva", at: timestamp))) }
     return state
 }
 
 /// Returns the status of node 1 as the leader of `membership`, derived from a real Raft core.
 private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -> RaftCoreStatus {
     let core = Raft(
-        RaftSettings(id: id(1), seed: 1), recovered: RecoveredState(foundingMembership: membership), at: .zero)
+        RaftSettings(id: id(1), seed: 1), recovered: RecoveredState(initialMembership: membership), at: .zero)
     var status = core.status
     status.role = .leader
-    status.peers = membership.everyone.filter { $0 != id(1) }.map {
+    status.peers = membership.allMembers.filter { $0 != id(1) }.map {
         PeerStatus(
-            id: $0, matched: LogIndex(matched[$0.number] ?? 0), lastContact: .zero, receivesSnapshot: false)
+            id: $0, matched: LogIndex(matched[$0.number] ?? 0), lastContact: .zero, isReceivingSnapshot: false)
     }
     return status
 }
@@ -36,15 +36,15 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
     private let three = Membership(voters: [id(1), id(2), id(3)])
 
     private func next(_ state: ClusterState, _ status: RaftCoreStatus, able: [UInt64] = [2, 3, 4]) -> MembershipStep? {
-        MembershipStep.next(for: state, leader: status, able: Set(able.map(id)), eligibility: LeaderEligibility())
+        MembershipStep.next(for: state, leader: status, reachable: Set(able.map(id)), eligibility: LeaderEligibility())
     }
 
-    @Test func aDrainedLeaderHandsOverToTheClosestThatAnswersAndIsNotDrained() {
-        let level = leader(Membership(voters: three.voters + [id(4)]), matched: [2: 9, 3: 8, 4: 7])
-        #expect(next(state(.drain(id(1))), level) == .handOver(to: id(2)))
-        #expect(next(state(.drain(id(1)), .drain(id(2))), level) == .handOver(to: id(3)))
-        #expect(next(state(.drain(id(1))), level, able: [4]) == .handOver(to: id(4)))
-        #expect(next(state(.drain(id(1)), .remove(id(2))), level) == .handOver(to: id(3)))
+    @Test func drainedLeaderHandsOverToMostUpToDateEligibleNode() {
+        let status = leader(Membership(voters: three.voters + [id(4)]), matched: [2: 9, 3: 8, 4: 7])
+        #expect(next(state(.drain(id(1))), status) == .handOver(to: id(2)))
+        #expect(next(state(.drain(id(1)), .drain(id(2))), status) == .handOver(to: id(3)))
+        #expect(next(state(.drain(id(1))), status, able: [4]) == .handOver(to: id(4)))
+        #expect(next(state(.drain(id(1)), .remove(id(2))), status) == .handOver(to: id(3)))
     }
 
     @Test func aDrainedLeaderStaysWhereNoOtherCanLead() {
@@ -57,38 +57,39 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
         #expect(next(state(.drain(id(1))), follower) == nil)
     }
 
-    @Test func nothingWantedIsNothingDone() {
+    @Test func noStepWithoutRequests() {
         #expect(next(state(), leader(three)) == nil)
     }
 
-    @Test func newNodesComeBeforeOldOnesGo() {
-        let wishes = state(.remove(id(2)), .add(record(4), votes: true), .add(record(5), votes: false))
-        #expect(next(wishes, leader(three)) == .change(.addVoter(id(4))))
+    @Test func addsNodesBeforeRemovingOthers() {
+        let requests = state(.remove(id(2)), .add(record(4), votes: true), .add(record(5), votes: false))
+        #expect(next(requests, leader(three)) == .change(.addVoter(id(4))))
         var later = Membership(voters: three.voters + [id(4)])
-        #expect(next(wishes, leader(later)) == .change(.addLearner(id(5))))
+        #expect(next(requests, leader(later)) == .change(.addLearner(id(5))))
         later.learners = [id(5)]
-        #expect(next(wishes, leader(later)) == .change(.remove(id(2))))
-        #expect(next(wishes, leader(Membership(voters: [id(1), id(3), id(4)], learners: [id(5)]))) == .forget([id(2)]))
+        #expect(next(requests, leader(later)) == .change(.remove(id(2))))
+        #expect(
+            next(requests, leader(Membership(voters: [id(1), id(3), id(4)], learners: [id(5)]))) == .cleanUp([id(2)]))
     }
 
-    @Test func aLearnerThatIsDownHoldsUpNoRemoval() {
-        let wishes = state(.add(record(4), votes: false), .promote(id(4)), .remove(id(3)))
+    @Test func unavailableLearnerDoesNotBlockRemoval() {
+        let requests = state(.add(record(4), votes: false), .promote(id(4)), .remove(id(3)))
         let withLearner = Membership(voters: three.voters, learners: [id(4)])
-        #expect(next(wishes, leader(withLearner)) == .change(.remove(id(3))))
+        #expect(next(requests, leader(withLearner)) == .change(.remove(id(3))))
         let removed = Membership(voters: [id(1), id(2)], learners: [id(4)])
-        #expect(next(wishes, leader(removed)) == .forget([id(3)]))
-        var forgotten = wishes
-        _ = forgotten.apply(.forgetMembers([id(3)], at: stamp))
+        #expect(next(requests, leader(removed)) == .cleanUp([id(3)]))
+        var forgotten = requests
+        _ = forgotten.apply(.cleanUpMembers([id(3)], at: timestamp))
         #expect(next(forgotten, leader(removed)) == .change(.promote(id(4))))
     }
 
-    @Test func aLeaderGoesLastAndHandsOverToTheClosestThatStays() {
-        let wishes = state(.remove(id(1)), .remove(id(3)))
-        #expect(next(wishes, leader(three)) == .change(.remove(id(3))))
+    @Test func leaderIsRemovedLastAndHandsOverToMostUpToDateNode() {
+        let requests = state(.remove(id(1)), .remove(id(3)))
+        #expect(next(requests, leader(three)) == .change(.remove(id(3))))
         let four = Membership(voters: three.voters + [id(4)])
-        let level = leader(four, matched: [2: 7, 3: 9, 4: 8])
-        #expect(next(state(.remove(id(1))), level) == .handOver(to: id(3)))
-        #expect(next(state(.remove(id(1)), .remove(id(3))), level) == .change(.remove(id(3))))
+        let status = leader(four, matched: [2: 7, 3: 9, 4: 8])
+        #expect(next(state(.remove(id(1))), status) == .handOver(to: id(3)))
+        #expect(next(state(.remove(id(1)), .remove(id(3))), status) == .change(.remove(id(3))))
     }
 
     @Test func theLastVoterStays() {
@@ -96,60 +97,61 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
     }
 
     @Test func oneChangeAtATimeAndOnlyTheLeaderMakesIt() {
-        let wishes = state(.add(record(4), votes: true))
+        let requests = state(.add(record(4), votes: true))
         var status = leader(three)
         status.membership.outgoingVoters = three.voters
-        #expect(next(wishes, status) == nil)
+        #expect(next(requests, status) == nil)
         status = leader(three)
         status.membership.learners = [id(4)]
-        #expect(next(wishes, status) == nil, "not committed yet")
+        #expect(next(requests, status) == nil, "not committed yet")
         status = leader(three)
         status.role = .follower
-        #expect(next(wishes, status) == nil)
+        #expect(next(requests, status) == nil)
     }
 }
 
 @Suite struct MemberRequestTests {
-    private func apply(_ wish: MemberChange.Request, to state: ClusterState) -> CommandOutcome {
+    private func apply(_ request: MemberChange.Request, to state: ClusterState) -> CommandOutcome {
         var state = state
-        return state.apply(.changeMember(MemberChange(wish, author: "eva", at: stamp)))
+        return state.apply(.changeMember(MemberChange(request, author: "eva", at: timestamp)))
     }
 
-    @Test func whatCanNotBeIsRefused() {
+    @Test func rejectsInvalidRequests() {
         var clash = record(4)
         clash.name = "gw2"
         #expect(
-            apply(.add(clash, votes: true), to: state()) == .refused(.member(.taken(what: "the name gw2", by: id(2)))))
+            apply(.add(clash, votes: true), to: state())
+                == .refused(.member(.alreadyInUse(what: "the name gw2", by: id(2)))))
         clash = record(4)
         clash.raft = record(3).raft
         #expect(
             apply(.add(clash, votes: true), to: state())
-                == .refused(.member(.taken(what: "the address 10.0.0.3:1", by: id(3)))))
+                == .refused(.member(.alreadyInUse(what: "the address 10.0.0.3:1", by: id(3)))))
         #expect(apply(.add(record(2), votes: true), to: state()) == .refused(.member(.alreadyMember(id(2)))))
         #expect(apply(.promote(id(9)), to: state()) == .refused(.member(.notMember(id(9)))))
         #expect(apply(.remove(id(2)), to: state(.remove(id(2)))) == .unchanged)
     }
 
-    @Test func drainingIsKeptUntilItIsTakenBackOrTheNodeIsRemoved() {
+    @Test func drainLastsUntilUndrainOrRemoval() {
         var drained = state(.drain(id(2)))
         #expect(drained.drained == [id(2)])
         #expect(apply(.drain(id(2)), to: drained) == .unchanged)
         #expect(apply(.undrain(id(3)), to: drained) == .unchanged)
         #expect((try? ClusterState(decoding: drained.encoded())) == drained)
-        #expect(drained.apply(.changeMember(MemberChange(.remove(id(2)), author: "eva", at: stamp))) == .applied)
+        #expect(drained.apply(.changeMember(MemberChange(.remove(id(2)), author: "eva", at: timestamp))) == .applied)
         #expect(drained.drained.isEmpty)
-        #expect(apply(.drain(id(2)), to: drained) == .refused(.member(.removedBefore(id(2)))))
+        #expect(apply(.drain(id(2)), to: drained) == .refused(.member(.previouslyRemoved(id(2)))))
     }
 
-    @Test func anIdIsNeverUsedAgain() {
+    @Test func removedIDIsNeverReused() {
         var removed = state(.remove(id(2)))
-        #expect(removed.apply(.forgetMembers([id(2), id(3)], at: stamp)) == .applied)
+        #expect(removed.apply(.cleanUpMembers([id(2), id(3)], at: timestamp)) == .applied)
         #expect(removed.members.keys.sorted() == [id(1), id(3)])
-        let refusal = CommandOutcome.refused(.member(.removedBefore(id(2))))
+        let refusal = CommandOutcome.refused(.member(.previouslyRemoved(id(2))))
         #expect(apply(.add(record(2), votes: true), to: removed) == refusal)
         #expect(apply(.promote(id(2)), to: removed) == refusal)
-        #expect(removed.apply(.describeMember(record(2), at: stamp)) == refusal)
-        #expect(removed.apply(.reportHealth(HealthReportChange(node: id(2), changes: [], at: stamp))) == refusal)
+        #expect(removed.apply(.describeMember(record(2), at: timestamp)) == refusal)
+        #expect(removed.apply(.reportHealth(HealthReportChange(node: id(2), changes: [], at: timestamp))) == refusal)
         #expect((try? ClusterState(decoding: removed.encoded())) == removed)
     }
 }
@@ -172,9 +174,9 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
 
     private let three = Membership(voters: [id(1), id(2), id(3)])
 
-    @Test func aNodeThatKnowsNoClusterGoesByItsFile() {
+    @Test func nodeWithoutMembershipUsesItsNodeFile() {
         let waiting = directory(ClusterState(), Membership(voters: []))
-        #expect(waiting.members.map(\.standing) == [.learner, .voter, .voter])
+        #expect(waiting.members.map(\.votingRole) == [.learner, .voter, .voter])
         #expect(waiting.addressBook(without: id(1)).map(\.address) == ["127.0.0.1:2", "127.0.0.1:3"])
     }
 
@@ -182,38 +184,38 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
         let added = directory(state(.add(record(4), votes: true)), three)
         #expect(
             added.addressBook(without: id(1)).map(\.address) == ["127.0.0.1:2", "127.0.0.1:3", "10.0.0.4:1"])
-        #expect(added[id(4)]?.standing == .learner && added[id(4)]?.transition == .joining)
+        #expect(added[id(4)]?.votingRole == .learner && added[id(4)]?.transition == .joining)
     }
 
     @Test func aRemovedNodeIsReachedUntilItsRemovalIsCommitted() {
-        let wishes = state(.remove(id(3)))
+        let requests = state(.remove(id(3)))
         let two = Membership(voters: [id(1), id(2)])
-        let leaving = directory(wishes, two, committed: three)
+        let leaving = directory(requests, two, committed: three)
         #expect(leaving[id(3)]?.transition == .leaving && leaving.removed.isEmpty)
         #expect(leaving.addressBook(without: id(1)).map(\.id) == [id(2), id(3)])
-        let gone = directory(wishes, two)
+        let gone = directory(requests, two)
         #expect(gone[id(3)] == nil && gone.removed == [id(3)])
         #expect(gone.addressBook(without: id(1)).map(\.id) == [id(2)])
     }
 
-    @Test func objections() {
-        let here = directory(state(.remove(id(3))), three)
-        #expect(here.objection(to: .add(record(2), votes: true)) == .alreadyMember(id(2)))
-        #expect(here.objection(to: .remove(id(9))) == .notMember(id(9)))
-        #expect(here.objection(to: .remove(id(1))) == nil)
-        #expect(here.objection(to: .drain(id(9))) == .notMember(id(9)))
-        #expect(here.objection(to: .drain(id(2))) == nil)
+    @Test func validatesMemberAndLeadershipRequests() {
+        let current = directory(state(.remove(id(3))), three)
+        #expect(current.refusal(for: .add(record(2), votes: true)) == .alreadyMember(id(2)))
+        #expect(current.refusal(for: .remove(id(9))) == .notMember(id(9)))
+        #expect(current.refusal(for: .remove(id(1))) == nil)
+        #expect(current.refusal(for: .drain(id(9))) == .notMember(id(9)))
+        #expect(current.refusal(for: .drain(id(2))) == nil)
         let drained = directory(state(.drain(id(2))), three)
-        #expect(drained.objection(toLeader: id(2), leader: id(1), connected: [id(2)]) == .drained(id(2)))
+        #expect(drained.refusal(forTransferTo: id(2), leader: id(1), connected: [id(2)]) == .drained(id(2)))
         #expect(drained[id(2)]?.isDrained == true && drained[id(1)]?.isDrained == false)
         let last = directory(state(), Membership(voters: [id(1)], learners: [id(2)]))
-        #expect(last.objection(to: .remove(id(1))) == .lastVoter(id(1)))
-        #expect(last.objection(toLeader: nil, leader: id(1), connected: [id(1)]) == .noOtherVoter)
+        #expect(last.refusal(for: .remove(id(1))) == .lastVoter(id(1)))
+        #expect(last.refusal(forTransferTo: nil, leader: id(1), connected: [id(1)]) == .noOtherVoter)
         let full = directory(state(), Membership(voters: (1...7).map(id)), peers: 1...7)
-        #expect(full.objection(to: .add(record(8), votes: true)) == .tooManyVoters(limit: 7))
-        #expect(full.objection(to: .add(record(8), votes: false)) == nil)
-        #expect(here.objection(toLeader: id(2), leader: id(1), connected: [id(1)]) == .unreachable(id(2)))
-        #expect(here.objection(toLeader: id(3), leader: id(1), connected: [id(3)]) == .notVoter(id(3)))
-        #expect(here.objection(toLeader: id(2), leader: id(1), connected: [id(2)]) == nil)
+        #expect(full.refusal(for: .add(record(8), votes: true)) == .tooManyVoters(limit: 7))
+        #expect(full.refusal(for: .add(record(8), votes: false)) == nil)
+        #expect(current.refusal(forTransferTo: id(2), leader: id(1), connected: [id(1)]) == .unreachable(id(2)))
+        #expect(current.refusal(forTransferTo: id(3), leader: id(1), connected: [id(3)]) == .notVoter(id(3)))
+        #expect(current.refusal(forTransferTo: id(2), leader: id(1), connected: [id(2)]) == nil)
     }
 }

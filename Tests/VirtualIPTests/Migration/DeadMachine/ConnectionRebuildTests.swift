@@ -6,9 +6,9 @@ private let service = IPAddress("10.0.0.100")!
 
 private func record(_ number: UInt16, timestamp: UInt32? = nil) -> ConnectionRecord {
     ConnectionRecord(
-        place: UInt32(number), local: SocketAddress(ip: service, port: 80),
+        slot: UInt32(number), local: SocketAddress(ip: service, port: 80),
         peer: SocketAddress(ip: IPAddress("192.0.2.7")!, port: number),
-        rest: .init(
+        idleState: .init(
             options: .init(
                 maximumSegmentSize: 1460, windowScales: .init(sending: 7, receiving: 5),
                 hasSelectiveAcknowledgements: true, timestamp: timestamp),
@@ -18,57 +18,61 @@ private func record(_ number: UInt16, timestamp: UInt32? = nil) -> ConnectionRec
 
 private func busy(_ number: UInt16) -> ConnectionRecord {
     var record = record(number)
-    record.rest = nil
+    record.idleState = nil
     return record
 }
 
 extension ConnectionRecord {
-    fileprivate var sendSequence: UInt32 { rest?.sendSequence ?? 0 }
-    fileprivate var receiveSequence: UInt32 { rest?.receiveSequence ?? 0 }
+    fileprivate var sendSequence: UInt32 { idleState?.sendSequence ?? 0 }
+    fileprivate var receiveSequence: UInt32 { idleState?.receiveSequence ?? 0 }
 }
 
-private func answer(
-    _ record: ConnectionRecord, sentMore: Int32 = 0, hasMore: Int32 = 0, flags: TCPSegment.Flags = .acknowledgement,
+private func response(
+    _ record: ConnectionRecord, extraSent: Int32 = 0, extraReceived: Int32 = 0,
+    flags: TCPSegment.Flags = .acknowledgement,
     timestamps: TCPSegment.Timestamps? = nil, payload: Int = 0
 ) -> TCPSegment {
     TCPSegment(
-        from: record.peer.port, to: 80, sequence: record.receiveSequence &+ UInt32(bitPattern: sentMore),
-        acknowledgement: record.sendSequence &+ UInt32(bitPattern: hasMore), flags: flags, window: 500,
-        timestamps: timestamps, payloadCount: payload)
+        from: record.peer.port, to: 80, sequence: record.receiveSequence &+ UInt32(bitPattern: extraSent),
+        acknowledgement: record.sendSequence &+ UInt32(bitPattern: extraReceived), flags: flags, window: 500,
+        timestamps: timestamps, payloadLength: payload)
 }
 
 @Suite struct ConnectionRebuildTests {
     private let start = Instant.zero + .seconds(100)
 
-    private func take(_ rebuild: inout ConnectionRebuild, _ segment: TCPSegment, of record: ConnectionRecord) -> ConnectionRebuild.Action? {
-        rebuild.take(segment, at: record.local.ip, from: record.peer.ip)
+    private func deliver(_ rebuild: inout ConnectionRebuild, _ segment: TCPSegment, of record: ConnectionRecord)
+        -> ConnectionRebuild.Action?
+    {
+        rebuild.handleSegment(segment, at: record.local.ip, from: record.peer.ip)
     }
 
-    @Test func whoIsWhereTheRecordSaysGoesOn() {
+    @Test func clientThatMatchesItsRecordIsRestored() {
         let one = record(1, timestamp: 50)
         var rebuild = ConnectionRebuild([one], at: start)
-        #expect(rebuild.turn(at: start) == [.ask(one)])
-        let action = take(&rebuild, answer(one, timestamps: .init(value: 9, echo: 777)), of: one)
-        guard case .restore(let image, unheard: 0) = action else {
+        #expect(rebuild.turn(at: start) == [.probe(one)])
+        let action = deliver(&rebuild, response(one, timestamps: .init(value: 9, echo: 777)), of: one)
+        guard case .restore(let image, unacknowledged: 0) = action else {
             Issue.record("\(String(describing: action))")
             return
         }
         #expect(image.sendSequence == one.sendSequence && image.receiveSequence == one.receiveSequence)
         #expect(image.options.timestamp == 778, "beyond what the client has seen")
         #expect(image.windows.send == 500 << 7)
-        #expect(!rebuild.isOver)
-        #expect(rebuild.turn(at: start) == [.unmute(ending: [])])
-        #expect(rebuild.isOver && rebuild.nextDeadline == nil)
+        #expect(!rebuild.isFinished)
+        #expect(rebuild.turn(at: start) == [.allowResets(ending: [])])
+        #expect(rebuild.isFinished && rebuild.nextDeadline == nil)
         #expect(rebuild.turn(at: start) == [])
-        #expect(rebuild.tally.restored == 1 && rebuild.tally.ended == 0)
+        #expect(rebuild.outcome.restored == 1 && rebuild.outcome.ended == 0)
     }
 
-    @Test func whoSentMoreIsHeard() {
+    @Test func clientThatSentMoreIsRestoredAwaitingRetransmission() {
         let one = record(1)
         var rebuild = ConnectionRebuild([one], at: start)
         _ = rebuild.turn(at: start)
-        #expect(take(&rebuild, answer(one, sentMore: 30, payload: 20), of: one) == nil, "says nothing of the rest")
-        guard case .restore(_, unheard: 50) = take(&rebuild, answer(one, sentMore: 50), of: one) else {
+        #expect(
+            deliver(&rebuild, response(one, extraSent: 30, payload: 20), of: one) == nil, "says nothing of the rest")
+        guard case .restore(_, unacknowledged: 50) = deliver(&rebuild, response(one, extraSent: 50), of: one) else {
             Issue.record("not heard")
             return
         }
@@ -76,81 +80,84 @@ private func answer(
 
     /// Restoring in any of these cases would lose bytes or process them twice.
     @Test(arguments: [
-        (0, 1), (0, -1), (50, 1), (-1, 0), (RetransmittedRequest.limit + 1, 0), (Int(Int32.max), 0), (Int(Int32.min), 0),
+        (0, 1), (0, -1), (50, 1), (-1, 0), (RetransmittedRequest.maxBytes + 1, 0), (Int(Int32.max), 0),
+        (Int(Int32.min), 0),
     ])
-    func whoIsElsewhereEnds(sentMore: Int, hasMore: Int) {
+    func clientWithMismatchedSequenceNumbersIsReset(extraSent: Int, extraReceived: Int) {
         let one = record(1)
         var rebuild = ConnectionRebuild([one], at: start)
         _ = rebuild.turn(at: start)
-        #expect(take(&rebuild, answer(one, sentMore: Int32(sentMore), hasMore: Int32(hasMore)), of: one) == nil)
-        #expect(rebuild.turn(at: start) == [.unmute(ending: [one])])
-        #expect(rebuild.isOver && rebuild.tally.ended == 1 && rebuild.tally.restored == 0)
+        #expect(
+            deliver(&rebuild, response(one, extraSent: Int32(extraSent), extraReceived: Int32(extraReceived)), of: one)
+                == nil)
+        #expect(rebuild.turn(at: start) == [.allowResets(ending: [one])])
+        #expect(rebuild.isFinished && rebuild.outcome.ended == 1 && rebuild.outcome.restored == 0)
     }
 
-    @Test func whoWasNotAtRestEnds() {
+    @Test func busyConnectionsAreReset() {
         let (first, second) = (busy(1), busy(2))
         var alone = ConnectionRebuild([first, second], at: start)
-        #expect(alone.turn(at: start) == [.unmute(ending: [first, second])])
-        #expect(alone.isOver && alone.tally.ended == 2)
-        #expect(take(&alone, answer(first), of: first) == nil)
+        #expect(alone.turn(at: start) == [.allowResets(ending: [first, second])])
+        #expect(alone.isFinished && alone.outcome.ended == 2)
+        #expect(deliver(&alone, response(first), of: first) == nil)
 
-        let resting = record(3)
-        var mixed = ConnectionRebuild([first, resting], at: start)
-        #expect(mixed.turn(at: start) == [.ask(resting)])
-        #expect(take(&mixed, answer(first), of: first) == nil, "nobody asked")
-        #expect(take(&mixed, answer(resting), of: resting) != nil)
-        #expect(mixed.turn(at: start) == [.unmute(ending: [first])])
-        #expect(mixed.isOver && mixed.tally.ended == 1 && mixed.tally.restored == 1)
+        let idle = record(3)
+        var mixed = ConnectionRebuild([first, idle], at: start)
+        #expect(mixed.turn(at: start) == [.probe(idle)])
+        #expect(deliver(&mixed, response(first), of: first) == nil, "nobody asked")
+        #expect(deliver(&mixed, response(idle), of: idle) != nil)
+        #expect(mixed.turn(at: start) == [.allowResets(ending: [first])])
+        #expect(mixed.isFinished && mixed.outcome.ended == 1 && mixed.outcome.restored == 1)
     }
 
-    @Test func aTimestampThatIsMissingOrAnEndEnds() {
+    @Test func missingTimestampOrFINCausesAReset() {
         let records = [record(1, timestamp: 5), record(2)]
         var rebuild = ConnectionRebuild(records, at: start)
         _ = rebuild.turn(at: start)
-        #expect(take(&rebuild, answer(records[0]), of: records[0]) == nil)
-        #expect(take(&rebuild, answer(records[1], flags: [.acknowledgement, .fin]), of: records[1]) == nil)
-        #expect(rebuild.turn(at: start) == [.unmute(ending: records)])
-        #expect(rebuild.tally.ended == 2)
+        #expect(deliver(&rebuild, response(records[0]), of: records[0]) == nil)
+        #expect(deliver(&rebuild, response(records[1], flags: [.acknowledgement, .fin]), of: records[1]) == nil)
+        #expect(rebuild.turn(at: start) == [.allowResets(ending: records)])
+        #expect(rebuild.outcome.ended == 2)
     }
 
-    @Test func whoHasNoSuchConnectionIsLeftAlone() {
+    @Test func clientWithoutTheConnectionIsLeftAlone() {
         let records = [record(1), record(2)]
         var rebuild = ConnectionRebuild(records, at: start)
         _ = rebuild.turn(at: start)
-        #expect(take(&rebuild, answer(records[0], flags: [.acknowledgement, .reset]), of: records[0]) == nil)
-        #expect(take(&rebuild, answer(records[1], flags: .syn), of: records[1]) == nil)
-        #expect(rebuild.turn(at: start) == [.unmute(ending: [])])
-        #expect(rebuild.isOver && rebuild.tally.gone == 2)
+        #expect(deliver(&rebuild, response(records[0], flags: [.acknowledgement, .reset]), of: records[0]) == nil)
+        #expect(deliver(&rebuild, response(records[1], flags: .syn), of: records[1]) == nil)
+        #expect(rebuild.turn(at: start) == [.allowResets(ending: [])])
+        #expect(rebuild.isFinished && rebuild.outcome.gone == 2)
     }
 
-    @Test func silenceIsAskedAgainAndEnds() {
+    @Test func silentClientIsProbedAgainAndThenReset() {
         let one = record(1)
         var rebuild = ConnectionRebuild([one], at: start)
         var now = start
-        for _ in 0..<ConnectionRebuild.Limit.questions {
-            #expect(rebuild.turn(at: now) == [.ask(one)])
-            #expect(rebuild.nextDeadline == now + ConnectionRebuild.Limit.patience)
-            now = now + ConnectionRebuild.Limit.patience
+        for _ in 0..<ConnectionRebuild.Limit.maxProbes {
+            #expect(rebuild.turn(at: now) == [.probe(one)])
+            #expect(rebuild.nextDeadline == now + ConnectionRebuild.Limit.probeTimeout)
+            now = now + ConnectionRebuild.Limit.probeTimeout
         }
-        #expect(rebuild.turn(at: now) == [.unmute(ending: [one])])
-        #expect(rebuild.tally.ended == 1)
-        #expect(take(&rebuild, answer(one), of: one) == nil, "too late: its client has been told")
+        #expect(rebuild.turn(at: now) == [.allowResets(ending: [one])])
+        #expect(rebuild.outcome.ended == 1)
+        #expect(deliver(&rebuild, response(one), of: one) == nil, "too late: its client has been told")
     }
 
-    @Test func nothingIsAnsweredBeforeItWasAskedOrTwice() {
+    @Test func unsolicitedAndDuplicateResponsesAreIgnored() {
         let one = record(1)
         var rebuild = ConnectionRebuild([one], at: start)
-        #expect(take(&rebuild, answer(one), of: one) == nil)
+        #expect(deliver(&rebuild, response(one), of: one) == nil)
         _ = rebuild.turn(at: start)
-        #expect(take(&rebuild, answer(one), of: one) != nil)
-        #expect(take(&rebuild, answer(one), of: one) == nil)
-        #expect(take(&rebuild, answer(record(9)), of: record(9)) == nil, "nobody asked")
+        #expect(deliver(&rebuild, response(one), of: one) != nil)
+        #expect(deliver(&rebuild, response(one), of: one) == nil)
+        #expect(deliver(&rebuild, response(record(9)), of: record(9)) == nil, "nobody asked")
     }
 
     /// For any segments in any order, a connection is restored only at its recorded sequence numbers, every connection
     /// gets exactly one outcome, and the rebuild finishes within a second.
     @Test(arguments: UInt64(1)...200)
-    func anyOrder(seed: UInt64) {
+    func randomSegmentsKeepTheInvariants(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let count = 1 + random.below(600)
         let records = (0..<count).map { random.below(8) == 0 ? busy(UInt16($0 + 1)) : record(UInt16($0 + 1)) }
@@ -158,27 +165,30 @@ private func answer(
         var now = start
         var restored: Set<ConnectionRecord.Flow> = []
         var ended: Set<ConnectionRecord.Flow> = []
-        while !rebuild.isOver {
+        while !rebuild.isFinished {
             let actions = rebuild.turn(at: now)
-            #expect(actions.count <= max(2 * Int(count) + 1, ConnectionRebuild.Limit.burst))
+            #expect(actions.count <= max(2 * Int(count) + 1, ConnectionRebuild.Limit.burstSize))
             for action in actions {
                 switch action {
-                case .ask(let record): #expect(record.rest != nil, "seed \(seed)")
+                case .probe(let record): #expect(record.idleState != nil, "seed \(seed)")
                 case .restore: Issue.record("without an answer, seed \(seed)")
-                case .unmute(let ending): ended = Set(ending.map(\.flow))
+                case .allowResets(let ending): ended = Set(ending.map(\.flow))
                 }
             }
             for _ in 0..<random.below(80) {
                 let one = records[Int(random.below(count))]
-                let sentMore = random.below(2) == 0 ? 0 : Int32(bitPattern: random.below(.max))
-                let hasMore = random.below(2) == 0 ? 0 : Int32(random.below(3)) - 1
+                let extraSent = random.below(2) == 0 ? 0 : Int32(bitPattern: random.below(.max))
+                let extraReceived = random.below(2) == 0 ? 0 : Int32(random.below(3)) - 1
                 let flags = TCPSegment.Flags(rawValue: random.below(3) == 0 ? UInt8(random.below(32)) : 0x10)
-                let segment = answer(
-                    one, sentMore: sentMore, hasMore: hasMore, flags: flags, payload: Int(random.below(2)))
-                guard case .restore(let image, let unheard) = take(&rebuild, segment, of: one) else { continue }
+                let segment = response(
+                    one, extraSent: extraSent, extraReceived: extraReceived, flags: flags, payload: Int(random.below(2))
+                )
+                guard case .restore(let image, let unacknowledged) = deliver(&rebuild, segment, of: one) else {
+                    continue
+                }
                 #expect(
-                    !rebuild.isOver && one.rest != nil && hasMore == 0 && unheard == sentMore
-                        && segment.payloadCount == 0,
+                    !rebuild.isFinished && one.idleState != nil && extraReceived == 0 && unacknowledged == extraSent
+                        && segment.payloadLength == 0,
                     "seed \(seed)")
                 #expect(image.peer == one.peer && restored.insert(one.flow).inserted, "seed \(seed)")
             }
@@ -186,8 +196,8 @@ private func answer(
             #expect(now < start + .seconds(1), "seed \(seed)")
         }
         #expect(restored.isDisjoint(with: ended), "seed \(seed)")
-        #expect(restored.count == rebuild.tally.restored && ended.count == rebuild.tally.ended, "seed \(seed)")
-        #expect(restored.count + ended.count + rebuild.tally.gone == Int(count), "seed \(seed)")
+        #expect(restored.count == rebuild.outcome.restored && ended.count == rebuild.outcome.ended, "seed \(seed)")
+        #expect(restored.count + ended.count + rebuild.outcome.gone == Int(count), "seed \(seed)")
     }
 }
 
@@ -198,7 +208,9 @@ private func answer(
         // These heads are incomplete, so the dead machine cannot have acted on them.
         "", "P", "POST / HTTP/1.1\r\nHost: a\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r",
     ])
-    func isTaken(_ text: String) { #expect(RetransmittedRequest.mayBeTaken(Array(text.utf8))) }
+    func idempotentOrIncompleteRequestIsSafe(_ text: String) {
+        #expect(RetransmittedRequest.isSafeToProcess(Array(text.utf8)))
+    }
 
     @Test(arguments: [
         "POST / HTTP/1.1\r\nHost: a\r\n\r\n", "PATCH / HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -208,5 +220,5 @@ private func answer(
         "GET / HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r\nG",
         "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nab",
     ])
-    func isNot(_ text: String) { #expect(!RetransmittedRequest.mayBeTaken(Array(text.utf8))) }
+    func otherRequestsAreUnsafe(_ text: String) { #expect(!RetransmittedRequest.isSafeToProcess(Array(text.utf8))) }
 }

@@ -14,34 +14,34 @@ private func records(_ ports: UInt16...) -> [ConnectionRecord] {
 @Suite struct PendingOrphanRecordsTests {
     private let start = Instant.zero + .seconds(100)
 
-    @Test func whatDoesNotGoOnEnds() {
+    @Test func orphansThatAreNotResumedAreReset() {
         var orphans = PendingOrphanRecords()
         orphans.add(records(1, 2), at: start)
         orphans.add(records(3), at: start)
-        let ended = orphans.settle(goingOn: [records(2)[0].flow, records(9)[0].flow])
+        let ended = orphans.resolve(resumed: [records(2)[0].flow, records(9)[0].flow])
         #expect(ended.map(\.peer.port) == [1, 3])
-        #expect(orphans.deadline == nil && orphans.settle(goingOn: []) == [], "once")
+        #expect(orphans.deadline == nil && orphans.resolve(resumed: []) == [], "once")
     }
 
     /// The guard may list connections whose records were never shared with this node.
-    @Test func whatTheGuardAloneKnewEndsToo() {
+    @Test func flowsKnownOnlyToTheGuardAreResetToo() {
         var orphans = PendingOrphanRecords()
         orphans.add(records(1, 2), at: start)
         let flows = records(1, 2, 3, 4).map(\.flow)
-        let ended = orphans.settle(goingOn: [flows[1], flows[3]], ended: [flows[0], flows[2], flows[2], flows[3]])
+        let ended = orphans.resolve(resumed: [flows[1], flows[3]], ended: [flows[0], flows[2], flows[2], flows[3]])
         #expect(ended.map(\.peer.port) == [1, 3], "each once, and none that goes on")
-        #expect(orphans.settle(goingOn: [], ended: [flows[2]]).map(\.peer.port) == [3])
+        #expect(orphans.resolve(resumed: [], ended: [flows[2]]).map(\.peer.port) == [3])
     }
 
-    @Test func ofWhatNothingIsSaidEnds() throws {
+    @Test func unresolvedOrphansAreResetAfterTheTimeout() throws {
         var orphans = PendingOrphanRecords()
         #expect(orphans.deadline == nil && orphans.expire(at: start) == [])
         orphans.add(records(1), at: start)
         orphans.add([], at: start + .seconds(1))
-        #expect(orphans.deadline == start + PendingOrphanRecords.patience)
+        #expect(orphans.deadline == start + PendingOrphanRecords.timeout)
         orphans.add(records(2), at: start + .seconds(2))
         let deadline = try #require(orphans.deadline)
-        #expect(deadline == start + .seconds(2) + PendingOrphanRecords.patience, "the later ones may come as late")
+        #expect(deadline == start + .seconds(2) + PendingOrphanRecords.timeout, "the later ones may come as late")
         #expect(orphans.expire(at: deadline - .microseconds(1)) == [])
         #expect(orphans.expire(at: deadline).map(\.peer.port) == [1, 2])
         #expect(orphans.deadline == nil)

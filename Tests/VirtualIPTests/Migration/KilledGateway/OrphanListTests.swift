@@ -8,20 +8,20 @@ private func image(_ port: UInt16) -> TCPConnectionImage {
         peer: SocketAddress(ip: IPAddress("192.0.2.7")!, port: port),
         options: .init(
             maximumSegmentSize: 1460, windowScales: nil, hasSelectiveAcknowledgements: true, timestamp: nil),
-        windows: .init(sendWL1: 1, send: 2, largest: 3, receive: 4, receiveUpdatedAt: 5),
+        windows: .init(sendWL1: 1, send: 2, maxWindow: 3, receive: 4, receiveUpdatedAt: 5),
         sendSequence: 6, unacknowledged: [], unsentCount: 0, receiveSequence: 7, unread: [1])
 }
 
 @Suite struct OrphanListTests {
     private let list = OrphanList([image(1), image(2)], open: Set([1, 2, 3, 4].map { image($0).flow }))
 
-    @Test func whatDoesNotGoOnEnds() {
+    @Test func flowsThatAreNotResumedAreReset() {
         #expect(Set(list.ended.map(\.peer.port)) == [3, 4])
-        #expect(Set(list.endings(goingOn: [image(1).flow, image(2).flow]).map(\.peer.port)) == [3, 4])
-        #expect(Set(list.endings(goingOn: [image(2).flow]).map(\.peer.port)) == [1, 3, 4], "it could not be made")
+        #expect(Set(list.flowsToReset(resumed: [image(1).flow, image(2).flow]).map(\.peer.port)) == [3, 4])
+        #expect(Set(list.flowsToReset(resumed: [image(2).flow]).map(\.peer.port)) == [1, 3, 4], "it could not be made")
     }
 
-    @Test func ofTooManyAPartIsNamed() {
+    @Test func listOfEndedFlowsIsCapped() {
         let many = (0...ConnectionRecordTable.capacity).map { number in
             ConnectionRecord.Flow(
                 local: SocketAddress(ip: IPAddress("10.0.0.100")!, port: number > 60_000 ? 81 : 80),
@@ -30,7 +30,7 @@ private func image(_ port: UInt16) -> TCPConnectionImage {
         #expect(OrphanList([], open: Set(many)).ended.count == ConnectionRecordTable.capacity)
     }
 
-    @Test func itTravelsAsAWholeOrNotAtAll() throws {
+    @Test func roundTripsAndRejectsWrongLengths() throws {
         let bytes = list.encoded()
         #expect(try OrphanList(decoding: bytes) == list)
         #expect(throws: BinaryDecodingError.self) { try OrphanList(decoding: bytes + [0]) }

@@ -4,7 +4,7 @@ import Posix
 import Testing
 import VirtualIP
 
-@Suite(.enabled(if: Namespace.obstacle == nil, Comment(rawValue: Namespace.obstacle ?? "")))
+@Suite(.enabled(if: Namespace.unavailableReason == nil, Comment(rawValue: Namespace.unavailableReason ?? "")))
 struct ConnectionLeftoverTests {
     @Test func inANamespace() throws {
         let outcome = try Namespace.run(filter: "LeftoversAsRoot", .root)
@@ -17,34 +17,34 @@ struct ConnectionLeftoverTests {
 struct LeftoversAsRoot {
     /// A gateway is killed and its address is removed before the kernel can deliver the FIN, which leaves the socket in
     /// FIN-WAIT-1.
-    @Test(arguments: [SocketDiagnostics.ConnectionFate.goesOn, .hasEnded])
-    func anEndThatNobodyHearsOfDoesNotOutliveTheConnection(leftover: SocketDiagnostics.ConnectionFate) throws {
+    @Test(arguments: [SocketDiagnostics.ConnectionFate.resuming, .hasEnded])
+    func destroysSocketStuckInFinWait1(fate: SocketDiagnostics.ConnectionFate) throws {
         try Self.ip("link", "set", "lo", "up")
         try Self.ip("address", "add", "10.9.0.9/32", "dev", "lo")
-        let own = try #require(IPAddress("10.9.0.9"))
+        let localIP = try #require(IPAddress("10.9.0.9"))
         let client: FileDescriptor
         let flow: ConnectionRecord.Flow
         do {
-            let listener = try Socket.listen(on: SocketAddress(ip: own, port: 0))
+            let listener = try Socket.listen(on: SocketAddress(ip: localIP, port: 0))
             let address = try #require(Socket.localAddress(of: listener.raw))
             client = try Socket.startConnecting(to: address)
             flow = ConnectionRecord.Flow(local: address, peer: try #require(Socket.localAddress(of: client.raw)))
-            var waiting = pollfd(fd: listener.raw, events: Int16(POLLIN), revents: 0)
-            try #require(poll(&waiting, 1, 20_000) == 1)
+            var pollFD = pollfd(fd: listener.raw, events: Int16(POLLIN), revents: 0)
+            try #require(poll(&pollFD, 1, 20_000) == 1)
             let accepted = FileDescriptor(owning: Glibc.accept(listener.raw, nil, nil))
             #expect(accepted.raw >= 0)
             try Self.ip("address", "delete", "10.9.0.9/32", "dev", "lo")
         }
-        let census = try SocketDiagnostics()
+        let diagnostics = try SocketDiagnostics()
         #expect(try Self.states(of: flow).contains("FIN-WAIT-1"))
-        try census.clear(flow, leftover)
-        switch leftover {
-        case .goesOn: break
+        try diagnostics.destroyStaleSocket(flow, fate)
+        switch fate {
+        case .resuming: break
         case .hasEnded:
             // The socket is spared for a while, because the client may still acknowledge the FIN.
             let deadline = Instant.now() + .seconds(20)
             while try Self.states(of: flow).contains("FIN-WAIT-1"), .now() < deadline {
-                try census.clear(flow, leftover)
+                try diagnostics.destroyStaleSocket(flow, fate)
             }
         }
         #expect(try !Self.states(of: flow).contains("FIN-WAIT-1"))

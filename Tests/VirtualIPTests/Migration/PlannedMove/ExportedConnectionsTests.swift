@@ -4,14 +4,14 @@ import Testing
 import VirtualIP
 
 /// Tests connections that were offered to another node and then taken back.
-@Suite(.enabled(if: TCPRepairSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
+@Suite(.enabled(if: TCPRepairSocket.unavailabilityReason() == nil, "needs CAP_NET_ADMIN"))
 struct ExportedConnectionsTests {
-    @Test func whatRestsGoesOn() throws {
+    @Test func idleConnectionResumesLocally() throws {
         let pair = try LoopbackConnection()
         var exported = ExportedConnections([pair.address.ip])
-        exported.add(try pair.captured(), unread: [])
+        exported.add(try pair.captureServer(), unread: [])
         #expect(exported.images.map(\.local) == [pair.address])
-        let connections = exported.takeBack()
+        let connections = exported.resumeLocally()
         try #require(connections.count == 1)
         let server = FileDescriptor(owning: connections[0].socket.descriptor)
         #expect(connections[0].local == pair.address && connections[0].socket.unread == [])
@@ -20,22 +20,22 @@ struct ExportedConnectionsTests {
     }
 
     /// The other node has these bytes too, so resuming here could process them twice.
-    @Test func ofWhatTheWorkerHadReadTheClientHearsAReset() throws {
+    @Test func connectionWithBytesInTheWorkerIsReset() throws {
         let pair = try LoopbackConnection()
         var exported = ExportedConnections([pair.address.ip])
-        exported.add(try pair.captured(), unread: Array("GET".utf8))
+        exported.add(try pair.captureServer(), unread: Array("GET".utf8))
         #expect(exported.images.map(\.unread) == [Array("GET".utf8)])
-        #expect(exported.takeBack().isEmpty)
+        #expect(exported.resumeLocally().isEmpty)
         #expect(try pair.clientReceives() == .failure(ECONNRESET))
     }
 
-    @Test func ofWhatTheKernelHadTheClientHearsAReset() throws {
+    @Test func connectionWithBytesInTheKernelIsReset() throws {
         let pair = try LoopbackConnection()
         try pair.clientSends("GET")
         var exported = ExportedConnections([pair.address.ip])
-        exported.add(try pair.captured(), unread: [])
+        exported.add(try pair.captureServer(), unread: [])
         #expect(exported.images.map(\.unread) == [Array("GET".utf8)])
-        #expect(exported.takeBack().isEmpty)
+        #expect(exported.resumeLocally().isEmpty)
         #expect(try pair.clientReceives() == .failure(ECONNRESET))
     }
 }

@@ -17,7 +17,7 @@ final class LoopbackConnection {
     private let server: Int32
 
     init() throws {
-        listener = try Socket.listen(on: #require(SocketAddress("127.0.0.1:0")), options: .sharedPort)
+        listener = try Socket.listen(on: #require(SocketAddress("127.0.0.1:0")), options: .reusePort)
         address = try #require(Socket.localAddress(of: listener.raw))
         client = try Socket.startConnecting(to: address)
         try Self.wait(for: POLLOUT, client.raw)
@@ -27,7 +27,7 @@ final class LoopbackConnection {
     }
 
     /// Puts the server's socket in TCP repair mode and transfers its ownership. Call it only once.
-    func captured() throws -> TCPRepairSocket { try TCPRepairSocket(capturing: FileDescriptor(owning: server)) }
+    func captureServer() throws -> TCPRepairSocket { try TCPRepairSocket(capturing: FileDescriptor(owning: server)) }
 
     /// Sends `text` from the client and waits until the server's socket is readable.
     func clientSends(_ text: String) throws {
@@ -43,7 +43,7 @@ final class LoopbackConnection {
     }
 
     private static func wait(for events: Int32, _ raw: Int32) throws {
-        var waiting = pollfd(fd: raw, events: Int16(events), revents: 0)
-        try #require(poll(&waiting, 1, 20_000) == 1)
+        var pollFD = pollfd(fd: raw, events: Int16(events), revents: 0)
+        try #require(poll(&pollFD, 1, 20_000) == 1)
     }
 }

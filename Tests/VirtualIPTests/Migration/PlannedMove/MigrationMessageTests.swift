@@ -15,13 +15,13 @@ import VirtualIP
                 hasSelectiveAcknowledgements: random.below(2) == 0,
                 timestamp: random.below(2) == 0 ? nil : number(&random)),
             windows: .init(
-                sendWL1: number(&random), send: number(&random), largest: number(&random), receive: number(&random),
+                sendWL1: number(&random), send: number(&random), maxWindow: number(&random), receive: number(&random),
                 receiveUpdatedAt: number(&random)),
             sendSequence: number(&random), unacknowledged: Array(repeating: 1, count: bytes), unsentCount: bytes / 2,
             receiveSequence: number(&random), unread: Array(repeating: 2, count: bytes / 3))
     }
 
-    private static func left(_ number: UInt32) -> ConnectionRecord.Flow {
+    private static func flow(_ number: UInt32) -> ConnectionRecord.Flow {
         ConnectionRecord.Flow(
             local: SocketAddress(ip: addresses[1], port: 80),
             peer: SocketAddress(ip: IPAddress("fd00::7")!, port: UInt16(number)))
@@ -33,50 +33,56 @@ import VirtualIP
         let images = (0..<Int(random.below(300))).map { _ in
             Self.image(&random, bytes: Int(random.below(10)) == 0 ? 40_000 : Int(random.below(100)))
         }
-        var taken: [TCPConnectionImage] = []
-        let left = (0..<random.below(5000)).map(Self.left)
-        let offers = MigrationOffer.all(move: 7, of: Self.addresses, images, left: left)
+        var received: [TCPConnectionImage] = []
+        let toReset = (0..<random.below(5000)).map(Self.flow)
+        let offers = MigrationOffer.split(move: 7, of: Self.addresses, images, toReset: toReset)
         for (index, offer) in offers.enumerated() {
             let bytes = MigrationMessage.offer(offer).encoded()
             #expect(bytes.count <= 1 << 20)
             #expect(try MigrationMessage(decoding: bytes) == .offer(offer))
             #expect(offer.move == 7 && offer.addresses == Self.addresses)
             #expect(offer.isLast == (index == offers.count - 1))
-            #expect(offer.left.map(\.flow) == (offer.isLast ? Array(left.prefix(ConnectionRecordBatch.limit)) : []))
-            #expect(offer.left.allSatisfy { $0.rest == nil } && Set(offer.left.map(\.place)).count == offer.left.count)
-            taken += offer.images
+            #expect(
+                offer.toReset.map(\.flow)
+                    == (offer.isLast ? Array(toReset.prefix(ConnectionRecordBatch.maxRecords)) : []))
+            #expect(
+                offer.toReset.allSatisfy { $0.idleState == nil }
+                    && Set(offer.toReset.map(\.slot)).count == offer.toReset.count)
+            received += offer.images
         }
-        #expect(taken == images, "seed \(seed)")
+        #expect(received == images, "seed \(seed)")
     }
 
     /// A client may have opened the migrating connection from the same port as an earlier one that has ended.
-    @Test func whatGoesAlongIsNotLeft() {
+    @Test func migratedFlowIsNotListedForReset() {
         var random = RandomSource(seed: 1)
         let image = Self.image(&random, bytes: 9)
-        let offers = MigrationOffer.all(move: 7, of: Self.addresses, [image], left: [image.flow, Self.left(1)])
-        #expect(offers.map(\.left) == [ConnectionRecord.all(of: [Self.left(1)])])
+        let offers = MigrationOffer.split(move: 7, of: Self.addresses, [image], toReset: [image.flow, Self.flow(1)])
+        #expect(offers.map(\.toReset) == [ConnectionRecord.all(of: [Self.flow(1)])])
     }
 
-    @Test func theLargestConnectionFitsIntoANote() {
+    @Test func largestConnectionFitsInOneMessage() {
         var random = RandomSource(seed: 1)
-        var image = Self.image(&random, bytes: TCPConnectionImage.queueLimit)
-        image.unread = Array(repeating: 0, count: TCPConnectionImage.queueLimit)
-        for offer in MigrationOffer.all(move: 1, of: Self.addresses, [image]) {
+        var image = Self.image(&random, bytes: TCPConnectionImage.maxQueueBytes)
+        image.unread = Array(repeating: 0, count: TCPConnectionImage.maxQueueBytes)
+        for offer in MigrationOffer.split(move: 1, of: Self.addresses, [image]) {
             #expect(MigrationMessage.offer(offer).encoded().count <= 4 << 20)
         }
     }
 
-    @Test func whatIsNotANoteIsRefused() throws {
+    @Test func malformedMessagesAreRejected() throws {
         var random = RandomSource(seed: 1)
-        for note in [MigrationMessage.taken(move: 1, count: 2), .withdrawn(move: 3), .abandoned([7, 8])]
-            + MigrationOffer.all(
-                move: 9, of: Self.addresses, [Self.image(&random, bytes: 9)], left: [Self.left(1)]
+        for message in [MigrationMessage.acknowledgement(move: 1, count: 2), .withdrawn(move: 3), .abandoned([7, 8])]
+            + MigrationOffer.split(
+                move: 9, of: Self.addresses, [Self.image(&random, bytes: 9)], toReset: [Self.flow(1)]
             ).map(MigrationMessage.offer)
         {
-            let bytes = note.encoded()
-            #expect(try MigrationMessage(decoding: bytes) == note)
+            let bytes = message.encoded()
+            #expect(try MigrationMessage(decoding: bytes) == message)
             for length in 0..<bytes.count {
-                #expect(throws: BinaryDecodingError.self) { try MigrationMessage(decoding: Array(bytes.prefix(length))) }
+                #expect(throws: BinaryDecodingError.self) {
+                    try MigrationMessage(decoding: Array(bytes.prefix(length)))
+                }
             }
         }
         #expect(throws: BinaryDecodingError.self) { try MigrationMessage(decoding: [9, 1]) }
@@ -84,49 +90,51 @@ import VirtualIP
     }
 
     /// A node that rebuilds a connection from its record would not know about bytes that were in flight.
-    @Test func aRecordOfWhatIsHandedOverKnowsWhetherItRests() {
+    @Test func recordOfAnImageIsIdleOnlyWithEmptyQueues() {
         var random = RandomSource(seed: 1)
-        let resting = Self.image(&random, bytes: 0)
-        let record = ConnectionRecord(resting, place: 5)
-        #expect(record.place == 5 && record.flow == .init(local: resting.local, peer: resting.peer))
-        #expect(record.rest?.options == resting.options)
-        #expect(record.rest?.sendSequence == resting.sendSequence)
-        #expect(record.rest?.receiveSequence == resting.receiveSequence)
-        var unread = resting
+        let idle = Self.image(&random, bytes: 0)
+        let record = ConnectionRecord(idle, slot: 5)
+        #expect(record.slot == 5 && record.flow == .init(local: idle.local, peer: idle.peer))
+        #expect(record.idleState?.options == idle.options)
+        #expect(record.idleState?.sendSequence == idle.sendSequence)
+        #expect(record.idleState?.receiveSequence == idle.receiveSequence)
+        var unread = idle
         unread.unread = [1]
-        var unacknowledged = resting
+        var unacknowledged = idle
         unacknowledged.unacknowledged = [1]
-        for busy in [unread, unacknowledged] { #expect(ConnectionRecord(busy, place: 5).rest == nil) }
+        for busy in [unread, unacknowledged] { #expect(ConnectionRecord(busy, slot: 5).idleState == nil) }
     }
 
-    @Test func manyConnectionsAreNamedInSeveralNotes() throws {
-        let flows = (1...UInt16(ConnectionRecordBatch.limit + 1)).map { port in
+    @Test func manyFlowsAreSplitIntoBatches() throws {
+        let flows = (1...UInt16(ConnectionRecordBatch.maxRecords + 1)).map { port in
             ConnectionRecord.Flow(
                 local: SocketAddress(ip: Self.addresses[0], port: 80),
                 peer: SocketAddress(ip: IPAddress("192.0.2.7")!, port: port))
         }
-        let notes = ConnectionRecordBatch.notes(of: flows)
-        #expect(notes.map(\.records.count) == [ConnectionRecordBatch.limit, 1])
-        let decoded = try notes.flatMap { try ConnectionRecordBatch(decoding: $0.encoded()).records }
-        #expect(decoded.map(\.flow) == flows && decoded.allSatisfy { $0.rest == nil })
-        #expect(ConnectionRecordBatch.notes(of: []).isEmpty)
+        let batches = ConnectionRecordBatch.batches(of: flows)
+        #expect(batches.map(\.records.count) == [ConnectionRecordBatch.maxRecords, 1])
+        let decoded = try batches.flatMap { try ConnectionRecordBatch(decoding: $0.encoded()).records }
+        #expect(decoded.map(\.flow) == flows && decoded.allSatisfy { $0.idleState == nil })
+        #expect(ConnectionRecordBatch.batches(of: []).isEmpty)
     }
 
     @Test func connectionsToOtherAddressesAreRefused() {
         var random = RandomSource(seed: 1)
-        let (moved, left) = ([Self.image(&random, bytes: 9)], [Self.left(1)])
-        for offer in MigrationOffer.all(move: 1, of: [Self.addresses[1]], moved)
-            + MigrationOffer.all(move: 1, of: [Self.addresses[0]], moved, left: left)
+        let (moved, toReset) = ([Self.image(&random, bytes: 9)], [Self.flow(1)])
+        for offer in MigrationOffer.split(move: 1, of: [Self.addresses[1]], moved)
+            + MigrationOffer.split(move: 1, of: [Self.addresses[0]], moved, toReset: toReset)
         {
-            #expect(throws: BinaryDecodingError.self) { try MigrationMessage(decoding: MigrationMessage.offer(offer).encoded()) }
+            #expect(throws: BinaryDecodingError.self) {
+                try MigrationMessage(decoding: MigrationMessage.offer(offer).encoded())
+            }
         }
     }
 
     @Test(arguments: UInt64(1)...200)
-    func anyBytesAreHarmless(seed: UInt64) {
+    func corruptedBytesDoNotCrashTheDecoder(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let image = Self.image(&random, bytes: 20)
-        for offer in MigrationOffer.all(move: seed, of: Self.addresses, [image], left: [Self.left(9)]) {
+        for offer in MigrationOffer.split(move: seed, of: Self.addresses, [image], toReset: [Self.flow(9)]) {
             var bytes = MigrationMessage.offer(offer).encoded()
             for _ in 0..<4 { bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(random.below(256)) }
             _ = try? MigrationMessage(decoding: bytes)

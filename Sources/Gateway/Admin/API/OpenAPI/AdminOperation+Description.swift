@@ -2,46 +2,50 @@ extension AdminOperation {
     var description: OperationDescription {
         switch self {
         case .getDashboard:
-            .init(tag: .node, summary: "The web dashboard.", answer: .text("text/html; charset=utf-8"))
-        case .getLiveness: .init(tag: .node, summary: "Liveness probe: succeeds if the process responds.", answer: .text())
+            .init(tag: .node, summary: "The web dashboard.", response: .text("text/html; charset=utf-8"))
+        case .getLiveness:
+            .init(tag: .node, summary: "Liveness probe: succeeds if the process responds.", response: .text())
         case .getReadiness:
             .init(
-                tag: .node, summary: "Readiness probe: succeeds if the node serves clients and is not drained.", answer: .text(),
-                problems: [503])
+                tag: .node, summary: "Readiness probe: succeeds if the node serves clients and is not drained.",
+                response: .text(),
+                errorStatuses: [503])
         case .getMetrics:
             .init(
                 tag: .node, summary: "The node's metrics in the Prometheus text format.",
-                answer: .text("text/plain; version=0.0.4; charset=utf-8"))
+                response: .text("text/plain; version=0.0.4; charset=utf-8"))
         case .getDocument:
             .init(
                 tag: .node, summary: "This OpenAPI document.",
-                answer: .init(schema: ["type": "object", "required": ["openapi", "info", "paths"]]))
-        case .getVersion: .init(tag: .node, summary: "The node's version.", answer: .document(VersionDocument.self))
-        case .getNode: .init(tag: .node, summary: "The identity of the responding node.", answer: .document(NodeDocument.self))
+                response: .init(schema: ["type": "object", "required": ["openapi", "info", "paths"]]))
+        case .getVersion: .init(tag: .node, summary: "The node's version.", response: .document(VersionDocument.self))
+        case .getNode:
+            .init(tag: .node, summary: "The identity of the responding node.", response: .document(NodeDocument.self))
         case .upgradeNode:
             .init(
                 tag: .node,
                 summary: "Replaces the running process with the installed binary. Responds when the new process "
                     + "has taken over.",
-                answer: .document(UpgradeDocument.self), problems: [409, 503])
-        case .getStatus: .reading(.cluster, "The status of nodes, addresses and backends.", StatusDocument.self)
-        case .getHealth: .reading(.cluster, "The health of the cluster and its problems.", HealthDocument.self)
-        case .getLeader: .reading(.cluster, "The current leader.", LeaderDocument.self)
+                response: .document(UpgradeDocument.self), errorStatuses: [409, 503])
+        case .getStatus: .readOperation(.cluster, "The status of nodes, addresses and backends.", StatusDocument.self)
+        case .getHealth: .readOperation(.cluster, "The health of the cluster and its problems.", HealthDocument.self)
+        case .getLeader: .readOperation(.cluster, "The current leader.", LeaderDocument.self)
         case .transferLeadership:
             .init(
                 tag: .cluster, summary: "Transfers leadership and the virtual addresses to another voter.",
                 body: .document(LeadershipMoveDocument.self, isRequired: false),
-                answer: .document(WishDocument.self, status: 202), problems: OperationDescription.writing + [409])
+                response: .document(WishDocument.self, status: 202),
+                errorStatuses: OperationDescription.writeErrorStatuses + [409])
         case .listEvents:
-            .reading(
+            .readOperation(
                 .cluster, "The most recent cluster events, oldest first.", EventsDocument.self,
                 [.query("after", "Only events after this sequence number.", OperationDescription.Parameter.number)])
         case .getSnapshot:
             .init(
                 tag: .cluster, summary: "A backup of the replicated state, for `gwnode snapshot restore`.",
-                parameters: [.stale], answer: .text("application/octet-stream"),
-                problems: OperationDescription.reading)
-        case .listConsumers: .reading(.consumers, "All consumers, without their keys.", ConsumersDocument.self)
+                parameters: [.stale], response: .text("application/octet-stream"),
+                errorStatuses: OperationDescription.readErrorStatuses)
+        case .listConsumers: .readOperation(.consumers, "All consumers, without their keys.", ConsumersDocument.self)
         case .putConsumer:
             .consumerChange(
                 "Adds a consumer, or changes its groups.", [.consumer],
@@ -49,8 +53,10 @@ extension AdminOperation {
         case .removeConsumer: .consumerChange("Removes a consumer. Its keys stop working immediately.", [.consumer])
         case .makeConsumerKey:
             .init(
-                tag: .consumers, summary: "Creates an API key, which is revealed only in this response.", parameters: [.consumer],
-                answer: .document(NewKeyDocument.self), problems: OperationDescription.writing + [404, 409])
+                tag: .consumers, summary: "Creates an API key, which is revealed only in this response.",
+                parameters: [.consumer],
+                response: .document(NewKeyDocument.self),
+                errorStatuses: OperationDescription.writeErrorStatuses + [404, 409])
         case .removeConsumerKey:
             .consumerChange("Revokes an API key immediately.", [.consumer, .consumerKey])
         case .putConsumerPassword:
@@ -61,33 +67,35 @@ extension AdminOperation {
         case .purgeCache:
             .init(
                 tag: .routes, summary: "Purges cached responses on all nodes: by path, by tag, or all.",
-                body: .document(CachePurgeDocument.self), answer: .document(WishDocument.self),
-                problems: OperationDescription.writing + [409])
+                body: .document(CachePurgeDocument.self), response: .document(WishDocument.self),
+                errorStatuses: OperationDescription.writeErrorStatuses + [409])
         case .getLive:
             .init(
                 tag: .cluster, summary: "Rates and latencies of the last second, by node and upstream.",
-                answer: .document(LiveDocument.self))
+                response: .document(LiveDocument.self))
         case .watch: .watch
         case .getConfiguration: .configuration
         case .putConfiguration: .upload
-        case .getHistory: .reading(.configuration, "The retained configuration revisions.", HistoryDocument.self)
-        case .getDifference: .difference
+        case .getHistory: .readOperation(.configuration, "The retained configuration revisions.", HistoryDocument.self)
+        case .getDifference: .diff
         case .rollBack:
             .init(
                 tag: .configuration, summary: "Applies the text of an earlier revision as a new revision.",
                 parameters: [.ifMatch], body: .document(RollbackDocument.self, isRequired: false),
-                answer: .document(RestoredDocument.self), problems: OperationDescription.writing + [404, 412, 422])
+                response: .document(RestoredDocument.self),
+                errorStatuses: OperationDescription.writeErrorStatuses + [404, 412, 422])
         case .listUpstreams, .listBackends:
-            .reading(.upstreams, "All upstreams and their backends.", BackendsDocument.self)
+            .readOperation(.upstreams, "All upstreams and their backends.", BackendsDocument.self)
         case .getUpstream:
-            .reading(
+            .readOperation(
                 .upstreams, "One upstream and its backends.", StatusDocument.Upstream.self, [.upstream],
-                problems: [404])
+                errorStatuses: [404])
         case .setBackendMode:
             .init(
                 tag: .upstreams, summary: "Enables, drains or disables a backend.",
                 parameters: [.upstream, .address], body: .document(BackendModeDocument.self),
-                answer: .document(BackendModeDocument.self), problems: OperationDescription.writing + [404])
+                response: .document(BackendModeDocument.self),
+                errorStatuses: OperationDescription.writeErrorStatuses + [404])
         case .putBackend:
             .backendEdit(
                 "Adds a backend to the configuration, or changes its weight. The rest of the text is preserved.",
@@ -100,33 +108,36 @@ extension AdminOperation {
                 summary:
                     "Changes an upstream's weight in a route's traffic split. The rest of the text is preserved.",
                 parameters: [.route, .upstream, .ifMatch], body: .document(RouteWeightDocument.self),
-                answer: .document(RevisionDocument.self), problems: OperationDescription.writing + [404, 409, 412, 422])
+                response: .document(RevisionDocument.self),
+                errorStatuses: OperationDescription.writeErrorStatuses + [404, 409, 412, 422])
         case .listRegistrations:
-            .reading(
+            .readOperation(
                 .upstreams, "The upstream's self-registered backends.", RegistrationsDocument.self, [.upstream],
-                problems: [404])
+                errorStatuses: [404])
         case .putRegistration:
             .init(
                 tag: .upstreams,
                 summary:
                     "Registers a backend, or renews its registration, which otherwise expires after ttlSeconds.",
                 parameters: [.upstream, .registration], body: .document(RegistrationDocument.self),
-                answer: .document(RegisteredDocument.self), problems: OperationDescription.writing + [404, 409])
+                response: .document(RegisteredDocument.self),
+                errorStatuses: OperationDescription.writeErrorStatuses + [404, 409])
         case .deleteRegistration:
             .init(
                 tag: .upstreams, summary: "Deregisters a backend immediately.",
-                parameters: [.upstream, .registration], answer: .document(WishDocument.self),
-                problems: OperationDescription.writing + [404])
-        case .listMembers: .reading(.members, "All members, including unreachable ones.", MembersDocument.self)
+                parameters: [.upstream, .registration], response: .document(WishDocument.self),
+                errorStatuses: OperationDescription.writeErrorStatuses + [404])
+        case .listMembers: .readOperation(.members, "All members, including unreachable ones.", MembersDocument.self)
         case .addMember:
-            .wish("Adds a node to the running cluster.", body: .document(NewMemberDocument.self))
-        case .removeMember: .wish("Permanently removes a node, whether or not it is reachable.")
-        case .promoteMember: .wish("Promotes a learner to voter once it has caught up.")
+            .memberChange("Adds a node to the running cluster.", body: .document(NewMemberDocument.self))
+        case .removeMember: .memberChange("Permanently removes a node, whether or not it is reachable.")
+        case .promoteMember: .memberChange("Promotes a learner to voter once it has caught up.")
         case .drainMember:
-            .wish("Drains a node: it hands leadership and virtual addresses over without loss if another can take them.")
-        case .undrainMember: .wish("Allows a drained node to lead again.")
+            .memberChange(
+                "Drains a node: it hands leadership and virtual addresses over without loss if another can take them.")
+        case .undrainMember: .memberChange("Allows a drained node to lead again.")
         case .listKeys:
-            .reading(
+            .readOperation(
                 .keys, "The keys that start with a prefix.", KeysDocument.self,
                 [
                     .query(
@@ -138,7 +149,7 @@ extension AdminOperation {
             .keyChange(
                 "Sets a key.",
                 [.key, .ifMatch, .ifNoneMatch], body: .bytes(limit: KeyValueStore.Limit.valueBytes), hasEntityTag: true)
-        case .deleteKey: .keyChange("Deletes a key.", [.key, .ifMatch], problems: [404])
+        case .deleteKey: .keyChange("Deletes a key.", [.key, .ifMatch], errorStatuses: [404])
         }
     }
 }
@@ -155,37 +166,37 @@ extension OperationDescription.Body {
 
 extension OperationDescription {
     /// Describes a read that is linearizable by default and accepts the `stale` parameter.
-    fileprivate static func reading(
+    fileprivate static func readOperation(
         _ tag: Tag, _ summary: String, _ type: any Decodable.Type, _ parameters: [Parameter] = [],
-        problems: [UInt16] = []
+        errorStatuses: [UInt16] = []
     ) -> Self {
         Self(
-            tag: tag, summary: summary, parameters: parameters + [.stale], answer: .document(type),
-            problems: reading + problems)
+            tag: tag, summary: summary, parameters: parameters + [.stale], response: .document(type),
+            errorStatuses: readErrorStatuses + errorStatuses)
     }
 
     fileprivate static func consumerChange(_ summary: String, _ parameters: [Parameter], body: Body? = nil) -> Self {
         Self(
             tag: .consumers, summary: summary, parameters: parameters, body: body,
-            answer: .document(WishDocument.self), problems: writing + [404, 409])
+            response: .document(WishDocument.self), errorStatuses: writeErrorStatuses + [404, 409])
     }
 
     fileprivate static func backendEdit(_ summary: String, body: Body? = nil) -> Self {
         Self(
             tag: .upstreams, summary: summary, parameters: [.upstream, .address, .ifMatch], body: body,
-            answer: .document(RevisionDocument.self), problems: writing + [404, 409, 412, 422])
+            response: .document(RevisionDocument.self), errorStatuses: writeErrorStatuses + [404, 409, 412, 422])
     }
 
-    fileprivate static func wish(_ summary: String, body: Body? = nil) -> Self {
+    fileprivate static func memberChange(_ summary: String, body: Body? = nil) -> Self {
         Self(
             tag: .members, summary: summary, parameters: [.node], body: body,
-            answer: .document(WishDocument.self, status: 202), problems: writing + [409])
+            response: .document(WishDocument.self, status: 202), errorStatuses: writeErrorStatuses + [409])
     }
 
     fileprivate static let configuration = Self(
         tag: .configuration, summary: "The text of the active configuration, or of an earlier revision.",
         parameters: [.revision("revision", "The revision to return. Default: the active one."), .stale],
-        answer: .text("application/json5", hasEntityTag: true), problems: reading + [404])
+        response: .text("application/json5", hasEntityTag: true), errorStatuses: readErrorStatuses + [404])
 
     fileprivate static let explanation = Self(
         tag: .routes,
@@ -195,7 +206,7 @@ extension OperationDescription {
             .query("method", "The request method. Default: GET.", ["type": "string"]),
             .query("headers", "The request headers, one per line, such as `X-Beta: 1`.", ["type": "string"]),
             .query("client", "The client's IP address.", ["type": "string"]), .stale,
-        ], answer: .document(ExplanationDocument.self), problems: reading + [409])
+        ], response: .document(ExplanationDocument.self), errorStatuses: readErrorStatuses + [409])
 
     fileprivate static let watch = Self(
         tag: .cluster,
@@ -204,41 +215,43 @@ extension OperationDescription {
             .query("only", "The message types to send, separated by commas.", ["type": "string"]),
             .query("after", "Replay only past events after this sequence number.", Parameter.number),
             Parameter(
-                name: "Last-Event-ID", place: .header, summary: "Like `after`. Browsers send it when they reconnect.",
+                name: "Last-Event-ID", location: .header,
+                summary: "Like `after`. Browsers send it when they reconnect.",
                 schema: Parameter.number),
         ],
-        answer: .text("text/event-stream"), problems: [503])
+        response: .text("text/event-stream"), errorStatuses: [503])
 
     fileprivate static let upload = Self(
         tag: .configuration, summary: "Applies a configuration to the whole cluster, or only validates it.",
         parameters: [
-            .query("validate", "Validate the configuration without applying it.", ["type": "string", "enum": ["only"]]),
+            .query(
+                "validate", "Validate the configuration without applying it.", ["type": "string", "enum": ["only"]]),
             .query("name", "The file name to show in validation messages.", ["type": "string"]),
             .query("message", "A description of the change, for the history.", ["type": "string"]), .ifMatch,
         ],
         body: Body(
             contentType: "application/json5",
             schema: ["type": "string", "maxLength": .integer(ClusterCommand.Limit.sourceBytes)]),
-        answer: .document(RevisionDocument.self), problems: writing + [412, 422])
+        response: .document(RevisionDocument.self), errorStatuses: writeErrorStatuses + [412, 422])
 
-    fileprivate static let difference = Self(
+    fileprivate static let diff = Self(
         tag: .configuration, summary: "The changes between two revisions, as a unified diff.",
         parameters: [
             .revision("from", "The older revision. Default: the one before the active one."),
             .revision("to", "The newer revision. Default: the active one."), .stale,
-        ], answer: .text(), problems: reading + [404])
+        ], response: .text(), errorStatuses: readErrorStatuses + [404])
 
     fileprivate static let key = Self(
         tag: .keys, summary: "The value of a key, exactly as it was stored.", parameters: [.key, .stale],
-        answer: .text("application/octet-stream", hasEntityTag: true), problems: reading + [404])
+        response: .text("application/octet-stream", hasEntityTag: true), errorStatuses: readErrorStatuses + [404])
 
     fileprivate static func keyChange(
         _ summary: String, _ parameters: [Parameter], body: Body? = nil, hasEntityTag: Bool = false,
-        problems: [UInt16] = []
+        errorStatuses: [UInt16] = []
     ) -> Self {
         Self(
             tag: .keys, summary: summary, parameters: parameters, body: body,
-            answer: .document(KeyRevisionDocument.self, hasEntityTag: hasEntityTag),
-            problems: writing + problems + [409, 412])
+            response: .document(KeyRevisionDocument.self, hasEntityTag: hasEntityTag),
+            errorStatuses: writeErrorStatuses + errorStatuses + [409, 412])
     }
 }

@@ -5,17 +5,17 @@ enum DocumentSchema {
 
     /// Returns the schema of a type, and a placeholder value with which the enclosing type's decoding can continue.
     static func schema<Value: Decodable>(of type: Value.Type) -> (schema: JSONValue, sample: Value) {
-        if let (schema, sample) = primitive(type) { return (schema, force(sample)) }
-        if let list = type as? any ArraySchemaProviding.Type { return (list.schema, force(list.empty)) }
-        if let words = type as? any EnumSchemaProviding.Type, let first = words.recorded {
-            return (["type": "string", "enum": .array(first.words.map { .string($0) })], force(first.sample))
+        if let (schema, sample) = primitive(type) { return (schema, forceCast(sample)) }
+        if let list = type as? any ArraySchemaProviding.Type { return (list.schema, forceCast(list.empty)) }
+        if let words = type as? any EnumSchemaProviding.Type, let first = words.enumValues {
+            return (["type": "string", "enum": .array(first.words.map { .string($0) })], forceCast(first.sample))
         }
         let recorder = SchemaRecorder()
         guard let sample = try? Value(from: recorder) else {
-            preconditionFailure("\(type) decodes itself in a way that can not be recorded")
+            preconditionFailure("\(type) decodes itself in a way that cannot be recorded")
         }
         var schema = recorder.schema
-        if let described = type as? any SchemaAnnotated.Type { schema = schema.describing(described.properties) }
+        if let annotatedType = type as? any SchemaAnnotated.Type { schema = schema.annotated(annotatedType.properties) }
         return (schema, sample)
     }
 
@@ -32,7 +32,7 @@ enum DocumentSchema {
 
     private static func zero<Number: BinaryInteger>(_ type: Number.Type) -> Any { Number.zero }
 
-    private static func force<Value>(_ value: Any) -> Value {
+    private static func forceCast<Value>(_ value: Any) -> Value {
         guard let value = value as? Value else { preconditionFailure("the sample is of the type that was recorded") }
         return value
     }
@@ -45,7 +45,7 @@ protocol SchemaAnnotated {
 }
 
 extension JSONValue {
-    fileprivate func describing(_ details: [String: [String: JSONValue]]) -> JSONValue {
+    fileprivate func annotated(_ details: [String: [String: JSONValue]]) -> JSONValue {
         guard case .object(var schema) = self, case .object(var properties) = schema["properties"] else { return self }
         for (name, detail) in details {
             guard let property = properties[name] else { preconditionFailure("there is no property \(name)") }
@@ -75,11 +75,11 @@ extension Array: ArraySchemaProviding where Element: Decodable {
 
 /// An enumeration whose raw values form the `enum` list of its JSON Schema.
 protocol EnumSchemaProviding {
-    static var recorded: (words: [String], sample: Any)? { get }
+    static var enumValues: (words: [String], sample: Any)? { get }
 }
 
 extension EnumSchemaProviding where Self: CaseIterable & RawRepresentable<String> {
-    static var recorded: (words: [String], sample: Any)? {
+    static var enumValues: (words: [String], sample: Any)? {
         allCases.first.map { (allCases.map(\.rawValue), $0) }
     }
 }

@@ -21,8 +21,8 @@ package indirect enum JSONValue: Equatable, Sendable, Encodable {
 
     /// Returns this object with `members` added or replaced.
     func with(_ members: [String: JSONValue]) -> JSONValue {
-        guard case .object(let own) = self else { preconditionFailure("only an object has members") }
-        return .object(own.merging(members) { $1 })
+        guard case .object(let existing) = self else { preconditionFailure("only an object has members") }
+        return .object(existing.merging(members) { $1 })
     }
 }
 

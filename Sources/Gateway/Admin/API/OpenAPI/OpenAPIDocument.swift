@@ -36,7 +36,7 @@ package enum OpenAPIDocument {
             "operationId": .string(operation.rawValue), "summary": .string(description.summary),
             "tags": [.string(description.tag.rawValue)], "responses": responses(description),
         ]
-        if operation.isOpen { members["security"] = [] }
+        if operation.isPublic { members["security"] = [] }
         if !description.parameters.isEmpty {
             members["parameters"] = .array(description.parameters.map(describe))
         }
@@ -50,24 +50,24 @@ package enum OpenAPIDocument {
 
     private static func describe(_ parameter: OperationDescription.Parameter) -> JSONValue {
         [
-            "name": .string(parameter.name), "in": .string(parameter.place.rawValue),
-            "description": .string(parameter.summary), "required": .boolean(parameter.place == .path),
+            "name": .string(parameter.name), "in": .string(parameter.location.rawValue),
+            "description": .string(parameter.summary), "required": .boolean(parameter.location == .path),
             "schema": parameter.schema,
         ]
     }
 
     private static func responses(_ description: OperationDescription) -> JSONValue {
-        let answer = description.answer
+        let response = description.response
         var success: JSONValue = [
-            "description": .string(AdminResponse.reasonPhrase(answer.status)),
-            "content": .object([answer.contentType: ["schema": answer.schema]]),
+            "description": .string(AdminResponse.reasonPhrase(response.status)),
+            "content": .object([response.contentType: ["schema": response.schema]]),
         ]
-        if answer.hasEntityTag {
+        if response.hasEntityTag {
             let tag: JSONValue = ["description": "The revision, in quotes.", "schema": ["type": "string"]]
             success = success.with(["headers": ["ETag": tag]])
         }
-        var responses = ["\(answer.status)": success]
-        for status in OperationDescription.commonProblems + description.problems {
+        var responses = ["\(response.status)": success]
+        for status in OperationDescription.commonErrorStatuses + description.errorStatuses {
             responses["\(status)"] = [
                 "description": .string(AdminResponse.reasonPhrase(status)),
                 "content": ["application/problem+json": ["schema": DocumentSchema.reference(to: ProblemDetails.self)]],

@@ -11,7 +11,7 @@ struct OperationDescription {
         }
 
         var name: String
-        var place: Location
+        var location: Location
         var summary: String
         var schema: JSONValue
     }
@@ -42,26 +42,26 @@ struct OperationDescription {
     var summary: String
     var parameters: [Parameter] = []
     var body: Body?
-    var answer: Response
+    var response: Response
     /// The error status codes that this operation can return in addition to `commonErrorStatuses`.
-    var problems: [UInt16] = []
+    var errorStatuses: [UInt16] = []
 
     /// The error status codes that any request can get: malformed (400), missing token (401), cross-site (403), too
     /// large (413, 431) or timed out (408, 504).
-    static let commonProblems: [UInt16] = [400, 401, 403, 408, 413, 431, 504]
+    static let commonErrorStatuses: [UInt16] = [400, 401, 403, 408, 413, 431, 504]
     /// A linearizable read fails with 503 if there is no quorum.
-    static let reading: [UInt16] = [503]
+    static let readErrorStatuses: [UInt16] = [503]
     /// A write fails with 503 if there is no quorum.
-    static let writing: [UInt16] = [503]
+    static let writeErrorStatuses: [UInt16] = [503]
 }
 
 extension OperationDescription.Parameter {
     static func path(_ name: String, _ summary: String, _ schema: JSONValue) -> Self {
-        Self(name: name, place: .path, summary: summary, schema: schema)
+        Self(name: name, location: .path, summary: summary, schema: schema)
     }
 
     static func query(_ name: String, _ summary: String, _ schema: JSONValue) -> Self {
-        Self(name: name, place: .query, summary: summary, schema: schema)
+        Self(name: name, location: .query, summary: summary, schema: schema)
     }
 
     static let stale = query(
@@ -79,14 +79,16 @@ extension OperationDescription.Parameter {
     static let consumerKey = path("id", "The key's ID, as shown in the list of consumers.", ["type": "string"])
     static let node = path(
         "id", "The id of a node.",
-        ["type": "integer", "minimum": 1, "maximum": .integer(NodeConfiguration.nodeIDs.upperBound)])
-    static let key = path("key", "The name of a key: \(KeyName.rule). Slashes need no escaping.", keySchema)
+        ["type": "integer", "minimum": 1, "maximum": .integer(NodeConfiguration.nodeIDRange.upperBound)])
+    static let key = path(
+        "key", "The name of a key: \(KeyName.syntaxDescription). Slashes need no escaping.", keySchema)
     static let ifMatch = Self(
-        name: "If-Match", place: .header,
+        name: "If-Match", location: .header,
         summary: "Quoted revisions, one of which must be the current one, or *.",
         schema: ["type": "string", "pattern": #"^(\*|"[0-9]{1,19}"(, ?"[0-9]{1,19}"){0,15})$"#])
     static let ifNoneMatch = Self(
-        name: "If-None-Match", place: .header, summary: "Use * to write only if the key does not exist. Excludes If-Match.",
+        name: "If-None-Match", location: .header,
+        summary: "Use * to write only if the key does not exist. Excludes If-Match.",
         schema: ["type": "string", "enum": ["*"]])
 
     static func revision(_ name: String, _ summary: String) -> Self { query(name, summary, number) }

@@ -3,19 +3,19 @@ import Posix
 extension AdminAction {
     static func modeChange(_ request: AdminRequest, _ path: PathParameters) throws(Rejection) -> AdminAction {
         let backend = try path.backend()
-        let document = try document(
-            BackendModeDocument.self, in: request, form: "{\"mode\": \"enabled\"}, \"draining\" or \"disabled\"")
+        let document = try decodeBody(
+            BackendModeDocument.self, in: request, example: "{\"mode\": \"enabled\"}, \"draining\" or \"disabled\"")
         return .setMode(backend, document.mode)
     }
 
-    static func addition(_ request: AdminRequest, _ path: PathParameters) throws(Rejection) -> BackendEdit {
+    static func backendEdit(_ request: AdminRequest, _ path: PathParameters) throws(Rejection) -> BackendEdit {
         let backend = try path.backend()
         if request.body.isEmpty { return .put(backend, weight: nil) }
-        let document = try document(BackendWeightDocument.self, in: request, form: "{\"weight\": 1}, or nothing")
-        guard document.weight.map(BackendEdit.weights.contains) ?? true else {
-            throw refused(
+        let document = try decodeBody(BackendWeightDocument.self, in: request, example: "{\"weight\": 1}, or nothing")
+        guard document.weight.map(BackendEdit.weightRange.contains) ?? true else {
+            throw rejection(
                 400, "weight is out of range",
-                "use \(BackendEdit.weights.lowerBound) to \(BackendEdit.weights.upperBound)")
+                "use \(BackendEdit.weightRange.lowerBound) to \(BackendEdit.weightRange.upperBound)")
         }
         return .put(backend, weight: document.weight)
     }
@@ -28,7 +28,7 @@ extension AdminAction.PathParameters {
 
     private func address() throws(AdminAction.Rejection) -> SocketAddress {
         guard let address = SocketAddress(self["address"]) else {
-            throw AdminAction.refused(
+            throw AdminAction.rejection(
                 400, "invalid address in the path", "write it like 10.0.0.1:8080 or [fd00::1]:8080")
         }
         return address

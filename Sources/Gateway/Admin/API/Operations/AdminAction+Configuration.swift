@@ -3,7 +3,7 @@ import Posix
 extension AdminAction {
     static func upload(_ request: AdminRequest) throws(Rejection) -> AdminAction {
         guard let source = String(validating: request.body, as: UTF8.self) else {
-            throw refused(400, "the configuration is not UTF-8", "send it as UTF-8 text")
+            throw rejection(400, "the configuration is not UTF-8", "send it as UTF-8 text")
         }
         let upload = ConfigurationUpload(
             source: source, name: request.query["name"] ?? "configuration",
@@ -11,20 +11,20 @@ extension AdminAction {
         switch request.query["validate"] {
         case nil: return .apply(upload, expected: try expectedRevisions(request))
         case "only": return .validate(upload)
-        case _: throw refused(400, "invalid parameter validate", "use validate=only, or omit it")
+        case _: throw rejection(400, "invalid parameter validate", "use validate=only, or omit it")
         }
     }
 
-    static func wantedRevision(_ request: AdminRequest) throws(Rejection) -> Revision? {
+    static func rollbackRevision(_ request: AdminRequest) throws(Rejection) -> Revision? {
         if request.body.isEmpty { return nil }
-        let form = "{\"revision\": 3}, or an empty body for the previous revision"
-        return try document(RollbackDocument.self, in: request, form: form).revision.map { Revision($0) }
+        let example = "{\"revision\": 3}, or an empty body for the previous revision"
+        return try decodeBody(RollbackDocument.self, in: request, example: example).revision.map { Revision($0) }
     }
 
     static func revision(in request: AdminRequest, _ parameter: String) throws(Rejection) -> Revision? {
         guard let text = request.query[parameter] else { return nil }
         guard let revision = Revision(parsing: text) else {
-            throw refused(400, "parameter \(parameter) is not a revision", "see /v1/config/history")
+            throw rejection(400, "parameter \(parameter) is not a revision", "see /v1/config/history")
         }
         return revision
     }

@@ -5,10 +5,10 @@ extension AdminAction {
         let document =
             request.body.isEmpty
             ? ConsumerDocument(groups: nil)
-            : try document(ConsumerDocument.self, in: request, form: "{\"groups\": [\"partners\"]}")
+            : try decodeBody(ConsumerDocument.self, in: request, example: "{\"groups\": [\"partners\"]}")
         let groups = document.groups ?? []
         guard groups.count <= Consumers.Limit.groups, groups.allSatisfy(Schema<String>.isName) else {
-            throw refused(
+            throw rejection(
                 400, "invalid groups",
                 "use at most \(Consumers.Limit.groups) names of 1 to 64 letters, digits, `-`, `_` or `.`")
         }
@@ -16,12 +16,12 @@ extension AdminAction {
     }
 
     static func password(_ request: AdminRequest) throws(Rejection) -> String {
-        let password = try document(PasswordDocument.self, in: request, form: "{\"password\": \"…\"}").password
+        let password = try decodeBody(PasswordDocument.self, in: request, example: "{\"password\": \"…\"}").password
         let length = PasswordHash.Limit.password
         guard length.contains(password.unicodeScalars.count),
             password.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
         else {
-            throw refused(
+            throw rejection(
                 400, "invalid password",
                 "use \(length.lowerBound) to \(length.upperBound) characters, and no control characters")
         }
@@ -32,7 +32,7 @@ extension AdminAction {
 extension AdminAction.PathParameters {
     func consumer() throws(AdminAction.Rejection) -> String {
         guard Schema<String>.isName(self["consumer"]) else {
-            throw AdminAction.refused(
+            throw AdminAction.rejection(
                 400, "invalid consumer name",
                 "use 1 to 64 letters, digits, `-`, `_` or `.`, the first a letter or digit")
         }

@@ -2,14 +2,15 @@ extension AdminAction {
     static func prefix(_ request: AdminRequest) throws(Rejection) -> String {
         let prefix = request.query["prefix"] ?? ""
         guard KeyName.isPrefix(prefix) else {
-            throw refused(400, "invalid prefix", "a key is \(KeyName.rule)")
+            throw rejection(400, "invalid prefix", "a key is \(KeyName.syntaxDescription)")
         }
         return prefix
     }
 
     static func keyChange(_ request: AdminRequest, _ key: KeyName) throws(Rejection) -> AdminAction {
         guard request.body.count <= KeyValueStore.Limit.valueBytes else {
-            throw refused(413, "the value is too large", "a value has at most \(KeyValueStore.Limit.valueBytes) bytes")
+            throw rejection(
+                413, "the value is too large", "a value has at most \(KeyValueStore.Limit.valueBytes) bytes")
         }
         return .changeKey(key, value: request.body, try conditions(request.fields))
     }
@@ -22,8 +23,8 @@ extension AdminAction {
         case ("*", nil): return [.present]
         case (nil, "*"): return [.absent]
         case (let tags?, nil): return try numbers(ifMatch: tags).map { .unchangedSince(KeyRevision($0)) }
-        case (nil, _): throw refused(400, "invalid If-None-Match", "only * is supported")
-        case (_, _): throw refused(400, "If-Match and If-None-Match cannot be used together", "send one of them")
+        case (nil, _): throw rejection(400, "invalid If-None-Match", "only * is supported")
+        case (_, _): throw rejection(400, "If-Match and If-None-Match cannot be used together", "send one of them")
         }
     }
 }
@@ -31,7 +32,7 @@ extension AdminAction {
 extension AdminAction.PathParameters {
     func key() throws(AdminAction.Rejection) -> KeyName {
         guard let key = KeyName(self["key"]) else {
-            throw AdminAction.refused(400, "invalid key in the path", "a key is \(KeyName.rule)")
+            throw AdminAction.rejection(400, "invalid key in the path", "a key is \(KeyName.syntaxDescription)")
         }
         return key
     }

@@ -2,19 +2,19 @@ import Posix
 
 extension AdminAction {
     static func registration(_ request: AdminRequest) throws(Rejection) -> Registration {
-        let document = try document(
+        let document = try decodeBody(
             RegistrationDocument.self, in: request,
-            form: #"{"address": "10.0.0.9:8080", "ttlSeconds": 15, "weight": 1}"#)
+            example: #"{"address": "10.0.0.9:8080", "ttlSeconds": 15, "weight": 1}"#)
         guard let address = SocketAddress(document.address), address.port > 0, !address.ip.isUnspecified,
             !address.ip.isMulticast
-        else { throw refused(400, "invalid backend address", "write it like 10.0.0.1:8080 or [fd00::1]:8080") }
-        let (times, weights) = (Registrations.timesToLive, BackendEdit.weights)
-        guard times.contains(document.ttlSeconds) else {
-            throw refused(400, "ttlSeconds is out of range", "use \(times.lowerBound) to \(times.upperBound)")
+        else { throw rejection(400, "invalid backend address", "write it like 10.0.0.1:8080 or [fd00::1]:8080") }
+        let (ttlRange, weights) = (Registrations.ttlRange, BackendEdit.weightRange)
+        guard ttlRange.contains(document.ttlSeconds) else {
+            throw rejection(400, "ttlSeconds is out of range", "use \(ttlRange.lowerBound) to \(ttlRange.upperBound)")
         }
         let weight = document.weight ?? 1
         guard weights.contains(weight) else {
-            throw refused(400, "weight is out of range", "use \(weights.lowerBound) to \(weights.upperBound)")
+            throw rejection(400, "weight is out of range", "use \(weights.lowerBound) to \(weights.upperBound)")
         }
         return Registration(address: address, weight: weight, timeToLiveSeconds: document.ttlSeconds)
     }
@@ -23,7 +23,7 @@ extension AdminAction {
 extension AdminAction.PathParameters {
     func registration() throws(AdminAction.Rejection) -> RegistrationKey {
         guard Schema<String>.isName(self["name"]) else {
-            throw AdminAction.refused(
+            throw AdminAction.rejection(
                 400, "invalid registration name in the path",
                 "use 1 to 64 letters, digits, `-`, `_` or `.`, the first a letter or digit")
         }

@@ -2,11 +2,11 @@ import Posix
 
 extension AdminAction {
     static func weight(_ request: AdminRequest, _ path: PathParameters) throws(Rejection) -> RouteWeightEdit {
-        let document = try document(RouteWeightDocument.self, in: request, form: "{\"weight\": 5}")
-        guard RouteWeightEdit.weights.contains(document.weight) else {
-            throw refused(
+        let document = try decodeBody(RouteWeightDocument.self, in: request, example: "{\"weight\": 5}")
+        guard RouteWeightEdit.weightRange.contains(document.weight) else {
+            throw rejection(
                 400, "the weight is out of range",
-                "use \(RouteWeightEdit.weights.lowerBound) to \(RouteWeightEdit.weights.upperBound)")
+                "use \(RouteWeightEdit.weightRange.lowerBound) to \(RouteWeightEdit.weightRange.upperBound)")
         }
         return RouteWeightEdit(route: path["route"], upstream: path["upstream"], weight: document.weight)
     }
@@ -15,11 +15,11 @@ extension AdminAction {
     /// 1&client=203.0.113.9`.
     static func explainedRequest(_ request: AdminRequest) throws(Rejection) -> RequestToExplain {
         guard let url = request.query["url"] else {
-            throw refused(400, "parameter url is missing", "add it, as in ?url=https://example.org/api")
+            throw rejection(400, "parameter url is missing", "add it, as in ?url=https://example.org/api")
         }
         let client = request.query["client"]
-        guard let address = IPAddress(client ?? RequestToExplain.standardClient) else {
-            throw refused(400, "parameter client is not an IP address", "write it like 203.0.113.9 or 2001:db8::9")
+        guard let address = IPAddress(client ?? RequestToExplain.defaultClient) else {
+            throw rejection(400, "parameter client is not an IP address", "write it like 203.0.113.9 or 2001:db8::9")
         }
         let headers = request.query["headers"]?.split(whereSeparator: \.isNewline).map(String.init) ?? []
         return RequestToExplain(
@@ -36,8 +36,8 @@ package struct RouteWeightDocument: Codable, Sendable, SchemaAnnotated {
     static var properties: [String: [String: JSONValue]] {
         [
             "weight": [
-                "minimum": .integer(RouteWeightEdit.weights.lowerBound),
-                "maximum": .integer(RouteWeightEdit.weights.upperBound),
+                "minimum": .integer(RouteWeightEdit.weightRange.lowerBound),
+                "maximum": .integer(RouteWeightEdit.weightRange.upperBound),
             ]
         ]
     }

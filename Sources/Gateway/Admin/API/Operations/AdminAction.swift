@@ -5,8 +5,8 @@ import Raft
 /// A parsed admin API request: the operation together with its validated arguments.
 package enum AdminAction: Sendable {
     case dashboard
-    case live
-    case ready
+    case liveness
+    case readiness
     case metrics
     case document
     case version
@@ -18,7 +18,7 @@ package enum AdminAction: Sendable {
     case readConfiguration(Revision?, AdminServices.Consistency)
     case history(AdminServices.Consistency)
     /// Compares two revisions. `from` defaults to the previous revision and `to` to the active one.
-    case difference(from: Revision?, to: Revision?, AdminServices.Consistency)
+    case diff(from: Revision?, to: Revision?, AdminServices.Consistency)
     /// Restores an earlier revision. Unless `expected` is nil, the active revision must be among its elements.
     case rollback(to: Revision?, expected: [Revision]?)
     case validate(ConfigurationUpload)
@@ -39,7 +39,7 @@ package enum AdminAction: Sendable {
     case members(AdminServices.Consistency)
     case changeMember(MemberChange.Request)
     case leader(AdminServices.Consistency)
-    case moveLeadership(to: NodeID?)
+    case transferLeadership(to: NodeID?)
     case readKey(KeyName, AdminServices.Consistency)
     case listKeys(prefix: String, AdminServices.Consistency)
     /// Sets a key, or deletes it if `value` is nil, provided that one of the conditions is met.
@@ -47,7 +47,7 @@ package enum AdminAction: Sendable {
     case snapshot(AdminServices.Consistency)
     case consumers(AdminServices.Consistency)
     case changeConsumer(String, ConsumerChange.Change)
-    case makeConsumerKey(of: String)
+    case createConsumerKey(of: String)
     case setConsumerPassword(of: String, to: String)
     case purgeCache(CachePurge)
 
@@ -56,38 +56,40 @@ package enum AdminAction: Sendable {
     /// - Parameters:
     ///   - allowedHosts: The host names under which the API may be reached.
     ///   - token: The token that clients must present, if any.
-    package static func find(
-        _ request: AdminRequest, names: Set<String>, token: AdminToken? = nil
+    package static func parse(
+        _ request: AdminRequest, allowedHosts: Set<String>, token: AdminToken? = nil
     ) throws(Rejection) -> AdminAction {
-        let (operation, parameters) = try admit(request, names: names, token: token)
-        return try read(operation, request, PathParameters(values: parameters))
+        let (operation, parameters) = try admit(request, allowedHosts: allowedHosts, token: token)
+        return try parseArguments(operation, request, PathParameters(values: parameters))
     }
 
     /// Finds the operation for a request head and checks that the client may call it.
     static func admit(
-        _ request: AdminRequest, names: Set<String>, token: AdminToken?
+        _ request: AdminRequest, allowedHosts: Set<String>, token: AdminToken?
     ) throws(Rejection) -> (operation: AdminOperation, parameters: [String: String]) {
-        if let refusal = CrossSiteProtection.refusal(of: request.fields, names: token == nil ? names : nil) {
+        if let refusal = CrossSiteProtection.rejection(
+            of: request.fields, allowedHosts: token == nil ? allowedHosts : nil)
+        {
             throw Rejection(response: refusal)
         }
         let (operation, parameters) = try AdminOperation.find(request)
-        if let token, !operation.isOpen, !token.isShown(by: request.fields.authorization) {
+        if let token, !operation.isPublic, !token.isPresented(by: request.fields.authorization) {
             var response = AdminResponse.problem(
                 401, "the token is missing or wrong",
-                right: "send it as Authorization: Bearer TOKEN; gwnode takes --token-file and GWNODE_TOKEN_FILE")
+                hint: "send it as Authorization: Bearer TOKEN; gwnode takes --token-file and GWNODE_TOKEN_FILE")
             response.challenge = "Bearer realm=\"gwnode\""
             throw Rejection(response: response)
         }
         return (operation, parameters)
     }
 
-    private static func read(
+    private static func parseArguments(
         _ operation: AdminOperation, _ request: AdminRequest, _ path: PathParameters
     ) throws(Rejection) -> AdminAction {
         switch operation {
         case .getDashboard: .dashboard
-        case .getLiveness: .live
-        case .getReadiness: .ready
+        case .getLiveness: .liveness
+        case .getReadiness: .readiness
         case .getMetrics: .metrics
         case .getDocument: .document
         case .getVersion: .version
@@ -100,16 +102,16 @@ package enum AdminAction: Sendable {
         case .putConfiguration: try upload(request)
         case .getHistory: .history(try consistency(request))
         case .getDifference:
-            .difference(
+            .diff(
                 from: try revision(in: request, "from"), to: try revision(in: request, "to"),
                 try consistency(request))
-        case .rollBack: .rollback(to: try wantedRevision(request), expected: try expectedRevisions(request))
+        case .rollBack: .rollback(to: try rollbackRevision(request), expected: try expectedRevisions(request))
         case .listUpstreams: .upstreams(named: nil, try consistency(request))
         case .getUpstream: .upstreams(named: path["upstream"], try consistency(request))
         case .listBackends: .backends(try consistency(request))
         case .setBackendMode: try modeChange(request, path)
         case .putBackend:
-            .edit(.backend(try addition(request, path)), expected: try expectedRevisions(request))
+            .edit(.backend(try backendEdit(request, path)), expected: try expectedRevisions(request))
         case .removeBackend:
             .edit(.backend(.remove(try path.backend())), expected: try expectedRevisions(request))
         case .putRouteWeight:
@@ -119,13 +121,13 @@ package enum AdminAction: Sendable {
         case .putRegistration: .register(try path.registration(), try registration(request))
         case .deleteRegistration: .deregister(try path.registration())
         case .listMembers: .members(try consistency(request))
-        case .addMember: .changeMember(try addition(request, of: try path.node()))
+        case .addMember: .changeMember(try addRequest(request, of: try path.node()))
         case .removeMember: .changeMember(.remove(try path.node()))
         case .promoteMember: .changeMember(.promote(try path.node()))
         case .drainMember: .changeMember(.drain(try path.node()))
         case .undrainMember: .changeMember(.undrain(try path.node()))
         case .getLeader: .leader(try consistency(request))
-        case .transferLeadership: .moveLeadership(to: try target(request))
+        case .transferLeadership: .transferLeadership(to: try transferTarget(request))
         case .listEvents: .events(after: try sequence(request), try consistency(request))
         case .getSnapshot: .snapshot(try consistency(request))
         case .getLive: .liveDocument
@@ -134,7 +136,7 @@ package enum AdminAction: Sendable {
         case .purgeCache: .purgeCache(try purge(request))
         case .putConsumer: try consumer(request, path)
         case .removeConsumer: .changeConsumer(try path.consumer(), .remove)
-        case .makeConsumerKey: .makeConsumerKey(of: try path.consumer())
+        case .makeConsumerKey: .createConsumerKey(of: try path.consumer())
         case .removeConsumerKey: .changeConsumer(try path.consumer(), .removeKey(id: path["id"]))
         case .putConsumerPassword: .setConsumerPassword(of: try path.consumer(), to: try password(request))
         case .removeConsumerPassword: .changeConsumer(try path.consumer(), .removePassword)
@@ -150,8 +152,8 @@ package enum AdminAction: Sendable {
         package let response: AdminResponse
     }
 
-    static func refused(_ status: UInt16, _ wrong: String, _ right: String) -> Rejection {
-        Rejection(response: .problem(status, wrong, right: right))
+    static func rejection(_ status: UInt16, _ detail: String, _ hint: String) -> Rejection {
+        Rejection(response: .problem(status, detail, hint: hint))
     }
 
     struct PathParameters {
@@ -168,24 +170,24 @@ package enum AdminAction: Sendable {
         switch request.query["stale"] {
         case nil, "false": return .linearizable
         case "", "true": return .stale
-        case _: throw refused(400, "invalid parameter stale", "use true or false, or omit it")
+        case _: throw rejection(400, "invalid parameter stale", "use true or false, or omit it")
         }
     }
 
     /// Decodes the JSON request body. If the body is invalid, the error response shows `example`.
-    static func document<Document: Decodable>(
-        _ type: Document.Type, in request: AdminRequest, form: String
+    static func decodeBody<Document: Decodable>(
+        _ type: Document.Type, in request: AdminRequest, example: String
     ) throws(Rejection) -> Document {
         guard let document = try? JSONDecoder().decode(type, from: Data(request.body)) else {
-            throw refused(400, "invalid request body", "send JSON like \(form)")
+            throw rejection(400, "invalid request body", "send JSON like \(example)")
         }
         return document
     }
 
     private static func purge(_ request: AdminRequest) throws(Rejection) -> CachePurge {
-        let document = try document(CachePurgeDocument.self, in: request, form: CachePurgeDocument.form)
+        let document = try decodeBody(CachePurgeDocument.self, in: request, example: CachePurgeDocument.example)
         guard let purge = document.purge else {
-            throw refused(400, "invalid purge", "send \(CachePurgeDocument.form)")
+            throw rejection(400, "invalid purge", "send \(CachePurgeDocument.example)")
         }
         return purge
     }
@@ -194,10 +196,10 @@ package enum AdminAction: Sendable {
         try number(ofEvent: request.query["after"], "the parameter after") ?? 0
     }
 
-    private static func number(ofEvent text: String?, _ place: String) throws(Rejection) -> UInt64? {
+    private static func number(ofEvent text: String?, _ source: String) throws(Rejection) -> UInt64? {
         guard let text else { return nil }
         guard let revision = Revision(parsing: text) else {
-            throw refused(400, "\(place) is not a number", "use the sequence number of an event")
+            throw rejection(400, "\(source) is not a number", "use the sequence number of an event")
         }
         return revision.number
     }
@@ -206,15 +208,15 @@ package enum AdminAction: Sendable {
     /// browser sends when it reconnects.
     private static func subscription(_ request: AdminRequest) throws(Rejection) -> EventStreamSubscription {
         var subscription = EventStreamSubscription()
-        let asked = try number(ofEvent: request.query["after"], "the parameter after")
-        let seen = try number(ofEvent: request.fields.lastEventID, "Last-Event-ID")
-        subscription.after = asked ?? seen
+        let queryValue = try number(ofEvent: request.query["after"], "the parameter after")
+        let headerValue = try number(ofEvent: request.fields.lastEventID, "Last-Event-ID")
+        subscription.after = queryValue ?? headerValue
         guard let only = request.query["only"] else { return subscription }
         subscription.topics = []
-        for word in only.split(separator: ",") {
-            guard let topic = EventStreamSubscription.Topic(rawValue: String(word)) else {
+        for topicName in only.split(separator: ",") {
+            guard let topic = EventStreamSubscription.Topic(rawValue: String(topicName)) else {
                 let topics = EventStreamSubscription.Topic.allCases.map(\.rawValue).joined(separator: ", ")
-                throw refused(400, "unknown message type \(word)", "use \(topics)")
+                throw rejection(400, "unknown message type \(topicName)", "use \(topics)")
             }
             subscription.topics.insert(topic)
         }
@@ -229,7 +231,7 @@ package enum AdminAction: Sendable {
             return Revision(parsing: tag.dropFirst().dropLast())?.number
         }
         guard !numbers.isEmpty, numbers.count == tags.count else {
-            throw refused(
+            throw rejection(
                 400, "invalid revision in If-Match",
                 "send a quoted revision such as \"3\", up to \(maximumTags) separated by commas, or *")
         }

@@ -71,7 +71,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
 
     /// Whether the operation is served without a token. This applies to the liveness and readiness probes, which reveal
     /// nothing about the cluster, and to the dashboard page, which prompts for the token.
-    package var isOpen: Bool { self == .getDashboard || self == .getLiveness || self == .getReadiness }
+    package var isPublic: Bool { self == .getDashboard || self == .getLiveness || self == .getReadiness }
 
     /// Returns the operation that matches the request's method and path, with the path parameters. Throws a 404 or 405
     /// response if none matches.
@@ -81,14 +81,14 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         var methods: [HTTPMethod] = []
         for (operation, endpoint) in table {
             guard let parameters = endpoint.parameters(of: request.path) else { continue }
-            if endpoint.takes(request.method) { return (operation, parameters) }
+            if endpoint.accepts(request.method) { return (operation, parameters) }
             methods += endpoint.method == .get ? [.get, .head] : [endpoint.method]
         }
         if methods.isEmpty {
-            throw AdminAction.refused(404, "no such path", "see GET /v1/openapi.json for all paths")
+            throw AdminAction.rejection(404, "no such path", "see GET /v1/openapi.json for all paths")
         }
         let allowed = methods.map { "\($0)".uppercased() }.joined(separator: ", ")
-        var response = AdminResponse.problem(405, "method not allowed", right: "use \(allowed)")
+        var response = AdminResponse.problem(405, "method not allowed", hint: "use \(allowed)")
         response.allow = allowed
         throw AdminAction.Rejection(response: response)
     }
@@ -122,7 +122,7 @@ package struct AdminEndpoint: Sendable {
     }
 
     /// Returns whether this endpoint serves `method`. A GET endpoint also serves HEAD.
-    package func takes(_ method: HTTPMethod) -> Bool {
+    package func accepts(_ method: HTTPMethod) -> Bool {
         method == self.method || (method == .head && self.method == .get)
     }
 

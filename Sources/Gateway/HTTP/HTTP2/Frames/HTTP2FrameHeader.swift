@@ -1,6 +1,6 @@
 /// The type of an HTTP/2 frame (RFC 9113 section 6).
 enum HTTP2FrameType: UInt8 {
-    case data, headers, priority, reset, settings, pushPromise, ping, goAway, windowUpdate, continuation
+    case data, headers, priority, rstStream, settings, pushPromise, ping, goAway, windowUpdate, continuation
     /// The PRIORITY_UPDATE frame of RFC 9218 section 7.1.
     case priorityUpdate = 16
 }
@@ -8,7 +8,7 @@ enum HTTP2FrameType: UInt8 {
 struct HTTP2FrameFlags: OptionSet {
     let rawValue: UInt8
     static let endStream = HTTP2FrameFlags(rawValue: 1)
-    static let acknowledgement = HTTP2FrameFlags(rawValue: 1)
+    static let ack = HTTP2FrameFlags(rawValue: 1)
     static let endHeaders = HTTP2FrameFlags(rawValue: 4)
     static let padded = HTTP2FrameFlags(rawValue: 8)
     static let priority = HTTP2FrameFlags(rawValue: 32)
@@ -19,15 +19,15 @@ struct HTTP2FrameHeader {
     static let byteCount = 9
     /// The initial value of SETTINGS_MAX_FRAME_SIZE. Every peer accepts frames of this size, and the gateway accepts no
     /// larger ones.
-    static let longestPayload = 16 << 10
+    static let maxPayloadSize = 16 << 10
 
-    let kind: UInt8
+    let type: UInt8
     let flags: HTTP2FrameFlags
-    let stream: Int32
+    let streamID: Int32
     let length: Int
 
-    init(_ kind: HTTP2FrameType, _ flags: HTTP2FrameFlags = [], stream: Int32 = 0, length: Int) {
-        (self.kind, self.flags, self.stream, self.length) = (kind.rawValue, flags, stream, length)
+    init(_ type: HTTP2FrameType, _ flags: HTTP2FrameFlags = [], streamID: Int32 = 0, length: Int) {
+        (self.type, self.flags, self.streamID, self.length) = (type.rawValue, flags, streamID, length)
     }
 
     /// Parses a frame header. `bytes` must hold at least `byteCount` bytes.
@@ -35,9 +35,9 @@ struct HTTP2FrameHeader {
     init(_ bytes: UnsafeRawBufferPointer) {
         let start = UInt32(bigEndian: bytes.loadUnaligned(as: UInt32.self))
         length = Int(start >> 8)
-        kind = UInt8(truncatingIfNeeded: start)
+        type = UInt8(truncatingIfNeeded: start)
         flags = HTTP2FrameFlags(rawValue: bytes[4])
-        stream = Int32(bytes.number(at: 5) & 0x7fff_ffff)
+        streamID = Int32(bytes.bigEndianUInt32(at: 5) & 0x7fff_ffff)
     }
 
     /// Strips the padding and the deprecated priority fields from a complete DATA or HEADERS payload. Returns nil if
@@ -46,7 +46,7 @@ struct HTTP2FrameHeader {
     func content(of payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         var (start, end) = (0, payload.count)
         if flags.contains(.padded) { (start, end) = (1, end - Int(payload.first ?? 0)) }
-        if kind == HTTP2FrameType.headers.rawValue, flags.contains(.priority) { start += 5 }
+        if type == HTTP2FrameType.headers.rawValue, flags.contains(.priority) { start += 5 }
         return start <= end ? UnsafeRawBufferPointer(rebasing: payload[start..<end]) : nil
     }
 
@@ -54,16 +54,16 @@ struct HTTP2FrameHeader {
     @inline(__always)
     @discardableResult
     func write(to target: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer {
-        target.storeBytes(of: (UInt32(length) << 8 | UInt32(kind)).bigEndian, as: UInt32.self)
+        target.storeBytes(of: (UInt32(length) << 8 | UInt32(type)).bigEndian, as: UInt32.self)
         target.storeBytes(of: flags.rawValue, toByteOffset: 4, as: UInt8.self)
-        target.storeBytes(of: stream.bigEndian, toByteOffset: 5, as: Int32.self)
+        target.storeBytes(of: streamID.bigEndian, toByteOffset: 5, as: Int32.self)
         return target + Self.byteCount
     }
 }
 
 extension UnsafeRawBufferPointer {
     @inline(__always)
-    func number(at position: Int) -> UInt32 {
+    func bigEndianUInt32(at position: Int) -> UInt32 {
         UInt32(bigEndian: loadUnaligned(fromByteOffset: position, as: UInt32.self))
     }
 }

@@ -15,12 +15,12 @@ package struct StreamPriority: Equatable, Sendable {
         while start < field.count {
             let end = field[start...].firstIndex(of: .comma) ?? field.count
             while start < end, field[start].isWhitespace { start += 1 }
-            read(UnsafeRawBufferPointer(rebasing: field[start..<end]))
+            parseMember(UnsafeRawBufferPointer(rebasing: field[start..<end]))
             start = end + 1
         }
     }
 
-    private mutating func read(_ member: UnsafeRawBufferPointer) {
+    private mutating func parseMember(_ member: UnsafeRawBufferPointer) {
         let hasValue = member.count > 2 && member[1] == UInt8(ascii: "=")
         if member.first == UInt8(ascii: "u"), hasValue, member[2] &- 0x30 < 8 { urgency = member[2] - 0x30 }
         if member.first == UInt8(ascii: "i") {

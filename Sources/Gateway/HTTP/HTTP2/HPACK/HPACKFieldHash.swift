@@ -9,20 +9,20 @@ enum HPACKFieldHash {
             hash = mix(hash, base.loadUnaligned(fromByteOffset: position, as: UInt64.self))
             position &+= 8
         }
-        return position < text.count ? mix(hash, word(base + position, text.count &- position)) : hash
+        return position < text.count ? mix(hash, loadPartialWord(base + position, text.count &- position)) : hash
     }
 
     @inline(__always)
-    static func fold(_ name: UnsafeRawBufferPointer, into target: UnsafeMutableRawPointer) -> UInt64 {
+    static func lowercaseAndHash(_ name: UnsafeRawBufferPointer, into target: UnsafeMutableRawPointer) -> UInt64 {
         guard let base = name.baseAddress else { return 0 }
         var hash = UInt64(name.count)
         var position = 0
         while position < name.count {
-            let isWhole = position &+ 8 <= name.count
+            let isFullWord = position &+ 8 <= name.count
             let word =
-                isWhole
+                isFullWord
                 ? base.loadUnaligned(fromByteOffset: position, as: UInt64.self)
-                : word(base + position, name.count &- position)
+                : loadPartialWord(base + position, name.count &- position)
             hash = mix(hash, word.lowercased)
             target.storeBytes(of: word.lowercased, toByteOffset: position, as: UInt64.self)
             position &+= 8
@@ -31,20 +31,23 @@ enum HPACKFieldHash {
     }
 
     @inline(__always)
-    static func isSame(_ folded: UnsafeRawBufferPointer, _ name: UnsafeRawBufferPointer) -> Bool {
-        guard folded.count == name.count, let known = folded.baseAddress, let base = name.baseAddress else {
+    static func equalsLowercased(_ lowercaseName: UnsafeRawBufferPointer, _ name: UnsafeRawBufferPointer) -> Bool {
+        guard lowercaseName.count == name.count, let lowercaseBase = lowercaseName.baseAddress,
+            let base = name.baseAddress
+        else {
             return false
         }
         var position = 0
         while position &+ 8 <= name.count {
-            let wanted = known.loadUnaligned(fromByteOffset: position, as: UInt64.self)
-            guard base.loadUnaligned(fromByteOffset: position, as: UInt64.self).lowercased == wanted else {
+            let expected = lowercaseBase.loadUnaligned(fromByteOffset: position, as: UInt64.self)
+            guard base.loadUnaligned(fromByteOffset: position, as: UInt64.self).lowercased == expected else {
                 return false
             }
             position &+= 8
         }
         let rest = name.count &- position
-        return rest == 0 || word(base + position, rest).lowercased == word(known + position, rest)
+        return rest == 0
+            || loadPartialWord(base + position, rest).lowercased == loadPartialWord(lowercaseBase + position, rest)
     }
 
     @inline(__always)
@@ -55,7 +58,7 @@ enum HPACKFieldHash {
 
     /// Loads one to seven bytes into a zero-padded word without reading past them.
     @inline(__always)
-    static func word(_ bytes: UnsafeRawPointer, _ count: Int) -> UInt64 {
+    static func loadPartialWord(_ bytes: UnsafeRawPointer, _ count: Int) -> UInt64 {
         if count >= 4 {
             let high = bytes.loadUnaligned(fromByteOffset: count &- 4, as: UInt32.self)
             return UInt64(bytes.loadUnaligned(as: UInt32.self)) | UInt64(high) &<< UInt64(8 &* (count &- 4))

@@ -2,7 +2,7 @@
 /// define it.
 struct HuffmanCode: Sendable {
     /// The single instance, whose tables are never freed.
-    static let standard = HuffmanCode()
+    static let shared = HuffmanCode()
 
     /// The code length in bits for each byte value, and lastly for the EOS symbol, which must never appear in a string.
     private static let lengths: [UInt8] = [
@@ -16,7 +16,7 @@ struct HuffmanCode: Sendable {
         27, 24, 21, 21, 26, 26, 28, 27, 27, 27, 20, 24, 20, 21, 22, 21, 21, 23, 22, 22, 25, 25, 24, 24, 26, 23, 26, 27,
         26, 26, 27, 27, 27, 27, 27, 28, 27, 27, 27, 27, 27, 26, 30,
     ]
-    private static let longest = 30
+    private static let maxCodeLength = 30
 
     /// The Huffman codes of one length: the first code, the number of codes, and the index of their first symbol.
     private struct CodeLengthGroup {
@@ -29,32 +29,32 @@ struct HuffmanCode: Sendable {
     private nonisolated(unsafe) let codes: UnsafeMutablePointer<UInt64>
     /// The fast decoding table, indexed by the next eight input bits. The low byte holds the symbol and the high byte
     /// its code length. An entry is 0 if the code is longer than eight bits.
-    private nonisolated(unsafe) let short: UnsafeMutablePointer<UInt16>
-    private nonisolated(unsafe) let ranks: UnsafeMutablePointer<CodeLengthGroup>
+    private nonisolated(unsafe) let shortCodes: UnsafeMutablePointer<UInt16>
+    private nonisolated(unsafe) let groups: UnsafeMutablePointer<CodeLengthGroup>
     /// All symbols, sorted by their Huffman code.
     private nonisolated(unsafe) let symbols: UnsafeMutablePointer<UInt16>
 
     private init() {
         codes = .allocate(capacity: 257)
-        short = .allocate(capacity: 256)
-        ranks = .allocate(capacity: Self.longest + 1)
+        shortCodes = .allocate(capacity: 256)
+        groups = .allocate(capacity: Self.maxCodeLength + 1)
         symbols = .allocate(capacity: 257)
-        short.initialize(repeating: 0, count: 256)
-        ranks.initialize(repeating: CodeLengthGroup(), count: Self.longest + 1)
+        shortCodes.initialize(repeating: 0, count: 256)
+        groups.initialize(repeating: CodeLengthGroup(), count: Self.maxCodeLength + 1)
         var (code, position): (UInt32, Int) = (0, 0)
-        for length in 1...Self.longest {
+        for length in 1...Self.maxCodeLength {
             code <<= 1
-            ranks[length] = CodeLengthGroup(first: code, count: 0, start: position)
+            groups[length] = CodeLengthGroup(first: code, count: 0, start: position)
             for symbol in 0...256 where Int(Self.lengths[symbol]) == length {
                 codes[symbol] = UInt64(code) | UInt64(length) << 32
                 symbols[position] = UInt16(symbol)
                 if length <= 8 {
                     let first = Int(code) << (8 - length)
-                    for bits in first..<first + 1 << (8 - length) { short[bits] = UInt16(symbol | length << 8) }
+                    for bits in first..<first + 1 << (8 - length) { shortCodes[bits] = UInt16(symbol | length << 8) }
                 }
                 position += 1
                 code += 1
-                ranks[length].count += 1
+                groups[length].count += 1
             }
         }
     }
@@ -64,65 +64,67 @@ struct HuffmanCode: Sendable {
     /// - Returns: The decoded length, or nil if the input is invalid.
     func decode(_ source: UnsafeRawBufferPointer, into target: UnsafeMutablePointer<UInt8>) -> Int? {
         // `bits` buffers the next input bits, most significant first, and `bitCount` says how many of them are valid.
-        var (bits, held): (UInt64, Int) = (0, 0)
+        var (bits, bitCount): (UInt64, Int) = (0, 0)
         var (position, count) = (0, 0)
         while true {
-            if held < Self.longest, position < source.count { refill(&bits, &held, from: source, &position) }
-            var next = short[Int(truncatingIfNeeded: bits &>> 56)]
-            while next != 0, held >= 8 {
+            if bitCount < Self.maxCodeLength, position < source.count {
+                refill(&bits, &bitCount, from: source, &position)
+            }
+            var next = shortCodes[Int(truncatingIfNeeded: bits &>> 56)]
+            while next != 0, bitCount >= 8 {
                 target[count] = UInt8(truncatingIfNeeded: next)
                 count &+= 1
                 bits &<<= UInt64(next &>> 8)
-                held &-= Int(next &>> 8)
-                next = short[Int(truncatingIfNeeded: bits &>> 56)]
+                bitCount &-= Int(next &>> 8)
+                next = shortCodes[Int(truncatingIfNeeded: bits &>> 56)]
             }
-            if held < Self.longest, position < source.count { continue }
+            if bitCount < Self.maxCodeLength, position < source.count { continue }
             var (symbol, length) = (Int(next & 0xff), Int(next &>> 8))
             if length == 0 {
-                guard held > 8, let found = find(bits) else { break }
+                guard bitCount > 8, let found = findLongCode(bits) else { break }
                 (symbol, length) = found
                 if symbol == 256 { return nil }
             }
-            if length > held { break }
+            if length > bitCount { break }
             target[count] = UInt8(truncatingIfNeeded: symbol)
             count &+= 1
             bits &<<= UInt64(length)
-            held &-= length
+            bitCount &-= length
         }
         // The remaining bits must be padding: at most seven bits, all set to 1.
-        let isPadded = held < 8 && bits == ~0 << UInt64(64 - held) || held == 0
+        let isPadded = bitCount < 8 && bits == ~0 << UInt64(64 - bitCount) || bitCount == 0
         return isPadded ? count : nil
     }
 
     @inline(__always)
     private func refill(
-        _ bits: inout UInt64, _ held: inout Int, from source: UnsafeRawBufferPointer, _ position: inout Int
+        _ bits: inout UInt64, _ bitCount: inout Int, from source: UnsafeRawBufferPointer, _ position: inout Int
     ) {
         guard let start = source.baseAddress else { return }
-        let left = source.count &- position
+        let remaining = source.count &- position
         let word =
-            left >= 8
+            remaining >= 8
             ? start.loadUnaligned(fromByteOffset: position, as: UInt64.self)
-            : HPACKFieldHash.word(start + position, left)
+            : HPACKFieldHash.loadPartialWord(start + position, remaining)
         // A byte that fits only partly is loaded again by the next refill. That is harmless, because the same bits are
         // ORed in.
-        bits |= UInt64(bigEndian: word) &>> UInt64(held)
-        let count = min(left, (64 &- held) / 8)
+        bits |= UInt64(bigEndian: word) &>> UInt64(bitCount)
+        let count = min(remaining, (64 &- bitCount) / 8)
         position &+= count
-        held &+= 8 &* count
+        bitCount &+= 8 &* count
     }
 
     /// Looks up the symbol at the start of `bits` when its code is longer than eight bits.
-    private func find(_ bits: UInt64) -> (symbol: Int, length: Int)? {
-        for length in 9...Self.longest {
-            let rank = ranks[length]
-            let offset = UInt32(bits >> UInt64(64 - length)) &- rank.first
-            if offset < rank.count { return (Int(symbols[rank.start + Int(offset)]), length) }
+    private func findLongCode(_ bits: UInt64) -> (symbol: Int, length: Int)? {
+        for length in 9...Self.maxCodeLength {
+            let group = groups[length]
+            let offset = UInt32(bits >> UInt64(64 - length)) &- group.first
+            if offset < group.count { return (Int(symbols[group.start + Int(offset)]), length) }
         }
         return nil
     }
 
-    func byteCount(_ text: UnsafeRawBufferPointer) -> Int {
+    func encodedLength(_ text: UnsafeRawBufferPointer) -> Int {
         var bits = 0
         for byte in text { bits += Int(codes[Int(byte)] >> 32) }
         return (bits + 7) / 8
@@ -132,20 +134,20 @@ struct HuffmanCode: Sendable {
     func encode(
         _ text: UnsafeRawBufferPointer, into target: UnsafeMutablePointer<UInt8>
     ) -> UnsafeMutablePointer<UInt8> {
-        var (bits, held): (UInt64, UInt64) = (0, 0)
+        var (bits, bitCount): (UInt64, UInt64) = (0, 0)
         var target = target
         for byte in text {
             let code = codes[Int(byte)]
             bits = bits << (code >> 32) | code & 0xffff_ffff
-            held += code >> 32
-            while held >= 8 {
-                held -= 8
-                target.pointee = UInt8(truncatingIfNeeded: bits >> held)
+            bitCount += code >> 32
+            while bitCount >= 8 {
+                bitCount -= 8
+                target.pointee = UInt8(truncatingIfNeeded: bits >> bitCount)
                 target += 1
             }
         }
-        guard held > 0 else { return target }
-        target.pointee = UInt8(truncatingIfNeeded: bits << (8 - held) | 0xff >> held)
+        guard bitCount > 0 else { return target }
+        target.pointee = UInt8(truncatingIfNeeded: bits << (8 - bitCount) | 0xff >> bitCount)
         return target + 1
     }
 }

@@ -1,7 +1,7 @@
 /// The HPACK static table (RFC 7541 appendix A).
 struct StaticTable: Sendable {
     /// The single instance, whose tables are never freed.
-    static let standard = StaticTable()
+    static let shared = StaticTable()
     static let count = 61
 
     private static let fields: [(StaticString, StaticString)] = [
@@ -20,27 +20,27 @@ struct StaticTable: Sendable {
         ("strict-transport-security", ""), ("transfer-encoding", ""), ("user-agent", ""), ("vary", ""), ("via", ""),
         ("www-authenticate", ""),
     ]
-    private static let places = 256
+    private static let bucketCount = 256
 
     /// The entries of the static table by HPACK index, which starts at 1.
     private nonisolated(unsafe) let entries: UnsafeMutablePointer<HTTP2Field>
     /// A hash table with linear probing that maps a name to the index of its first entry. An empty bucket holds 0.
-    private nonisolated(unsafe) let firsts: UnsafeMutablePointer<UInt8>
+    private nonisolated(unsafe) let nameBuckets: UnsafeMutablePointer<UInt8>
 
     private init() {
         entries = .allocate(capacity: Self.count + 1)
-        firsts = .allocate(capacity: Self.places)
-        firsts.initialize(repeating: 0, count: Self.places)
+        nameBuckets = .allocate(capacity: Self.bucketCount)
+        nameBuckets.initialize(repeating: 0, count: Self.bucketCount)
         for (index, (name, value)) in zip(1..., Self.fields) {
             let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
             let value = UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount)
-            let field = HTTP2Field(name: name, value: value, role: HTTP2Field.FieldRole(name), isSound: true)
+            let field = HTTP2Field(name: name, value: value, role: HTTP2Field.FieldRole(name), isValid: true)
             (entries + index).initialize(to: field)
             let hash = HPACKFieldHash.hash(name)
-            guard first(name, hash) == 0 else { continue }
-            var place = Int(truncatingIfNeeded: hash) & (Self.places - 1)
-            while firsts[place] != 0 { place = (place + 1) & (Self.places - 1) }
-            firsts[place] = UInt8(index)
+            guard firstIndex(name, hash) == 0 else { continue }
+            var bucket = Int(truncatingIfNeeded: hash) & (Self.bucketCount - 1)
+            while nameBuckets[bucket] != 0 { bucket = (bucket + 1) & (Self.bucketCount - 1) }
+            nameBuckets[bucket] = UInt8(index)
         }
     }
 
@@ -48,11 +48,11 @@ struct StaticTable: Sendable {
     subscript(index: Int) -> HTTP2Field { entries[index] }
 
     /// Returns the index of the first entry with `name`, whose hash is `hash`, or 0 if there is none.
-    func first(_ name: UnsafeRawBufferPointer, _ hash: UInt64) -> Int {
-        var place = Int(truncatingIfNeeded: hash) & (Self.places - 1)
-        while firsts[place] != 0 {
-            if entries[Int(firsts[place])].name.isExactly(name) { return Int(firsts[place]) }
-            place = (place + 1) & (Self.places - 1)
+    func firstIndex(_ name: UnsafeRawBufferPointer, _ hash: UInt64) -> Int {
+        var bucket = Int(truncatingIfNeeded: hash) & (Self.bucketCount - 1)
+        while nameBuckets[bucket] != 0 {
+            if entries[Int(nameBuckets[bucket])].name.equalsExactly(name) { return Int(nameBuckets[bucket]) }
+            bucket = (bucket + 1) & (Self.bucketCount - 1)
         }
         return 0
     }
@@ -62,10 +62,10 @@ struct StaticTable: Sendable {
     func index(of value: UnsafeRawBufferPointer, from index: Int) -> Int? {
         var index = index
         while !entries[index].value.isEmpty {
-            if entries[index].value.isExactly(value) { return index }
+            if entries[index].value.equalsExactly(value) { return index }
             let name = entries[index].name
             index += 1
-            guard index <= Self.count, entries[index].name.isExactly(name) else { return nil }
+            guard index <= Self.count, entries[index].name.equalsExactly(name) else { return nil }
         }
         return nil
     }

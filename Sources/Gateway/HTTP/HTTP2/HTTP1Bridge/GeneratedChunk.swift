@@ -8,7 +8,7 @@ struct GeneratedChunk {
     /// Parses the chunk at the start of `bytes`. Returns nil if there is no complete chunk.
     init?(_ bytes: UnsafeRawBufferPointer) {
         var (size, position) = (0, 0)
-        while position < min(bytes.count, ChunkFraming.maximumSizeBytes), let digit = bytes[position].hexadecimalValue {
+        while position < min(bytes.count, ChunkFraming.maxSizeLineBytes), let digit = bytes[position].hexadecimalValue {
             size = size << 4 | Int(digit)
             position += 1
         }

@@ -16,20 +16,20 @@ struct HTTP1ToHTTP2Request {
             let targetEnd = bytes[..<end].lastIndex(of: .space), targetEnd > methodEnd
         else { return nil }
         let method = UnsafeRawBufferPointer(rebasing: bytes[..<methodEnd])
-        isHead = method.isExactly("HEAD")
+        isHead = method.equalsExactly("HEAD")
         fields.clear()
         fields.add(":method", method)
         fields.add(":scheme", isSecure ? "https" : "http")
         fields.add(":path", UnsafeRawBufferPointer(rebasing: bytes[methodEnd + 1..<targetEnd]))
         // Add `:authority` as a placeholder. Its value is filled in from the Host field, which can be anywhere in the
         // head.
-        let authority = fields.count
+        let authorityIndex = fields.count
         fields.add(":authority", UnsafeRawBufferPointer.empty)
         var lines = FieldLineIterator(bytes, from: end + 1)
         while let (name, value) = lines.next() {
-            if name.count == 4, name.isWord("host") {
-                fields.setValue(value, at: authority)
-            } else if goesOn(name, value) {
+            if name.count == 4, name.matchesName("host") {
+                fields.setValue(value, at: authorityIndex)
+            } else if handleField(name, value) {
                 fields.add(name, value)
             }
         }
@@ -37,15 +37,15 @@ struct HTTP1ToHTTP2Request {
     }
 
     @inline(__always)
-    private mutating func goesOn(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+    private mutating func handleField(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         switch name.count {
-        case 7: return !name.isWord("upgrade")
-        case 10: return !name.isWord("connection") && !name.isWord("keep-alive")
-        case 14 where name.isWord("content-length"):
+        case 7: return !name.matchesName("upgrade")
+        case 10: return !name.matchesName("connection") && !name.matchesName("keep-alive")
+        case 14 where name.matchesName("content-length"):
             let length = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) }
-            if length > 0 { body = .counted(length) }
-        case 16: return !name.isWord("proxy-connection")
-        case 17 where name.isWord("transfer-encoding"):
+            if length > 0 { body = .fixedLength(length) }
+        case 16: return !name.matchesName("proxy-connection")
+        case 17 where name.matchesName("transfer-encoding"):
             body = .chunked
             return false
         default: break

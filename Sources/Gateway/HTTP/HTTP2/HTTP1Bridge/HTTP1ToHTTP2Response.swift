@@ -3,8 +3,8 @@ import Glibc
 /// The part of an HTTP/1.1 message that a worker will write next on an HTTP/2 stream.
 enum OutboundBodyState {
     /// The request head or the final response head has not been written yet.
-    case unbegun
-    case counted(UInt64)
+    case awaitingHead
+    case fixedLength(UInt64)
     case chunked
     /// Bytes are passed through unframed until the worker ends the stream.
     case tunnel
@@ -19,7 +19,7 @@ struct HTTP1ToHTTP2Response {
     private(set) var byteCount = 0
     private var length: UInt64?
     private var isChunked = false
-    private var accept = UnsafeRawBufferPointer.empty
+    private var webSocketAccept = UnsafeRawBufferPointer.empty
 
     /// Translates the HTTP/1.1 response head in `bytes` into `fields`, starting with `:status`. Returns nil if `bytes`
     /// does not start with a status line.
@@ -28,7 +28,7 @@ struct HTTP1ToHTTP2Response {
     ///   - traits: The traits of the request.
     ///   - key: The key that the backend must have accepted if the request is for a WebSocket.
     init?(
-        _ bytes: UnsafeRawBufferPointer, to form: HTTP2ToHTTP1Request.StreamTraits, key: WebSocketKey?,
+        _ bytes: UnsafeRawBufferPointer, to traits: HTTP2ToHTTP1Request.StreamTraits, key: WebSocketKey?,
         into fields: inout HTTP2FieldList
     ) {
         // The gateway wrote the status line itself as `HTTP/1.1 200 Reason`, so the code is at a fixed offset.
@@ -39,29 +39,29 @@ struct HTTP1ToHTTP2Response {
         fields.add(":status", code)
         var lines = FieldLineIterator(bytes, from: UnsafeRawPointer(lineFeed) - bytes.baseAddress! + 1)
         while let (name, value) = lines.next() {
-            if goesOn(name, value, form) { fields.add(name, value) }
+            if handleField(name, value, traits) { fields.add(name, value) }
         }
         byteCount = lines.position
-        decideBody(form, key, &fields)
+        decideBody(traits, key, &fields)
     }
 
     var isInterim: Bool { status < 200 }
 
     @inline(__always)
-    private mutating func goesOn(
-        _ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ form: HTTP2ToHTTP1Request.StreamTraits
+    private mutating func handleField(
+        _ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ traits: HTTP2ToHTTP1Request.StreamTraits
     ) -> Bool {
         switch name.count {
-        case 7: return !name.isWord("upgrade")
-        case 10: return !name.isWord("connection") && !name.isWord("keep-alive")
+        case 7: return !name.matchesName("upgrade")
+        case 10: return !name.matchesName("connection") && !name.matchesName("keep-alive")
         case 14:
-            if name.isWord("content-length") { length = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) } }
-        case 16: return !name.isWord("proxy-connection")
-        case 17 where name.isWord("transfer-encoding"):
+            if name.matchesName("content-length") { length = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) } }
+        case 16: return !name.matchesName("proxy-connection")
+        case 17 where name.matchesName("transfer-encoding"):
             isChunked = true
             return false
-        case 20 where form.isTunnel && name.isWord("sec-websocket-accept"):
-            accept = value
+        case 20 where traits.isTunnel && name.matchesName("sec-websocket-accept"):
+            webSocketAccept = value
             return false
         default: break
         }
@@ -69,25 +69,25 @@ struct HTTP1ToHTTP2Response {
     }
 
     private mutating func decideBody(
-        _ form: HTTP2ToHTTP1Request.StreamTraits, _ key: WebSocketKey?, _ fields: inout HTTP2FieldList
+        _ traits: HTTP2ToHTTP1Request.StreamTraits, _ key: WebSocketKey?, _ fields: inout HTTP2FieldList
     ) {
-        if form.isTunnel, status == 101 || 200..<300 ~= status {
+        if traits.isTunnel, status == 101 || 200..<300 ~= status {
             decideTunnel(key, &fields)
         } else if status < 200 {
-            body = .unbegun
-        } else if form.isHead || status == 204 || status == 304 {
+            body = .awaitingHead
+        } else if traits.isHead || status == 204 || status == 304 {
             body = .complete
         } else if isChunked {
             body = .chunked
         } else if let length, length > 0 {
-            body = .counted(length)
+            body = .fixedLength(length)
         }
     }
 
     /// Maps a valid WebSocket 101 response to 200. In HTTP/2 any 2xx status opens the tunnel, so other successful
     /// responses from the backend become 502.
     private mutating func decideTunnel(_ key: WebSocketKey?, _ fields: inout HTTP2FieldList) {
-        if status == 101, key?.isAccepted(by: accept) == true {
+        if status == 101, key?.isAccepted(by: webSocketAccept) == true {
             (status, body) = (200, .tunnel)
             fields.setValue("200", at: 0)
         } else {
@@ -101,8 +101,9 @@ struct HTTP1ToHTTP2Response {
 extension UnsafeRawBufferPointer {
     /// Returns whether this field name equals `lowercaseName`, ignoring case. The name must not be empty.
     @inline(__always)
-    func isWord(_ word: StaticString) -> Bool {
-        self[0] | 0x20 == word.utf8Start[0]
-            && isSame(as: UnsafeRawBufferPointer(start: word.utf8Start, count: word.utf8CodeUnitCount))
+    func matchesName(_ lowercaseName: StaticString) -> Bool {
+        self[0] | 0x20 == lowercaseName.utf8Start[0]
+            && isEqualIgnoringCase(
+                to: UnsafeRawBufferPointer(start: lowercaseName.utf8Start, count: lowercaseName.utf8CodeUnitCount))
     }
 }

@@ -19,66 +19,66 @@ package struct HTTP2ToHTTP1Request {
     /// Extra buffer space for the text that the translation adds to the client's fields.
     private static let margin = 1024
 
-    package let headBytes: Int
+    package let maxHeadBytes: Int
     private let storage: UnsafeMutableRawBufferPointer
-    private var text: HeadWriter
+    private var output: HeadWriter
     /// Holds the pseudo-header values until the request line is written, and the cookie values after that.
-    private var aside: HeadWriter
+    private var sideBuffer: HeadWriter
     private var method = 0..<0
     private var path = 0..<0
-    private var tunnel = 0..<0
+    private var connectProtocol = 0..<0
     private var authority = 0..<0
-    private var hasStart = false
+    private var hasStartLine = false
     /// The length of the request line and the Host field, or 0 if they did not fit.
-    private var startBytes = 0
+    private var startLineBytes = 0
     private var isTooLong = false
     private var hasLength = false
-    package private(set) var form = StreamTraits()
+    package private(set) var traits = StreamTraits()
     /// True if two recipients could interpret the request differently, so that it must be rejected.
     package private(set) var isAmbiguous = false
 
     /// Allocates the buffers for translating heads of up to `maxHeadBytes`. A larger head yields output that the
     /// HTTP/1.1 parser rejects as too large.
-    package init(headBytes: Int) {
-        self.headBytes = headBytes
-        storage = .allocate(byteCount: 2 * (headBytes + Self.margin), alignment: 64)
-        text = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[..<(storage.count / 2)]))
-        aside = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[(storage.count / 2)...]))
+    package init(maxHeadBytes: Int) {
+        self.maxHeadBytes = maxHeadBytes
+        storage = .allocate(byteCount: 2 * (maxHeadBytes + Self.margin), alignment: 64)
+        output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[..<(storage.count / 2)]))
+        sideBuffer = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[(storage.count / 2)...]))
     }
 
     package func deallocate() { storage.deallocate() }
 
     /// The translated head. It is complete after `finish` and valid until the next `reset`.
     package var bytes: UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(rebasing: storage[..<(isTooLong ? storage.count / 2 : text.end)])
+        UnsafeRawBufferPointer(rebasing: storage[..<(isTooLong ? storage.count / 2 : output.end)])
     }
 
-    private var asideStorage: UnsafeMutableRawBufferPointer {
+    private var sideStorage: UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(rebasing: storage[(storage.count / 2)...])
     }
 
-    package mutating func begin() {
-        text = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[..<(storage.count / 2)]))
-        aside = HeadWriter(asideStorage)
-        (method, path, tunnel, authority) = (0..<0, 0..<0, 0..<0, 0..<0)
-        (hasStart, hasLength, isTooLong, isAmbiguous) = (false, false, false, false)
-        startBytes = 0
-        form = StreamTraits()
+    package mutating func reset() {
+        output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[..<(storage.count / 2)]))
+        sideBuffer = HeadWriter(sideStorage)
+        (method, path, connectProtocol, authority) = (0..<0, 0..<0, 0..<0, 0..<0)
+        (hasStartLine, hasLength, isTooLong, isAmbiguous) = (false, false, false, false)
+        startLineBytes = 0
+        traits = StreamTraits()
     }
 
     /// Adds one field of the request head. Pseudo-header fields must come first.
     package mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        if name.first == .colon { return keep(name, value) }
-        if !hasStart { writeStart() }
+        if name.first == .colon { return storePseudoField(name, value) }
+        if !hasStartLine { writeStartLine() }
         switch name.count {
-        case 4 where name.isExactly("host"): return addHost(value)
-        case 6 where name.isExactly("cookie"):
-            if aside.end > 0 { aside.write("; ") }
-            return aside.write(value)
-        case 14 where name.isExactly("content-length"):
-            if form.isTunnel { return }
+        case 4 where name.equalsExactly("host"): return addHost(value)
+        case 6 where name.equalsExactly("cookie"):
+            if sideBuffer.end > 0 { sideBuffer.write("; ") }
+            return sideBuffer.write(value)
+        case 14 where name.equalsExactly("content-length"):
+            if traits.isTunnel { return }
             hasLength = true
-        case 17 where form.isTunnel && name.isExactly("sec-websocket-key"): return
+        case 17 where traits.isTunnel && name.equalsExactly("sec-websocket-key"): return
         default: break
         }
         write(name, value)
@@ -90,67 +90,67 @@ package struct HTTP2ToHTTP1Request {
     }
 
     private mutating func write(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        text.write(field: name, value)
+        output.write(field: name, value)
     }
 
-    private mutating func keep(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        let start = aside.end
-        aside.write(value)
-        let range = start..<aside.end
+    private mutating func storePseudoField(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+        let start = sideBuffer.end
+        sideBuffer.write(value)
+        let range = start..<sideBuffer.end
         switch name.count {
-        case 5 where name.isExactly(":path"): path = range
-        case 7 where name.isExactly(":method"): method = range
-        case 7 where name.isExactly(":scheme"):
-            if !value.isExactly("https"), !value.isExactly("http") { isAmbiguous = true }
-        case 9 where name.isExactly(":protocol"): tunnel = range
-        case 10 where name.isExactly(":authority"): authority = range
+        case 5 where name.equalsExactly(":path"): path = range
+        case 7 where name.equalsExactly(":method"): method = range
+        case 7 where name.equalsExactly(":scheme"):
+            if !value.equalsExactly("https"), !value.equalsExactly("http") { isAmbiguous = true }
+        case 9 where name.equalsExactly(":protocol"): connectProtocol = range
+        case 10 where name.equalsExactly(":authority"): authority = range
         default: isAmbiguous = true
         }
     }
 
-    private func kept(_ range: Range<Int>) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(asideStorage)[range])
+    private func stored(_ range: Range<Int>) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(sideStorage)[range])
     }
 
-    private mutating func writeStart() {
-        hasStart = true
-        let (method, target) = (kept(self.method), kept(path))
-        let isConnect = method.isExactly("CONNECT")
-        form.isTunnel = isConnect && kept(tunnel).isExactly("websocket")
-        form.isHead = method.isExactly("HEAD")
+    private mutating func writeStartLine() {
+        hasStartLine = true
+        let (method, target) = (stored(self.method), stored(path))
+        let isConnect = method.equalsExactly("CONNECT")
+        traits.isTunnel = isConnect && stored(connectProtocol).equalsExactly("websocket")
+        traits.isHead = method.equalsExactly("HEAD")
         // A target in absolute-form would name a second host.
-        if !target.isEmpty, target.first != .slash, !target.isExactly("*") { isAmbiguous = true }
-        if form.isTunnel { text.write("GET") } else { text.write(method) }
-        text.write(.space)
-        text.write(isConnect && !form.isTunnel ? kept(authority) : target)
-        text.write(" HTTP/1.1\r\n")
+        if !target.isEmpty, target.first != .slash, !target.equalsExactly("*") { isAmbiguous = true }
+        if traits.isTunnel { output.write("GET") } else { output.write(method) }
+        output.write(.space)
+        output.write(isConnect && !traits.isTunnel ? stored(authority) : target)
+        output.write(" HTTP/1.1\r\n")
         if !authority.isEmpty {
-            text.write("host: ")
-            let start = text.end
-            text.write(kept(authority))
-            authority = start..<text.end
-            text.write("\r\n")
+            output.write("host: ")
+            let start = output.end
+            output.write(stored(authority))
+            authority = start..<output.end
+            output.write("\r\n")
         }
-        isTooLong = text.count == nil || aside.count == nil
-        startBytes = isTooLong ? 0 : text.end
-        aside = HeadWriter(asideStorage)
+        isTooLong = output.count == nil || sideBuffer.count == nil
+        startLineBytes = isTooLong ? 0 : output.end
+        sideBuffer = HeadWriter(sideStorage)
     }
 
     /// Handles a Host field, which must either match `:authority` or stand in for a missing one.
     private mutating func addHost(_ value: UnsafeRawBufferPointer) {
         if authority.isEmpty {
-            text.write("host: ")
-            text.write(value)
-            return text.write("\r\n")
+            output.write("host: ")
+            output.write(value)
+            return output.write("\r\n")
         }
-        let named = UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(storage)[authority])
-        if !named.isSame(as: value) { isAmbiguous = true }
+        let writtenAuthority = UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(storage)[authority])
+        if !writtenAuthority.isEqualIgnoringCase(to: value) { isAmbiguous = true }
     }
 
     /// Marks the end of the client's fields and returns the traits of the request.
     package mutating func endFields() -> StreamTraits {
-        if !hasStart { writeStart() }
-        return form
+        if !hasStartLine { writeStartLine() }
+        return traits
     }
 
     /// Completes the head. Call `endFields` first. A head that did not fit comes out unterminated and longer than
@@ -159,34 +159,34 @@ package struct HTTP2ToHTTP1Request {
     /// - Parameters:
     ///   - endsStream: True if the request has no body.
     ///   - key: The Sec-WebSocket-Key to send for a WebSocket request.
-    package mutating func finish(isEnd: Bool, key: WebSocketKey?) {
-        if aside.end > 0 {
-            text.write("cookie: ")
-            text.write(UnsafeRawBufferPointer(rebasing: asideStorage[..<aside.end]))
-            text.write("\r\n")
+    package mutating func finish(endsStream: Bool, key: WebSocketKey?) {
+        if sideBuffer.end > 0 {
+            output.write("cookie: ")
+            output.write(UnsafeRawBufferPointer(rebasing: sideStorage[..<sideBuffer.end]))
+            output.write("\r\n")
         }
-        if form.isTunnel {
-            text.write("connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-key: ")
-            key?.withBytes { text.write($0) }
-            text.write("\r\n")
-        } else if !isEnd, !hasLength {
-            form.isChunked = true
-            text.write("transfer-encoding: chunked\r\n")
+        if traits.isTunnel {
+            output.write("connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-key: ")
+            key?.withBytes { output.write($0) }
+            output.write("\r\n")
+        } else if !endsStream, !hasLength {
+            traits.isChunked = true
+            output.write("transfer-encoding: chunked\r\n")
         }
-        text.write("\r\n")
-        if isTooLong || text.count == nil || aside.count == nil { leaveOpen() }
+        output.write("\r\n")
+        if isTooLong || output.count == nil || sideBuffer.count == nil { markTooLong() }
     }
 
     /// Completes a trailer section. A section that did not fit comes out unterminated and too long.
     package mutating func finishTrailer() {
-        if text.count == nil { leaveOpen() }
+        if output.count == nil { markTooLong() }
     }
 
     /// Fills the buffer with one unterminated line, so that a head with missing fields is rejected as too large instead
     /// of looking complete.
-    private mutating func leaveOpen() {
+    private mutating func markTooLong() {
         isTooLong = true
-        let rest = storage[startBytes..<storage.count / 2]
-        memset(storage.baseAddress! + startBytes, 0x61, rest.count)
+        let rest = storage[startLineBytes..<storage.count / 2]
+        memset(storage.baseAddress! + startLineBytes, 0x61, rest.count)
     }
 }

@@ -1,23 +1,23 @@
 /// The state for translating a backend's HTTP/2 response heads to HTTP/1.1 while their fields arrive.
 struct HTTP2ToHTTP1Response {
     private(set) var status: UInt16 = 0
-    private var length: UInt64?
-    private var isCall = false
+    private var contentLength: UInt64?
+    private var isGRPC = false
     /// True once the final response head is complete. Any later fields are trailers.
-    private(set) var isBegun = false
+    private(set) var hasFinalHead = false
 
     /// Inspects a response field and returns whether to copy it unchanged. `:status` and Content-Length are not copied,
     /// because the status becomes the status line and the framing is chosen when the head ends.
     @inline(__always)
-    mutating func take(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+    mutating func handleField(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         switch name.count {
         case 7 where name.first == .colon:
             status = value.reduce(0) { $0 &* 10 &+ UInt16($1 &- 0x30) }
             return false
-        case 12 where name.isExactly("content-type"):
-            isCall = GRPCCall.isType(ByteSlice(offset: 0, count: value.count), of: value)
-        case 14 where name.isExactly("content-length"):
-            length = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) }
+        case 12 where name.equalsExactly("content-type"):
+            isGRPC = GRPCCall.isGRPCContentType(ByteSlice(offset: 0, count: value.count), of: value)
+        case 14 where name.equalsExactly("content-length"):
+            contentLength = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) }
             return false
         default: break
         }
@@ -28,15 +28,15 @@ struct HTTP2ToHTTP1Response {
     /// is always chunked, because its status is a trailer field and a fixed-length body cannot have trailers.
     ///
     /// - Parameter endsStream: True if the HEADERS frame had END_STREAM set.
-    mutating func endHead(isEnd: Bool, toHead isHead: Bool) -> BodyFraming {
+    mutating func endHead(endsStream: Bool, forHeadRequest isHead: Bool) -> BodyFraming {
         guard status >= 200 else {
             self = HTTP2ToHTTP1Response()
             return .none
         }
-        isBegun = true
+        hasFinalHead = true
         let hasBody = !isHead && status != 204 && status != 304
-        if let length, isEnd || !isCall || !hasBody { return .length(length) }
+        if let contentLength, endsStream || !isGRPC || !hasBody { return .length(contentLength) }
         if !hasBody { return .none }
-        return isEnd ? .length(0) : .chunked
+        return endsStream ? .length(0) : .chunked
     }
 }

@@ -19,12 +19,12 @@ package struct WebSocketKey: Sendable {
     }
 
     /// Returns whether the backend's Sec-WebSocket-Accept value matches this key (RFC 6455 section 4.2.2).
-    package func isAccepted(by answer: UnsafeRawBufferPointer) -> Bool {
-        guard answer.count == Self.acceptByteCount else { return false }
+    package func isAccepted(by acceptValue: UnsafeRawBufferPointer) -> Bool {
+        guard acceptValue.count == Self.acceptByteCount else { return false }
         var bytes = text.indices.map { text[$0] }
         bytes += "258EAFA5-E914-47DA-95CA-C5AB0DC85B11".utf8
         var digest = [UInt8](repeating: 0, count: Int(SHA_DIGEST_LENGTH))
         SHA1(bytes, bytes.count, &digest)
-        return Base64.standard.encode(digest).utf8.elementsEqual(answer)
+        return Base64.standard.encode(digest).utf8.elementsEqual(acceptValue)
     }
 }

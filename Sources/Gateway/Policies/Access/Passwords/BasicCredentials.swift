@@ -1,10 +1,10 @@
 /// The user name and password of HTTP Basic authentication (RFC 7617).
 struct BasicCredentials {
     /// The limit for the Base64 text, which exceeds what any valid user name and password need.
-    private static let longest = 1024
+    private static let maxEncodedLength = 1024
 
     /// The index of the `Authorization` field that carries the credentials.
-    let field: Int
+    let fieldIndex: Int
     let name: UnsafeRawBufferPointer
     let password: UnsafeRawBufferPointer
 
@@ -16,13 +16,13 @@ struct BasicCredentials {
         in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         decodedInto buffer: UnsafeMutableRawBufferPointer
     ) {
-        for index in 0..<head.fieldCount where source.equals(fields[index].name, "authorization") {
-            guard let text = source.credentials(in: fields[index].value, behind: "basic "),
-                text.count <= Self.longest, let count = Base64.standard.decode(text, into: buffer)
+        for index in 0..<head.fieldCount where source.equalsIgnoringCase(fields[index].name, "authorization") {
+            guard let text = source.credentials(in: fields[index].value, after: "basic "),
+                text.count <= Self.maxEncodedLength, let count = Base64.standard.decode(text, into: buffer)
             else { continue }
             let decoded = UnsafeRawBufferPointer(rebasing: buffer[..<count])
             guard let colon = decoded.firstIndex(of: .colon) else { continue }
-            field = index
+            fieldIndex = index
             name = UnsafeRawBufferPointer(rebasing: decoded[..<colon])
             password = UnsafeRawBufferPointer(rebasing: decoded[(colon + 1)...])
             return

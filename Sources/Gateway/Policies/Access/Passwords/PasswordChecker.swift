@@ -12,59 +12,61 @@ final class PasswordChecker: Sendable {
     /// The maximum number of requests that can be queued for the password thread.
     private static let mailboxCapacity = 4096
     /// The password thread runs at low priority, so that password guessing cannot take CPU time from requests.
-    private static let nice: Int32 = 10
+    private static let niceValue: Int32 = 10
 
-    let known = VerifiedPasswordCache()
+    let verified = VerifiedPasswordCache()
     private let events: Mailbox<Event>
     private let thread = Mutex<Posix.Thread?>(nil)
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
 
-    deinit { known.deallocate() }
+    deinit { verified.deallocate() }
 
     /// - Parameter resume: Called on the password thread with the verdict, once for each submitted request.
-    func start(_ tell: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
-        let started = try Posix.Thread(name: "passwords", stackBytes: 512 << 10) { [self] in run(tell) }
+    func start(_ resume: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
+        let started = try Posix.Thread(name: "passwords", stackBytes: 512 << 10) { [self] in run(resume) }
         thread.withLock { $0 = started }
     }
 
     /// Queues a password for verification. Returns false if too many requests are already waiting.
-    func ask(_ check: PasswordCheck, for request: SuspendedRequest) -> Bool { events.post(.check(check, request)) }
+    func submit(_ check: PasswordCheck, for request: SuspendedRequest) -> Bool { events.post(.check(check, request)) }
 
     /// Stops and joins the password thread. Call this only after the workers have stopped submitting checks.
     func stop() {
         guard let thread = thread.withLock({ $0.take() }) else { return }
-        events.insist(on: .stop)
+        events.post(blocking: .stop)
         thread.join()
     }
 
-    private func run(_ tell: (SuspendedRequest, CredentialVerdict) -> Void) {
-        _ = clinux_set_thread_nice(Self.nice)
+    private func run(_ resume: (SuspendedRequest, CredentialVerdict) -> Void) {
+        _ = clinux_set_thread_nice(Self.niceValue)
         var queue = PasswordQueue()
         while true {
             if queue.next == nil { events.wait() }
-            if !take(into: &queue, tell) { return }
+            if !drainEvents(into: &queue, resume) { return }
             guard let check = queue.next else { continue }
-            let isRight = check.isRight
-            if isRight { known.insert(check.digest, at: .now()) }
+            let isCorrect = check.isCorrect
+            if isCorrect { verified.insert(check.digest, at: .now()) }
             // Drain the mailbox again, so that requests that presented the same password in the meantime share this
             // result.
-            if !take(into: &queue, tell) { return }
-            for request in queue.removeNext() { tell(request, isRight ? .right : .wrong) }
+            if !drainEvents(into: &queue, resume) { return }
+            for request in queue.removeNext() { resume(request, isCorrect ? .valid : .invalid) }
         }
     }
 
     /// Moves submitted checks from the mailbox into `queue`. Returns false if the thread has been told to stop.
-    private func take(into queue: inout PasswordQueue, _ tell: (SuspendedRequest, CredentialVerdict) -> Void) -> Bool {
+    private func drainEvents(into queue: inout PasswordQueue, _ resume: (SuspendedRequest, CredentialVerdict) -> Void)
+        -> Bool
+    {
         let now = Instant.now()
         for event in events.drain() {
             switch event {
             case .stop: return false
             case .check(let check, let request):
-                if known.contains(check.digest, at: now) {
-                    tell(request, .right)
+                if verified.contains(check.digest, at: now) {
+                    resume(request, .valid)
                 } else if !queue.add(check, for: request) {
-                    tell(request, .unverifiable)
+                    resume(request, .unverifiable)
                 }
             }
         }

@@ -19,16 +19,16 @@ package struct PasswordCheck: Sendable {
 
     /// Verifies the password. An unknown consumer is checked against a decoy hash, so that timing does not reveal which
     /// names exist.
-    package var isRight: Bool { (hash ?? .decoy).matches(password) && hash != nil }
+    package var isCorrect: Bool { (hash ?? .decoy).matches(password) && hash != nil }
 }
 
 /// The queue of passwords that are waiting for the slow hash. Requests that present the same credentials share one
 /// entry.
 package struct PasswordQueue: Sendable {
     package enum Limit {
-        package static let checks = 64
+        package static let maxChecks = 64
         /// Limits the queued checks of one client host, so that a password guesser cannot fill the queue.
-        package static let checksOfClient = 8
+        package static let maxChecksPerClient = 8
     }
 
     private var waiting: [(check: PasswordCheck, requests: [SuspendedRequest])] = []
@@ -43,9 +43,9 @@ package struct PasswordQueue: Sendable {
             waiting[index].requests.append(request)
             return true
         }
-        let client = check.client.ofHost
-        guard waiting.count < Limit.checks,
-            waiting.count(where: { $0.check.client.ofHost == client }) < Limit.checksOfClient
+        let client = check.client.hostPrefix
+        guard waiting.count < Limit.maxChecks,
+            waiting.count(where: { $0.check.client.hostPrefix == client }) < Limit.maxChecksPerClient
         else { return false }
         waiting.append((check, [request]))
         return true

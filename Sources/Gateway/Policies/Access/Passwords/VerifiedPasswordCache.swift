@@ -10,18 +10,18 @@ import TLS
 package struct VerifiedPasswordCache: @unchecked Sendable {
     private struct Entry {
         var digest = SecretDigest(SecretDigest.InlineWords())
-        var end = Instant.zero
+        var expiresAt = Instant.zero
     }
 
     private struct Bucket {
-        var places = InlineArray<4, Entry>(repeating: Entry())
+        var entries = InlineArray<4, Entry>(repeating: Entry())
     }
 
-    private static let groupCount = 1024
-    private static let time = Nanoseconds.seconds(60)
+    private static let bucketCount = 1024
+    private static let lifetime = Nanoseconds.seconds(60)
 
     /// The buckets of the cache, each with its own lock.
-    private let groups: UnsafeMutablePointer<Mutex<Bucket>>
+    private let buckets: UnsafeMutablePointer<Mutex<Bucket>>
     private let key: SecretDigest
 
     package init() {
@@ -29,13 +29,13 @@ package struct VerifiedPasswordCache: @unchecked Sendable {
         (words.first, words.second) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
         (words.third, words.fourth) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
         key = SecretDigest(words)
-        groups = .allocate(capacity: Self.groupCount)
-        for index in 0..<Self.groupCount { (groups + index).initialize(to: Mutex(Bucket())) }
+        buckets = .allocate(capacity: Self.bucketCount)
+        for index in 0..<Self.bucketCount { (buckets + index).initialize(to: Mutex(Bucket())) }
     }
 
     package func deallocate() {
-        groups.deinitialize(count: Self.groupCount)
-        groups.deallocate()
+        buckets.deinitialize(count: Self.bucketCount)
+        buckets.deallocate()
     }
 
     /// Returns the cache key for a presented password.
@@ -53,15 +53,15 @@ package struct VerifiedPasswordCache: @unchecked Sendable {
         return SecretDigest(of: UnsafeRawBufferPointer(rebasing: buffer[..<output.end]))
     }
 
-    private func group(of digest: SecretDigest) -> UnsafeMutablePointer<Mutex<Bucket>> {
-        groups + Int(digest.words.first % UInt64(Self.groupCount))
+    private func bucket(of digest: SecretDigest) -> UnsafeMutablePointer<Mutex<Bucket>> {
+        buckets + Int(digest.words.first % UInt64(Self.bucketCount))
     }
 
     package func contains(_ digest: SecretDigest, at now: Instant) -> Bool {
-        group(of: digest).pointee.withLock { group in
+        bucket(of: digest).pointee.withLock { bucket in
             // An expired entry can hold the same digest as a live one, so check every match.
-            for index in group.places.indices where group.places[index].digest == digest {
-                if group.places[index].end > now { return true }
+            for index in bucket.entries.indices where bucket.entries[index].digest == digest {
+                if bucket.entries[index].expiresAt > now { return true }
             }
             return false
         }
@@ -69,12 +69,12 @@ package struct VerifiedPasswordCache: @unchecked Sendable {
 
     /// Caches a verified password, evicting the entry of its bucket that expires first.
     package func insert(_ digest: SecretDigest, at now: Instant) {
-        group(of: digest).pointee.withLock { group in
+        bucket(of: digest).pointee.withLock { bucket in
             var oldest = 0
-            for index in group.places.indices {
-                if group.places[index].end < group.places[oldest].end { oldest = index }
+            for index in bucket.entries.indices {
+                if bucket.entries[index].expiresAt < bucket.entries[oldest].expiresAt { oldest = index }
             }
-            group.places[oldest] = Entry(digest: digest, end: now + Self.time)
+            bucket.entries[oldest] = Entry(digest: digest, expiresAt: now + Self.lifetime)
         }
     }
 }

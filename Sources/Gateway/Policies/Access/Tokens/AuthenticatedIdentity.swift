@@ -14,26 +14,26 @@ package struct AuthenticatedIdentity: Equatable, Sendable {
     package var name: String
     package var groups: [String]
     /// Field lines for backends, built from JWT claims or copied from the forward-auth response.
-    package var lines: String
+    package var headerLines: String
     /// The token's expiration time (`exp`), in seconds since the Unix epoch.
-    package var end: Double
+    package var expiresAt: Double
 }
 
 /// The reason why a JWT's claims are not acceptable, regardless of whether its signature is valid.
 package enum JWTClaimError: Error, Equatable, Sendable, CustomStringConvertible {
-    case issuer, audience, expired, notYetValid, noEnd
-    case claim(String)
-    case noConsumer(String)
+    case wrongIssuer, wrongAudience, expired, notYetValid, missingExpiration
+    case claimMismatch(String)
+    case invalidConsumerClaim(String)
 
     package var description: String {
         switch self {
-        case .issuer: "it is from a different issuer (`iss`)"
-        case .audience: "it is for a different audience (`aud`)"
+        case .wrongIssuer: "it is from a different issuer (`iss`)"
+        case .wrongAudience: "it is for a different audience (`aud`)"
         case .expired: "it has expired"
         case .notYetValid: "it is not valid yet"
-        case .noEnd: "it has no `exp` claim"
-        case .claim(let name): "its claim `\(name)` is missing or has none of the required values"
-        case .noConsumer(let name): "its claim `\(name)` is missing or is not a valid consumer name"
+        case .missingExpiration: "it has no `exp` claim"
+        case .claimMismatch(let name): "its claim `\(name)` is missing or has none of the required values"
+        case .invalidConsumerClaim(let name): "its claim `\(name)` is missing or is not a valid consumer name"
         }
     }
 }
@@ -46,35 +46,40 @@ extension JWTSettings {
         of claims: JWTClaims, by provider: String, at time: WallTime
     ) throws(JWTClaimError) -> AuthenticatedIdentity {
         let now = Double(time.millisecondsSince1970) / 1000
-        if let issuer, claims.texts("iss") != [issuer] { throw .issuer }
-        guard let end = claims.seconds("exp") else { throw .noEnd }
-        if now >= end + leeway.seconds { throw .expired }
-        if claims["nbf"] != nil, claims.seconds("nbf").map({ now < $0 - leeway.seconds }) ?? true { throw .notYetValid }
-        if !audiences.isEmpty, Set(audiences).isDisjoint(with: claims.texts("aud")) { throw .audience }
-        for condition in conditions {
-            let separators = JWTClaims.standardSeparators(of: condition.claim)
-            let values = claims.texts(condition.claim) + claims.list(condition.claim, separatedBy: separators)
-            if Set(condition.values).isDisjoint(with: values) { throw .claim(condition.claim) }
+        if let issuer, claims.strings("iss") != [issuer] { throw .wrongIssuer }
+        guard let expiresAt = claims.numericDate("exp") else { throw .missingExpiration }
+        if now >= expiresAt + leeway.seconds { throw .expired }
+        if claims["nbf"] != nil, claims.numericDate("nbf").map({ now < $0 - leeway.seconds }) ?? true {
+            throw .notYetValid
         }
-        guard let consumer = claims.texts(consumerClaim).first, Self.fitsHeader(consumer, AuthenticatedIdentity.Limit.textBytes)
-        else { throw .noConsumer(consumerClaim) }
+        if !audiences.isEmpty, Set(audiences).isDisjoint(with: claims.strings("aud")) { throw .wrongAudience }
+        for condition in conditions {
+            let separators = JWTClaims.defaultSeparators(of: condition.claim)
+            let values = claims.strings(condition.claim) + claims.list(condition.claim, separatedBy: separators)
+            if Set(condition.values).isDisjoint(with: values) { throw .claimMismatch(condition.claim) }
+        }
+        guard let consumer = claims.strings(consumerClaim).first,
+            Self.isValidHeaderValue(consumer, AuthenticatedIdentity.Limit.textBytes)
+        else { throw .invalidConsumerClaim(consumerClaim) }
         let groups =
-            groupsClaim.map { claims.list($0, separatedBy: groupSeparators ?? JWTClaims.standardSeparators(of: $0)) }
+            groupsClaim.map { claims.list($0, separatedBy: groupSeparators ?? JWTClaims.defaultSeparators(of: $0)) }
             ?? []
         let lines = headers.map { header in
-            let value = claims.texts(header.claim).joined(separator: ",")
-            return Self.fitsHeader(value, AuthenticatedIdentity.Limit.headerBytes) ? "\(header.name): \(value)\r\n" : ""
+            let value = claims.strings(header.claim).joined(separator: ",")
+            return Self.isValidHeaderValue(value, AuthenticatedIdentity.Limit.headerBytes)
+                ? "\(header.name): \(value)\r\n" : ""
         }
         return AuthenticatedIdentity(
             name: "\(provider)/\(consumer)",
             groups: Array(
-                groups.filter { Self.fitsHeader($0, AuthenticatedIdentity.Limit.textBytes) }.prefix(AuthenticatedIdentity.Limit.groups)),
-            lines: lines.joined(), end: end)
+                groups.filter { Self.isValidHeaderValue($0, AuthenticatedIdentity.Limit.textBytes) }.prefix(
+                    AuthenticatedIdentity.Limit.groups)),
+            headerLines: lines.joined(), expiresAt: expiresAt)
     }
 
     /// Whether `text` can be forwarded unchanged as a header value. A backend would trim leading or trailing spaces and
     /// see a different identity.
-    private static func fitsHeader(_ text: String, _ limit: Int) -> Bool {
+    private static func isValidHeaderValue(_ text: String, _ limit: Int) -> Bool {
         1...limit ~= text.utf8.count && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
             && text.utf8.first != 0x20 && text.utf8.last != 0x20
     }

@@ -8,9 +8,9 @@ enum DER {
         return element(0x02, (digits.first ?? 0x80) & 0x80 == 0 ? digits : [0] + digits)
     }
 
-    static func bits(_ content: [UInt8]) -> [UInt8] { element(0x03, [0] + content) }
+    static func bitString(_ content: [UInt8]) -> [UInt8] { element(0x03, [0] + content) }
 
-    static func name(_ encoded: [UInt8]) -> [UInt8] { element(0x06, encoded) }
+    static func objectIdentifier(_ encoded: [UInt8]) -> [UInt8] { element(0x06, encoded) }
 
     static let null: [UInt8] = [0x05, 0x00]
 

@@ -4,7 +4,7 @@ import Posix
 /// node that read them.
 package struct JWKS: Equatable, Sendable {
     package enum Limit {
-        package static let keys = VerificationKeySet.most
+        package static let keys = VerificationKeySet.maxKeys
         package static let nameBytes = 1024
         package static let keyBytes = 8192
         package static let bytes = 64 << 10
@@ -34,24 +34,24 @@ package struct JWKS: Equatable, Sendable {
 
     /// Returns nil if the keys exceed the size limits or include a symmetric secret.
     package init?(_ keys: VerificationKeySet) {
-        var published: [Key] = []
+        var publicKeys: [Key] = []
         for key in keys.all {
             guard let publicKey = key.publicKey else { return nil }
-            published.append(Key(id: key.id, algorithm: key.algorithm?.rawValue, publicKey: publicKey))
+            publicKeys.append(Key(id: key.id, algorithm: key.algorithm?.rawValue, publicKey: publicKey))
         }
-        let fit = published.allSatisfy {
+        let fitsLimits = publicKeys.allSatisfy {
             ($0.id?.utf8.count ?? 0) <= Limit.nameBytes && $0.publicKey.count <= Limit.keyBytes
         }
-        guard fit, published.reduce(0, { $0 + $1.bytes }) <= Limit.bytes else { return nil }
-        self.keys = published
+        guard fitsLimits, publicKeys.reduce(0, { $0 + $1.bytes }) <= Limit.bytes else { return nil }
+        self.keys = publicKeys
     }
 }
 
 extension VerificationKeySet {
     /// Parses keys from another node, skipping those whose algorithm this version of gwnode does not support.
-    package init(_ published: JWKS) throws(VerificationKeyError) {
+    package init(_ publicKeys: JWKS) throws(VerificationKeyError) {
         var keys: [VerificationKey] = []
-        for key in published.keys {
+        for key in publicKeys.keys {
             let algorithm = key.algorithm.flatMap { JWTAlgorithm(rawValue: $0) }
             if algorithm == nil, key.algorithm != nil { continue }
             keys.append(try VerificationKey(publicKey: key.publicKey, id: key.id, algorithm: algorithm))
@@ -85,7 +85,7 @@ extension JWKS.Key: BinaryCodable {
 
 extension BinaryReader {
     fileprivate mutating func readOptionalText(_ what: String, limit: Int) throws(BinaryDecodingError) -> String? {
-        try readFlag(what) ? try readText(what, limit: limit) : nil
+        try readBool(what) ? try readString(what, limit: limit) : nil
     }
 }
 

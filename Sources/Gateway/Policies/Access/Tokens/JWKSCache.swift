@@ -5,50 +5,50 @@ struct JWKSCache {
     private struct CachedKeys {
         var keys: VerificationKeySet
         /// The keys in the form that is sent to other nodes, or nil if they cannot be shared.
-        var published: JWKS?
-        var readAt: WallTime
+        var shareable: JWKS?
+        var fetchedAt: WallTime
     }
 
     private var issuers: [JWKSCoordinator.Source: [JWTIssuer]] = [:]
-    private var known: [JWKSCoordinator.Source: CachedKeys] = [:]
+    private var cached: [JWKSCoordinator.Source: CachedKeys] = [:]
     /// The sources whose failure has been logged, so that each outage is logged only once.
-    private var failing: Set<JWKSCoordinator.Source> = []
+    private var failingSources: Set<JWKSCoordinator.Source> = []
 
     /// The files and URLs from which issuers get their keys. Keys that are inline in the gateway file have no entry.
     var sources: Set<JWKSCoordinator.Source> { Set(issuers.keys) }
 
-    mutating func serve(_ present: [JWTIssuer]) {
+    mutating func setIssuers(_ current: [JWTIssuer]) {
         issuers = [:]
-        for issuer in present { add(issuer) }
-        failing.formIntersection(sources)
+        for issuer in current { add(issuer) }
+        failingSources.formIntersection(sources)
         // Replicated keys can arrive before their issuer is configured, so evict unused entries only when there are
         // many.
-        if known.count > 2 * IssuerKeys.Limit.issuers { known = known.filter { issuers[$0.key] != nil } }
+        if cached.count > 2 * IssuerKeys.Limit.issuers { cached = cached.filter { issuers[$0.key] != nil } }
     }
 
     /// Registers an issuer for key updates. It may belong to an older routing table that a worker still uses.
     mutating func add(_ issuer: JWTIssuer) {
         let source = issuer.settings.keys
-        if case .text = source { return }
+        if case .inline = source { return }
         if issuers[source]?.contains(where: { $0 === issuer }) == true { return }
         issuers[source, default: []].append(issuer)
-        if let known = known[source] { issuer.take(known.keys, readAt: known.readAt) }
+        if let cached = cached[source] { issuer.setKeys(cached.keys, fetchedAt: cached.fetchedAt) }
     }
 
     /// Parses and stores the result of a fetch.
     ///
     /// - Returns: False if the fetch failed or yielded no usable key. The previous keys then stay in use.
-    mutating func take(_ result: Result<[UInt8], VerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool {
+    mutating func store(_ result: Result<[UInt8], VerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool {
         do throws(VerificationKeyError) {
             let keys = try VerificationKeySet(reading: try result.get())
-            put(CachedKeys(keys: keys, published: JWKS(keys), readAt: .now()), source)
-            if failing.remove(source) != nil {
-                Log.info("authentication: the keys of \(name(source)) can be read again")
+            install(CachedKeys(keys: keys, shareable: JWKS(keys), fetchedAt: .now()), source)
+            if failingSources.remove(source) != nil {
+                Log.info("authentication: the keys of \(issuerName(source)) can be read again")
             }
             return true
         } catch {
-            if failing.insert(source).inserted {
-                Log.warning("authentication: the keys of \(name(source)) can not be read: \(error)")
+            if failingSources.insert(source).inserted {
+                Log.warning("authentication: the keys of \(issuerName(source)) cannot be read: \(error)")
             }
             return false
         }
@@ -57,27 +57,27 @@ struct JWKSCache {
     /// Stores keys that another node has fetched.
     ///
     /// - Returns: True if the keys are usable and newer than the cached ones.
-    mutating func take(_ entry: IssuerKeys.Entry, from source: JWKSCoordinator.Source) -> Bool {
-        if let known = known[source], known.readAt >= entry.at { return false }
+    mutating func store(_ entry: IssuerKeys.Entry, from source: JWKSCoordinator.Source) -> Bool {
+        if let cached = cached[source], cached.fetchedAt >= entry.at { return false }
         guard let keys = try? VerificationKeySet(entry.keys) else { return false }
-        put(CachedKeys(keys: keys, published: entry.keys, readAt: entry.at), source)
+        install(CachedKeys(keys: keys, shareable: entry.keys, fetchedAt: entry.at), source)
         return true
     }
 
-    private mutating func put(_ new: CachedKeys, _ source: JWKSCoordinator.Source) {
-        known[source] = new
-        for issuer in issuers[source] ?? [] { issuer.take(new.keys, readAt: new.readAt) }
+    private mutating func install(_ new: CachedKeys, _ source: JWKSCoordinator.Source) {
+        cached[source] = new
+        for issuer in issuers[source] ?? [] { issuer.setKeys(new.keys, fetchedAt: new.fetchedAt) }
     }
 
-    private func name(_ source: JWKSCoordinator.Source) -> String { issuers[source]?.first?.name ?? "an issuer" }
+    private func issuerName(_ source: JWKSCoordinator.Source) -> String { issuers[source]?.first?.name ?? "an issuer" }
 
-    func published(_ source: JWKSCoordinator.Source) -> IssuerKeys.Entry? {
-        known[source].flatMap { known in known.published.map { IssuerKeys.Entry($0, at: known.readAt) } }
+    func shareable(_ source: JWKSCoordinator.Source) -> IssuerKeys.Entry? {
+        cached[source].flatMap { cached in cached.shareable.map { IssuerKeys.Entry($0, at: cached.fetchedAt) } }
     }
 
     func age(of source: JWKSCoordinator.Source, at now: WallTime) -> Nanoseconds? {
-        known[source].map {
-            .milliseconds(UInt64(max(now.millisecondsSince1970 - $0.readAt.millisecondsSince1970, 0)))
+        cached[source].map {
+            .milliseconds(UInt64(max(now.millisecondsSince1970 - $0.fetchedAt.millisecondsSince1970, 0)))
         }
     }
 }

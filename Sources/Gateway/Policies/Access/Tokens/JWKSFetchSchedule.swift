@@ -12,59 +12,59 @@ package enum JWKSWaiter: Sendable {
 package struct JWKSFetchSchedule: Sendable {
     /// The minimum interval between the starts of two fetches. Any unauthenticated client can trigger a fetch by naming
     /// an unknown key ID.
-    package static let pause = Nanoseconds.seconds(1)
+    package static let minInterval = Nanoseconds.seconds(1)
 
-    private var isUnderWay = false
-    private var isWanted = false
-    private var next = Instant.zero
+    private var isInFlight = false
+    private var isRequested = false
+    private var nextAllowed = Instant.zero
     /// The waiters that arrived before the current fetch started, so that its result must include the keys of their
     /// tokens.
-    private var served: [JWKSWaiter] = []
-    private var late: [JWKSWaiter] = []
+    private var currentWaiters: [JWKSWaiter] = []
+    private var lateWaiters: [JWKSWaiter] = []
 
     package init() {}
 
     /// The time at which `start` will next start a fetch, or the distant future if none is requested or one is in
     /// flight.
-    package var deadline: Instant { isWanted && !isUnderWay ? next : .distantFuture }
-    package var waiting: Int { served.count + late.count }
-    package var isAtRest: Bool { !isWanted && !isUnderWay }
+    package var deadline: Instant { isRequested && !isInFlight ? nextAllowed : .distantFuture }
+    package var waiterCount: Int { currentWaiters.count + lateWaiters.count }
+    package var isIdle: Bool { !isRequested && !isInFlight }
 
     /// - Parameter waiter: The request or node to notify of the outcome, or nil for a background refresh.
-    package mutating func want(_ waiter: JWKSWaiter?) {
-        isWanted = true
-        if let waiter { late.append(waiter) }
+    package mutating func requestFetch(_ waiter: JWKSWaiter?) {
+        isRequested = true
+        if let waiter { lateWaiters.append(waiter) }
     }
 
     /// Marks a fetch as in flight if one is due. Returns true if the caller must now perform it.
-    package mutating func begin(at now: Instant, pause: Nanoseconds = Self.pause) -> Bool {
+    package mutating func start(at now: Instant, minInterval: Nanoseconds = Self.minInterval) -> Bool {
         guard deadline <= now else { return false }
-        (isUnderWay, isWanted, next) = (true, false, now + pause)
-        (served, late) = (late, [])
+        (isInFlight, isRequested, nextAllowed) = (true, false, now + minInterval)
+        (currentWaiters, lateWaiters) = (lateWaiters, [])
         return true
     }
 
     /// Abandons the fetch in flight and requests a new one at once, for example because the leader has changed.
-    package mutating func beginAnew() {
-        guard isUnderWay else { return }
-        (isUnderWay, isWanted, next) = (false, true, .zero)
-        (served, late) = ([], served + late)
+    package mutating func restart() {
+        guard isInFlight else { return }
+        (isInFlight, isRequested, nextAllowed) = (false, true, .zero)
+        (currentWaiters, lateWaiters) = ([], currentWaiters + lateWaiters)
     }
 
     /// Ends the fetch and returns the outcome for each waiter. Waiters that arrived after it started check the new keys
     /// and may request another fetch.
-    package mutating func end(_ outcome: JWKSFetchOutcome) -> [(JWKSWaiter, JWKSFetchOutcome)] {
-        defer { (served, late, isUnderWay, isWanted) = ([], [], false, false) }
-        return served.map { ($0, outcome) } + late.map { ($0, outcome == .latest ? .earlier : outcome) }
+    package mutating func finish(_ outcome: JWKSFetchOutcome) -> [(JWKSWaiter, JWKSFetchOutcome)] {
+        defer { (currentWaiters, lateWaiters, isInFlight, isRequested) = ([], [], false, false) }
+        return currentWaiters.map { ($0, outcome) } + lateWaiters.map { ($0, outcome == .latest ? .earlier : outcome) }
     }
 
     /// Removes and returns the waiting requests, because keys have arrived by replication. The requests check those
     /// keys and may request another fetch.
-    package mutating func release() -> [SuspendedRequest] {
-        let all = served + late
+    package mutating func releaseRequests() -> [SuspendedRequest] {
+        let all = currentWaiters + lateWaiters
         let nodes = all.filter { if case .node = $0 { true } else { false } }
-        (served, late) = ([], nodes)
-        if nodes.isEmpty { isWanted = false }
+        (currentWaiters, lateWaiters) = ([], nodes)
+        if nodes.isEmpty { isRequested = false }
         return all.compactMap { if case .request(let request) = $0 { request } else { nil } }
     }
 }

@@ -5,134 +5,142 @@ import Synchronization
 /// Obtains the keys of JWT issuers on a dedicated thread, either directly or, in a cluster, through the leader.
 package final class JWKSFetcher: Sendable {
     private enum Event: Sendable {
-        case serve([JWTIssuer])
-        case want(JWTIssuer, SuspendedRequest?)
-        case got(JWKSCoordinator.Source, Result<[UInt8], VerificationKeyError>)
-        case follow(JWKSCoordinator.Role)
-        case note([UInt8], NodeID)
-        case agree(IssuerKeys)
+        case setIssuers([JWTIssuer])
+        case requestKeys(JWTIssuer, SuspendedRequest?)
+        case fetched(JWKSCoordinator.Source, Result<[UInt8], VerificationKeyError>)
+        case setRole(JWKSCoordinator.Role)
+        case message([UInt8], NodeID)
+        case replicatedKeys(IssuerKeys)
         case stop
     }
 
     private static let mailboxCapacity = 8192
-    private static let mostBytes = 1 << 20
-    private static let client = HTTPClient(limits: HTTPClient.Limits(time: .seconds(10), bodyBytes: mostBytes))
+    private static let maxJWKSBytes = 1 << 20
+    private static let client = HTTPClient(limits: HTTPClient.Limits(timeout: .seconds(10), maxBodyBytes: maxJWKSBytes))
 
     private let events: Mailbox<Event>
     private let thread = Mutex<Posix.Thread?>(nil)
     /// Sends a message to another node. It is nil until this node joins a cluster.
     private let sender = Mutex<(@Sendable (_ note: [UInt8], _ node: NodeID) -> Void)?>(nil)
-    private let read = Mutex<[String: IssuerKeys.Entry]>([:])
+    private let shareableKeys = Mutex<[String: IssuerKeys.Entry]>([:])
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
 
     /// - Parameter resume: Called on the fetcher's thread with the verdict, once for each waiting request.
-    func start(_ tell: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
-        let started = try Posix.Thread(name: "token-keys", stackBytes: 512 << 10) { [self] in run(tell) }
+    func start(_ resume: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
+        let started = try Posix.Thread(name: "token-keys", stackBytes: 512 << 10) { [self] in run(resume) }
         thread.withLock { $0 = started }
     }
 
     /// Sets the issuers whose keys are kept up to date. Call this before publishing the routing table that uses them.
-    func serve(_ issuers: some Collection<JWTIssuer>) { events.post(.serve(Array(issuers))) }
+    func setIssuers(_ issuers: some Collection<JWTIssuer>) { events.post(.setIssuers(Array(issuers))) }
 
     /// Requests a fetch of the issuer's keys. Returns false if the fetcher's mailbox is full.
     ///
     /// - Parameter request: The request to resume afterwards, or nil if none is waiting.
     @discardableResult
-    func want(_ issuer: JWTIssuer, for request: SuspendedRequest?) -> Bool { events.post(.want(issuer, request)) }
+    func requestKeys(_ issuer: JWTIssuer, for request: SuspendedRequest?) -> Bool {
+        events.post(.requestKeys(issuer, request))
+    }
 
     /// Stops and joins the fetcher's thread. Call this only after the workers have stopped requesting keys.
     func stop() {
         guard let thread = thread.withLock({ $0.take() }) else { return }
-        events.insist(on: .stop)
+        events.post(blocking: .stop)
         thread.join()
     }
 
-
     /// Enables messages to other nodes, and delays the first fetch so that this node can learn which node fetches for
     /// the cluster.
-    package func join(_ send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void) {
+    package func joinCluster(_ send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void) {
         sender.withLock { $0 = send }
-        follow(.reader(from: .now() + JWKSFetchSchedule.pause))
+        setRole(.fetcher(from: .now() + JWKSFetchSchedule.minInterval))
     }
 
-    package func follow(_ role: JWKSCoordinator.Role) { events.post(.follow(role)) }
-    package func received(_ note: [UInt8], from node: NodeID) { events.post(.note(note, node)) }
+    package func setRole(_ role: JWKSCoordinator.Role) { events.post(.setRole(role)) }
+    package func handle(_ message: [UInt8], from node: NodeID) { events.post(.message(message, node)) }
     /// Installs the issuer keys from the cluster's replicated state.
-    package func agree(on keys: IssuerKeys) { events.post(.agree(keys)) }
+    package func adopt(replicated keys: IssuerKeys) { events.post(.replicatedKeys(keys)) }
 
     /// The key sets that this node has fetched and may share with other nodes, by JWKS URL.
-    package var lastRead: [String: IssuerKeys.Entry] { read.withLock { $0 } }
+    package var lastFetched: [String: IssuerKeys.Entry] { shareableKeys.withLock { $0 } }
 
-    private func run(_ tell: (SuspendedRequest, CredentialVerdict) -> Void) {
-        var agent = JWKSCoordinator()
-        var shelf = JWKSCache()
+    private func run(_ resume: (SuspendedRequest, CredentialVerdict) -> Void) {
+        var coordinator = JWKSCoordinator()
+        var cache = JWKSCache()
         while true {
-            events.wait(until: agent.nextDeadline)
+            events.wait(until: coordinator.nextDeadline)
             let now = Instant.now()
             for event in events.drain() {
                 switch event {
-                case .serve(let issuers):
-                    shelf.serve(issuers)
-                    for source in agent.serve(shelf.sources) { noteKnown(source, shelf, &agent) }
-                case .want(let issuer, let request):
-                    shelf.add(issuer)
-                    agent.want(issuer.settings.keys, for: request)
-                case .got(let source, let result):
-                    let isGood = shelf.take(result, from: source)
-                    if isGood, case .url(let url) = source { read.withLock { $0[url] = shelf.published(source) } }
-                    agent.noteRead(source, isGood: isGood, shelf.published(source), at: now)
-                case .follow(let role): agent.follow(role)
-                case .note(let bytes, let node):
-                    do throws(BinaryDecodingError) {
-                        agent.received(try JWKSMessage(decoding: bytes), from: node, at: now)
-                    } catch {
-                        Log.debug("authentication: a JWKS message from node \(node) can not be read: \(error)")
+                case .setIssuers(let issuers):
+                    cache.setIssuers(issuers)
+                    for source in coordinator.setSources(cache.sources) {
+                        recordCachedKeys(source, cache, &coordinator)
                     }
-                case .agree(let keys):
-                    for (url, entry) in keys.entries where shelf.take(entry, from: .url(url)) {
-                        noteKnown(.url(url), shelf, &agent)
+                case .requestKeys(let issuer, let request):
+                    cache.add(issuer)
+                    coordinator.requestKeys(issuer.settings.keys, for: request)
+                case .fetched(let source, let result):
+                    let succeeded = cache.store(result, from: source)
+                    if succeeded, case .url(let url) = source {
+                        shareableKeys.withLock { $0[url] = cache.shareable(source) }
+                    }
+                    coordinator.fetchCompleted(source, succeeded: succeeded, cache.shareable(source), at: now)
+                case .setRole(let role): coordinator.setRole(role)
+                case .message(let bytes, let node):
+                    do throws(BinaryDecodingError) {
+                        coordinator.handle(try JWKSMessage(decoding: bytes), from: node, at: now)
+                    } catch {
+                        Log.debug("authentication: a JWKS message from node \(node) cannot be read: \(error)")
+                    }
+                case .replicatedKeys(let keys):
+                    for (url, entry) in keys.entries where cache.store(entry, from: .url(url)) {
+                        recordCachedKeys(.url(url), cache, &coordinator)
                     }
                 case .stop: return
                 }
             }
-            for output in agent.turn(at: now) {
+            for output in coordinator.turn(at: now) {
                 switch output {
-                case .read(let source): fetch(source)
-                case .take(let source, let entry): _ = shelf.take(entry, from: source)
-                case .send(let note, let node): sender.withLock { $0 }?(note.encoded(), node)
-                case .tell(let request, let verdict): tell(request, verdict)
+                case .fetch(let source): fetch(source)
+                case .store(let source, let entry): _ = cache.store(entry, from: source)
+                case .send(let message, let node): sender.withLock { $0 }?(message.encoded(), node)
+                case .resume(let request, let verdict): resume(request, verdict)
                 }
             }
         }
     }
 
     /// Tells the coordinator how old the cached keys of `source` are, so that it does not fetch them needlessly.
-    private func noteKnown(_ source: JWKSCoordinator.Source, _ shelf: JWKSCache, _ agent: inout JWKSCoordinator) {
-        guard let age = shelf.age(of: source, at: .now()) else { return }
-        agent.noteAgreed(source, readAt: .now() - age)
+    private func recordCachedKeys(
+        _ source: JWKSCoordinator.Source, _ cache: JWKSCache, _ coordinator: inout JWKSCoordinator
+    ) {
+        guard let age = cache.age(of: source, at: .now()) else { return }
+        coordinator.recordReplicatedKeys(source, fetchedAt: .now() - age)
     }
 
     private func fetch(_ source: JWKSCoordinator.Source) {
         switch source {
-        case .text: break
+        case .inline: break
         case .file(let path):
             do throws(SystemError) {
-                events.post(.got(source, .success(try readFile(path, limit: Self.mostBytes))))
-            } catch { events.post(.got(source, .failure(VerificationKeyError("\(error)")))) }
+                events.post(.fetched(source, .success(try readFile(path, limit: Self.maxJWKSBytes))))
+            } catch { events.post(.fetched(source, .failure(VerificationKeyError("\(error)")))) }
         case .url(let text):
             guard let address = HTTPURL(text) else {
-                events.post(.got(source, .failure(VerificationKeyError("\(text) is not a URL"))))
+                events.post(.fetched(source, .failure(VerificationKeyError("\(text) is not a URL"))))
                 return
             }
-            Self.client.begin(HTTPClientRequest(.get, address, fields: [("Accept", "application/json")])) { [events] answer in
+            Self.client.sendAsync(HTTPClientRequest(.get, address, fields: [("Accept", "application/json")])) {
+                [events] response in
                 let result: Result<[UInt8], VerificationKeyError> =
-                    switch answer {
-                    case .success(let answer) where answer.status == 200: .success(answer.body)
-                    case .success(let answer): .failure(VerificationKeyError("\(text) returned \(answer.status)"))
+                    switch response {
+                    case .success(let response) where response.status == 200: .success(response.body)
+                    case .success(let response): .failure(VerificationKeyError("\(text) returned \(response.status)"))
                     case .failure(let failure): .failure(VerificationKeyError("\(text): \(failure)"))
                     }
-                events.post(.got(source, result))
+                events.post(.fetched(source, result))
             }
         }
     }

@@ -15,9 +15,9 @@ package enum JWKSFetchOutcome: UInt8, Hashable, Sendable {
 /// A message between nodes that lets the leader fetch an issuer's JWKS on behalf of the whole cluster.
 package enum JWKSMessage: Equatable, Sendable {
     /// A follower requests that the leader fetch the JWKS at `url`.
-    case want(url: String)
+    case request(url: String)
     /// The leader's response, with the last keys that it fetched successfully and the outcome of this fetch.
-    case answer(url: String, IssuerKeys.Entry?, JWKSFetchOutcome)
+    case response(url: String, IssuerKeys.Entry?, JWKSFetchOutcome)
 
     private static let version: UInt8 = 1
 
@@ -26,10 +26,10 @@ package enum JWKSMessage: Equatable, Sendable {
         writer.write(PeerMessageKind.issuerKeys.rawValue)
         writer.write(Self.version)
         switch self {
-        case .want(let url):
+        case .request(let url):
             writer.write(UInt8(1))
             writer.write(url)
-        case .answer(let url, let keys, let outcome):
+        case .response(let url, let keys, let outcome):
             writer.write(UInt8(2))
             writer.write(url)
             writer.write(optional: keys)
@@ -43,16 +43,16 @@ package enum JWKSMessage: Equatable, Sendable {
         try reader.expectVersion(PeerMessageKind.issuerKeys.rawValue)
         try reader.expectVersion(Self.version)
         let kind = try reader.read(UInt8.self)
-        let url = try reader.readText("URL", limit: IssuerKeys.Limit.urlBytes)
+        let url = try reader.readString("URL", limit: IssuerKeys.Limit.urlBytes)
         switch kind {
-        case 1: self = .want(url: url)
+        case 1: self = .request(url: url)
         case 2:
             let keys = try reader.readOptional(of: IssuerKeys.Entry.self, "keys")
             guard let outcome = JWKSFetchOutcome(rawValue: try reader.read()) else {
-                throw .invalid(what: "outcome", offset: reader.offset - 1)
+                throw .invalid(label: "outcome", offset: reader.offset - 1)
             }
-            self = .answer(url: url, keys, outcome)
-        case _: throw .invalid(what: "message kind", offset: 2)
+            self = .response(url: url, keys, outcome)
+        case _: throw .invalid(label: "message kind", offset: 2)
         }
         try reader.finish()
     }

@@ -1,21 +1,21 @@
 /// A parsed JSON Web Token (RFC 7519) in JWS compact serialization (RFC 7515). Its contents must not be trusted until
 /// the signature has been verified.
 package struct JWT: Sendable {
-    package static let longest = 16 << 10
+    package static let maxLength = 16 << 10
 
     package let algorithm: JWTAlgorithm
     /// The `kid` header parameter, which names the signing key.
     package let keyID: String?
     package let claims: JWTClaims
-    let signed: [UInt8]
+    let signingInput: [UInt8]
     let signature: [UInt8]
 
     /// Returns nil if the token is malformed, uses an unsupported algorithm (including `none`), or has a `crit` header
     /// parameter (RFC 7515 section 4.1.11).
     package init?(_ text: some Collection<UInt8>) {
-        guard text.count <= Self.longest else { return nil }
+        guard text.count <= Self.maxLength else { return nil }
         let parts = text.split(separator: UInt8(ascii: "."), maxSplits: 3, omittingEmptySubsequences: false)
-        guard parts.count == 3, let header = Self.object(parts[0]), let claims = Self.object(parts[1]),
+        guard parts.count == 3, let header = Self.decodeObject(parts[0]), let claims = Self.decodeObject(parts[1]),
             case .string(let name)? = header.member("alg")?.value.content,
             let algorithm = JWTAlgorithm(rawValue: name), header.member("crit") == nil,
             let signature = Base64.url.decode(parts[2])
@@ -23,11 +23,11 @@ package struct JWT: Sendable {
         self.algorithm = algorithm
         if case .string(let id)? = header.member("kid")?.value.content { keyID = id } else { keyID = nil }
         self.claims = JWTClaims(claims)
-        signed = Array(parts[0]) + [UInt8(ascii: ".")] + Array(parts[1])
+        signingInput = Array(parts[0]) + [UInt8(ascii: ".")] + Array(parts[1])
         self.signature = signature
     }
 
-    private static func object(_ text: some Collection<UInt8>) -> JSON5Value? {
+    private static func decodeObject(_ text: some Collection<UInt8>) -> JSON5Value? {
         guard let bytes = Base64.url.decode(text), let value = try? JSON5Parser.parse(bytes),
             case .object = value.content
         else { return nil }
@@ -53,29 +53,29 @@ package struct JWTClaims: Sendable {
     }
 
     /// Returns a time claim in seconds since the Unix epoch, or nil if it is missing or not a finite number.
-    func seconds(_ name: String) -> Double? {
+    func numericDate(_ name: String) -> Double? {
         if case .number(let number)? = self[name]?.content, number.value.isFinite { number.value } else { nil }
     }
 
     /// Returns the value of a scalar claim, or the elements of an array claim, as strings.
-    func texts(_ name: String) -> [String] { self[name]?.claimTexts ?? [] }
+    func strings(_ name: String) -> [String] { self[name]?.claimStrings ?? [] }
 
     /// Returns the elements of a claim that is either an array or one string delimited by any of `separators`. Array
     /// elements are never split: a member of "former staff" is not in "staff".
     func list(_ name: String, separatedBy separators: String) -> [String] {
-        if case .array? = self[name]?.content { return texts(name).filter { !$0.isEmpty } }
-        return texts(name).flatMap { $0.split { separators.contains($0) }.map(String.init) }
+        if case .array? = self[name]?.content { return strings(name).filter { !$0.isEmpty } }
+        return strings(name).flatMap { $0.split { separators.contains($0) }.map(String.init) }
     }
 
     /// Returns the characters that conventionally separate the elements of a claim. Only `scope` has any (RFC 8693
     /// section 4.2); Microsoft Entra ID calls that claim `scp`.
-    static func standardSeparators(of name: String) -> String { name == "scope" || name == "scp" ? " ," : "" }
+    static func defaultSeparators(of name: String) -> String { name == "scope" || name == "scp" ? " ," : "" }
 }
 
 extension JSON5Value {
     /// The value as strings, for comparing and forwarding claims: one for a scalar, one for each scalar in an array,
     /// and none for an object or null.
-    var claimTexts: [String] {
+    var claimStrings: [String] {
         switch content {
         case .string(let text): [text]
         case .number(let number): [number.integer.map { String($0) } ?? number.literal]
@@ -83,7 +83,7 @@ extension JSON5Value {
         case .array(let elements):
             elements.flatMap { element in
                 if case .array = element.content { return [String]() }
-                return element.claimTexts
+                return element.claimStrings
             }
         case .null, .object: []
         }

@@ -34,9 +34,9 @@ package enum JWTAlgorithm: String, Hashable, Sendable, CaseIterable {
         case rsa(Hash)
         case rsaPSS(Hash)
         /// ECDSA, where `halfBytes` is the length of each of the signature's two integers, R and S.
-        case curve(Hash, halfBytes: Int)
-        case edwards
-        case secret(Hash)
+        case ecdsa(Hash, halfBytes: Int)
+        case eddsa
+        case hmac(Hash)
     }
 
     var scheme: Scheme {
@@ -47,20 +47,20 @@ package enum JWTAlgorithm: String, Hashable, Sendable, CaseIterable {
         case .ps256: .rsaPSS(.sha256)
         case .ps384: .rsaPSS(.sha384)
         case .ps512: .rsaPSS(.sha512)
-        case .es256: .curve(.sha256, halfBytes: 32)
-        case .es384: .curve(.sha384, halfBytes: 48)
-        case .es512: .curve(.sha512, halfBytes: 66)
-        case .edDSA: .edwards
-        case .hs256: .secret(.sha256)
-        case .hs384: .secret(.sha384)
-        case .hs512: .secret(.sha512)
+        case .es256: .ecdsa(.sha256, halfBytes: 32)
+        case .es384: .ecdsa(.sha384, halfBytes: 48)
+        case .es512: .ecdsa(.sha512, halfBytes: 66)
+        case .edDSA: .eddsa
+        case .hs256: .hmac(.sha256)
+        case .hs384: .hmac(.sha384)
+        case .hs512: .hmac(.sha512)
         }
     }
 }
 
 extension [JWTAlgorithm] {
     /// The algorithms that verify with a public key and need no shared secret.
-    package static let withPublicKeys = JWTAlgorithm.allCases.filter { algorithm in
-        if case .secret = algorithm.scheme { false } else { true }
+    package static let asymmetric = JWTAlgorithm.allCases.filter { algorithm in
+        if case .hmac = algorithm.scheme { false } else { true }
     }
 }

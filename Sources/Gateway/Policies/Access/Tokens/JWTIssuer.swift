@@ -13,7 +13,7 @@ package final class JWTIssuer: @unchecked Sendable {
     private struct State {
         var keys: VerificationKeySet?
         /// The time at which the keys were fetched from the issuer.
-        var readAt = WallTime(millisecondsSince1970: 0)
+        var fetchedAt = WallTime(millisecondsSince1970: 0)
     }
 
     package let name: String
@@ -28,8 +28,8 @@ package final class JWTIssuer: @unchecked Sendable {
         self.settings = settings
         epoch = .allocate(capacity: 1)
         epoch.initialize(to: Atomic(.random(in: 1 ... .max)))
-        if case .text(let text) = settings.keys, let keys = try? VerificationKeySet(reading: Array(text.utf8)) {
-            take(keys, readAt: .now())
+        if case .inline(let text) = settings.keys, let keys = try? VerificationKeySet(reading: Array(text.utf8)) {
+            setKeys(keys, fetchedAt: .now())
         }
     }
 
@@ -38,12 +38,12 @@ package final class JWTIssuer: @unchecked Sendable {
         epoch.deallocate()
     }
 
-    package func take(_ keys: VerificationKeySet, readAt: WallTime) {
+    package func setKeys(_ keys: VerificationKeySet, fetchedAt: WallTime) {
         state.withLock { state in
             if let old = state.keys, !keys.contains(old) {
                 epoch.pointee.store(.random(in: 1 ... .max), ordering: .releasing)
             }
-            state = State(keys: keys, readAt: readAt)
+            state = State(keys: keys, fetchedAt: fetchedAt)
         }
     }
 
@@ -51,7 +51,7 @@ package final class JWTIssuer: @unchecked Sendable {
     private func keys(at time: WallTime) -> VerificationKeySet? {
         let state = state.withLock { $0 }
         guard case .url = settings.keys else { return state.keys }
-        return time < state.readAt + IssuerKeys.lifetime ? state.keys : nil
+        return time < state.fetchedAt + IssuerKeys.lifetime ? state.keys : nil
     }
 
     package func verdict(on token: JWT, at time: WallTime) -> Verdict {
@@ -59,10 +59,10 @@ package final class JWTIssuer: @unchecked Sendable {
             let identity = try? settings.identity(of: token.claims, by: name, at: time)
         else { return .invalid }
         guard let keys = keys(at: time) else { return .unknownKey }
-        if keys.verify(token.signature, of: token.signed, by: token.algorithm, keyID: token.keyID) {
+        if keys.verify(token.signature, of: token.signingInput, by: token.algorithm, keyID: token.keyID) {
             return .valid(identity)
         }
-        if case .text = settings.keys { return .invalid }
+        if case .inline = settings.keys { return .invalid }
         return token.keyID.map { keys.hasKey(named: $0) } == true ? .invalid : .unknownKey
     }
 }

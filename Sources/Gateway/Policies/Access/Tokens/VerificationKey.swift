@@ -19,8 +19,8 @@ package final class VerificationKey: @unchecked Sendable {
     }
 
     /// The minimum key sizes come from RFC 7518, sections 3.2 (HMAC) and 3.3 (RSA).
-    private static let leastSecretBytes = 32
-    private static let leastRSABits = 2048
+    private static let minSecretBytes = 32
+    private static let minRSABits = 2048
 
     /// The key ID (`kid`).
     let id: String?
@@ -48,8 +48,8 @@ package final class VerificationKey: @unchecked Sendable {
     }
 
     convenience init(secret: [UInt8], id: String?, algorithm: JWTAlgorithm?) throws(VerificationKeyError) {
-        guard secret.count >= Self.leastSecretBytes else {
-            throw VerificationKeyError("a secret has fewer than \(Self.leastSecretBytes) bytes")
+        guard secret.count >= Self.minSecretBytes else {
+            throw VerificationKeyError("a secret has fewer than \(Self.minSecretBytes) bytes")
         }
         self.init(.secret(secret), id: id, algorithm: algorithm, secret)
     }
@@ -68,10 +68,10 @@ package final class VerificationKey: @unchecked Sendable {
             throw error
         }
         // Encode the key again, because the same key can arrive in several encodings.
-        self.init(material, id: id, algorithm: algorithm, Self.bytes(of: parsed))
+        self.init(material, id: id, algorithm: algorithm, Self.derEncoding(of: parsed))
     }
 
-    static func bytes(of key: OpaquePointer) -> [UInt8] {
+    static func derEncoding(of key: OpaquePointer) -> [UInt8] {
         var bytes: UnsafeMutablePointer<UInt8>?
         let count = i2d_PUBKEY(key, &bytes)
         defer { CRYPTO_free(bytes, nil, 0) }
@@ -81,8 +81,8 @@ package final class VerificationKey: @unchecked Sendable {
     private static func material(_ key: OpaquePointer) throws(VerificationKeyError) -> Material {
         switch EVP_PKEY_get_base_id(key) {
         case EVP_PKEY_RSA:
-            guard EVP_PKEY_get_bits(key) >= leastRSABits else {
-                throw VerificationKeyError("an RSA key has fewer than \(leastRSABits) bits")
+            guard EVP_PKEY_get_bits(key) >= minRSABits else {
+                throw VerificationKeyError("an RSA key has fewer than \(minRSABits) bits")
             }
             return .rsa(key)
         case EVP_PKEY_EC:
@@ -99,50 +99,51 @@ package final class VerificationKey: @unchecked Sendable {
         }
     }
 
-    func isFor(_ algorithm: JWTAlgorithm) -> Bool {
-        if let only = self.algorithm, only != algorithm { return false }
+    func supports(_ algorithm: JWTAlgorithm) -> Bool {
+        if let pinned = self.algorithm, pinned != algorithm { return false }
         return switch (material, algorithm.scheme) {
-        case (.rsa, .rsa), (.rsa, .rsaPSS), (.edwards, .edwards), (.secret, .secret): true
-        case (.curve(_, let bytes), .curve(_, let wanted)): bytes == wanted
+        case (.rsa, .rsa), (.rsa, .rsaPSS), (.edwards, .eddsa), (.secret, .hmac): true
+        case (.curve(_, let bytes), .ecdsa(_, let wanted)): bytes == wanted
         case (_, _): false
         }
     }
 
-    func verifies(_ signature: [UInt8], of text: [UInt8], by algorithm: JWTAlgorithm) -> Bool {
-        guard isFor(algorithm) else { return false }
+    func verifies(_ signature: [UInt8], of message: [UInt8], by algorithm: JWTAlgorithm) -> Bool {
+        guard supports(algorithm) else { return false }
         // Clear OpenSSL's per-thread error queue, or TLS on this thread would mistake these errors for its own.
         defer { ERR_clear_error() }
         switch (material, algorithm.scheme) {
-        case (.rsa(let key), .rsa(let hash)): return Self.verify(signature, text, key, hash.method)
-        case (.rsa(let key), .rsaPSS(let hash)): return Self.verify(signature, text, key, hash.method, isPSS: true)
-        case (.curve(let key, let bytes), .curve(let hash, _)):
+        case (.rsa(let key), .rsa(let hash)): return Self.verify(signature, message, key, hash.method)
+        case (.rsa(let key), .rsaPSS(let hash)): return Self.verify(signature, message, key, hash.method, isPSS: true)
+        case (.curve(let key, let bytes), .ecdsa(let hash, _)):
             guard signature.count == 2 * bytes else { return false }
-            let halves = DER.sequence(DER.integer(signature[..<bytes]), DER.integer(signature[bytes...]))
-            return Self.verify(halves, text, key, hash.method)
-        case (.edwards(let key), .edwards): return Self.verify(signature, text, key, nil)
-        case (.secret(let secret), .secret(let hash)):
-            var own = [UInt8](repeating: 0, count: Int(EVP_MAX_MD_SIZE))
+            let derSignature = DER.sequence(DER.integer(signature[..<bytes]), DER.integer(signature[bytes...]))
+            return Self.verify(derSignature, message, key, hash.method)
+        case (.edwards(let key), .eddsa): return Self.verify(signature, message, key, nil)
+        case (.secret(let secret), .hmac(let hash)):
+            var expected = [UInt8](repeating: 0, count: Int(EVP_MAX_MD_SIZE))
             var count: UInt32 = 0
-            guard HMAC(hash.method, secret, Int32(secret.count), text, text.count, &own, &count) != nil else {
+            guard HMAC(hash.method, secret, Int32(secret.count), message, message.count, &expected, &count) != nil
+            else {
                 return false
             }
-            return signature.count == Int(count) && CRYPTO_memcmp(own, signature, signature.count) == 0
+            return signature.count == Int(count) && CRYPTO_memcmp(expected, signature, signature.count) == 0
         case (_, _): return false
         }
     }
 
     private static func verify(
-        _ signature: [UInt8], _ text: [UInt8], _ key: OpaquePointer, _ hash: OpaquePointer?, isPSS: Bool = false
+        _ signature: [UInt8], _ message: [UInt8], _ key: OpaquePointer, _ hash: OpaquePointer?, isPSS: Bool = false
     ) -> Bool {
         guard let context = EVP_MD_CTX_new() else { return false }
         defer { EVP_MD_CTX_free(context) }
-        var settings: OpaquePointer?
-        guard EVP_DigestVerifyInit(context, &settings, hash, nil, key) == 1 else { return false }
+        var keyContext: OpaquePointer?
+        guard EVP_DigestVerifyInit(context, &keyContext, hash, nil, key) == 1 else { return false }
         if isPSS {
-            guard EVP_PKEY_CTX_set_rsa_padding(settings, RSA_PKCS1_PSS_PADDING) == 1,
-                EVP_PKEY_CTX_set_rsa_pss_saltlen(settings, RSA_PSS_SALTLEN_DIGEST) == 1
+            guard EVP_PKEY_CTX_set_rsa_padding(keyContext, RSA_PKCS1_PSS_PADDING) == 1,
+                EVP_PKEY_CTX_set_rsa_pss_saltlen(keyContext, RSA_PSS_SALTLEN_DIGEST) == 1
             else { return false }
         }
-        return EVP_DigestVerify(context, signature, signature.count, text, text.count) == 1
+        return EVP_DigestVerify(context, signature, signature.count, message, message.count) == 1
     }
 }

@@ -2,9 +2,9 @@ import COpenSSL
 
 /// The parsed keys with which the JWTs of one issuer are verified.
 package struct VerificationKeySet: Sendable {
-    static let most = 64
+    static let maxKeys = 64
     /// The maximum number of keys that are tried on one token.
-    private static let mostTried = 8
+    private static let maxKeysTried = 8
 
     let all: [VerificationKey]
 
@@ -13,9 +13,11 @@ package struct VerificationKeySet: Sendable {
     /// Parses a JWK Set (RFC 7517 section 5), a single JWK, or PEM public keys. Invalid keys and keys of other types or
     /// uses are skipped. If no key remains, the first error is thrown.
     package init(reading text: [UInt8]) throws(VerificationKeyError) {
-        var (keys, reason): ([VerificationKey], VerificationKeyError?) = ([], nil)
+        var (keys, firstError): ([VerificationKey], VerificationKeyError?) = ([], nil)
         func add(_ make: () throws(VerificationKeyError) -> VerificationKey?) {
-            do throws(VerificationKeyError) { if let key = try make() { keys.append(key) } } catch { reason = reason ?? error }
+            do throws(VerificationKeyError) { if let key = try make() { keys.append(key) } } catch {
+                firstError = firstError ?? error
+            }
         }
         if text.first(where: { $0 > 0x20 }) == UInt8(ascii: "-") {
             for key in Self.publicKeys(inPEM: text) {
@@ -33,9 +35,13 @@ package struct VerificationKeySet: Sendable {
             case nil where value.member("kty") != nil: members = [value]
             case _: throw VerificationKeyError("not a JWK set: it has no `keys` array")
             }
-            for member in members.prefix(Self.most) { add { () throws(VerificationKeyError) in try VerificationKey.read(member) } }
+            for member in members.prefix(Self.maxKeys) {
+                add { () throws(VerificationKeyError) in try VerificationKey.parseJWK(member) }
+            }
         }
-        guard !keys.isEmpty else { throw reason ?? VerificationKeyError("there is no key that can verify signatures") }
+        guard !keys.isEmpty else {
+            throw firstError ?? VerificationKeyError("there is no key that can verify signatures")
+        }
         all = keys
     }
 
@@ -47,9 +53,9 @@ package struct VerificationKeySet: Sendable {
             ERR_clear_error()
         }
         var keys: [[UInt8]] = []
-        while keys.count < most, let key = PEM_read_bio_PUBKEY(source, nil, nil, nil) {
+        while keys.count < maxKeys, let key = PEM_read_bio_PUBKEY(source, nil, nil, nil) {
             defer { EVP_PKEY_free(key) }
-            keys.append(VerificationKey.bytes(of: key))
+            keys.append(VerificationKey.derEncoding(of: key))
         }
         return keys
     }
@@ -58,10 +64,10 @@ package struct VerificationKeySet: Sendable {
     ///
     /// - Parameter keyID: The token's `kid`, if it has one. Keys without an ID are tried for any token.
     package func verify(
-        _ signature: [UInt8], of text: [UInt8], by algorithm: JWTAlgorithm, keyID: String?
+        _ signature: [UInt8], of message: [UInt8], by algorithm: JWTAlgorithm, keyID: String?
     ) -> Bool {
-        all.lazy.filter { keyID == nil || $0.id == nil || $0.id == keyID }.filter { $0.isFor(algorithm) }
-            .prefix(Self.mostTried).contains { $0.verifies(signature, of: text, by: algorithm) }
+        all.lazy.filter { keyID == nil || $0.id == nil || $0.id == keyID }.filter { $0.supports(algorithm) }
+            .prefix(Self.maxKeysTried).contains { $0.verifies(signature, of: message, by: algorithm) }
     }
 
     func hasKey(named id: String) -> Bool { all.contains { $0.id == id } }
@@ -75,7 +81,7 @@ package struct VerificationKeySet: Sendable {
 extension VerificationKey {
     /// Parses a JWK (RFC 7517 section 4). Returns nil if the key is not for signatures or has an unsupported type or
     /// algorithm.
-    fileprivate static func read(_ key: JSON5Value) throws(VerificationKeyError) -> VerificationKey? {
+    fileprivate static func parseJWK(_ key: JSON5Value) throws(VerificationKeyError) -> VerificationKey? {
         func text(_ name: String) -> String? {
             if case .string(let text) = key.member(name)?.value.content { text } else { nil }
         }
@@ -91,9 +97,11 @@ extension VerificationKey {
         let id = text("kid")
         switch text("kty") {
         case "RSA":
-            let type = DER.sequence(DER.name([0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01]), DER.null)
+            let type = DER.sequence(
+                DER.objectIdentifier([0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01]), DER.null)
             let numbers = DER.sequence(DER.integer(try bytes("n")), DER.integer(try bytes("e")))
-            return try VerificationKey(publicKey: DER.sequence(type, DER.bits(numbers)), id: id, algorithm: algorithm)
+            return try VerificationKey(
+                publicKey: DER.sequence(type, DER.bitString(numbers)), id: id, algorithm: algorithm)
         case "EC":
             let curves: [String: (name: [UInt8], bytes: Int)] = [
                 "P-256": ([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07], 32),
@@ -104,13 +112,16 @@ extension VerificationKey {
             guard x.count == curve.bytes, y.count == curve.bytes else {
                 throw VerificationKeyError("`x` or `y` of an EC key has the wrong length")
             }
-            let type = DER.sequence(DER.name([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01]), DER.name(curve.name))
-            return try VerificationKey(publicKey: DER.sequence(type, DER.bits([4] + x + y)), id: id, algorithm: algorithm)
+            let type = DER.sequence(
+                DER.objectIdentifier([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01]), DER.objectIdentifier(curve.name))
+            return try VerificationKey(
+                publicKey: DER.sequence(type, DER.bitString([4] + x + y)), id: id, algorithm: algorithm)
         case "OKP":
             let types: [String: UInt8] = ["Ed25519": 0x70, "Ed448": 0x71]
             guard let type = text("crv").flatMap({ types[$0] }) else { return nil }
-            let name = DER.sequence(DER.name([0x2b, 0x65, type]))
-            return try VerificationKey(publicKey: DER.sequence(name, DER.bits(try bytes("x"))), id: id, algorithm: algorithm)
+            let name = DER.sequence(DER.objectIdentifier([0x2b, 0x65, type]))
+            return try VerificationKey(
+                publicKey: DER.sequence(name, DER.bitString(try bytes("x"))), id: id, algorithm: algorithm)
         case "oct": return try VerificationKey(secret: try bytes("k"), id: id, algorithm: algorithm)
         case _: return nil
         }

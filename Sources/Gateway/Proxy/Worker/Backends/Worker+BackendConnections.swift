@@ -6,52 +6,55 @@ import TLS
 extension Worker where E: ~Copyable {
     /// Handles a backend that closed the connection, or reset it if `isReset` is true. All data that it sent before has
     /// been read.
-    mutating func upstreamEnded(_ slot: ConnectionSlot, isLost: Bool) {
-        let upstream = upstreams[slot]
-        switch upstream.pointee.state {
-        case .idle, .resting: closeIdle(slot)
-        case .mirroring: closeUpstream(slot)
-        case .asking: endQuestion(slot, .unverifiable)
-        case .nodeFetch: nodeFetchLost(slot)
-        case .carrying: sessionEnded(slot)
+    mutating func handleBackendEOF(_ slot: ConnectionSlot, isReset: Bool) {
+        let connection = backendConnections[slot]
+        switch connection.pointee.state {
+        case .idle, .quarantined: closeIdleConnection(slot)
+        case .mirroring: closeBackendConnection(slot)
+        case .forwardAuth: endForwardAuth(slot, .unverifiable)
+        case .peerFetch: handlePeerConnectionLost(slot)
+        case .http2: handleHTTP2BackendClosed(slot)
         case .serving:
-            let request = requests[upstream.pointee.request]
+            let request = requests[connection.pointee.request]
             // Treat a TLS connection that ends without close_notify as reset. Otherwise an attacker who can cut the
             // connection could pass off a truncated body as complete.
-            let isLost = isLost || (upstream.pointee.body.isUntilClose && engine.isCutOff(slot))
-            if !isLost, !upstream.pointee.awaitsHead, upstream.pointee.body.lacksOnlyTrailer {
+            let isReset = isReset || (connection.pointee.body.isUntilClose && engine.wasTruncated(slot))
+            if !isReset, !connection.pointee.awaitsHead, connection.pointee.body.awaitsOnlyTrailer {
                 // Some servers omit the empty line after the last chunk.
-                return report(.responseEnd(isClean: false), request)
+                return handleEvent(.responseEnd(isClean: false), request)
             }
-            let delivery = delivery(slot, upstream)
-            let event: ExchangeEvent = isLost ? .upstreamLost(delivery) : .upstreamEnd(delivery)
-            let cost: Request.RetryCost = delivery == .possible ? .due : .none
-            if upstream.pointee.hasReplied { return report(event, request) }
-            if !upstream.pointee.isReused { noteFailure(failureAtEnd(slot, upstream), of: request) }
-            if secondStandsIn(request) { return }
-            if upstream.pointee.isReused {
+            let delivery = deliveryState(slot, connection)
+            let event: ExchangeEvent = isReset ? .backendLost(delivery) : .backendEOF(delivery)
+            let cost: Request.RetryCost = delivery == .possiblyReceived ? .due : .none
+            if connection.pointee.hasResponded { return handleEvent(event, request) }
+            if !connection.pointee.isReused { recordFailure(classifyEarlyClose(slot, connection), of: request) }
+            if failOverToHedge(request) { return }
+            if connection.pointee.isReused {
                 // A pooled connection that turns out to be closed is not the backend's fault, so the retry may use the
                 // same backend.
-                if delivery == .possible, !request.pointee.exchange.request.method.isIdempotent {
-                    tellFailure(.closedBeforeReply, of: request, at: request.pointee.attempt.backendIndex)
+                if delivery == .possiblyReceived, !request.pointee.exchange.request.method.isIdempotent {
+                    logFailure(.closedBeforeResponse, of: request, at: request.pointee.attempt.backendIndex)
                 }
                 request.pointee.needsFreshConnection = true
                 request.pointee.attempts -= 1
                 request.pointee.retryCost = cost
-                report(event, request)
+                handleEvent(event, request)
             } else {
                 failAttempt(event, request, cost: cost)
             }
-        case .racing: secondFailed(slot, upstream.pointee.isReused ? nil : failureAtEnd(slot, upstream))
-        case .connecting, .connectingSecond, .closed: break
+        case .hedging: handleHedgeFailed(slot, connection.pointee.isReused ? nil : classifyEarlyClose(slot, connection))
+        case .connecting, .connectingHedge, .closed: break
         }
     }
 
     /// Determines whether the backend may have received the request, from the number of bytes that its TCP stack has
     /// acknowledged.
-    private func delivery(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>) -> RequestDelivery {
-        if upstream.pointee.sentBytes == upstream.pointee.sentBytesBefore { return .unsent }
-        return engine.acknowledgedBytes(slot) <= upstream.pointee.wireBytesBefore ? .unacknowledged : .possible
+    private func deliveryState(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
+        -> RequestDelivery
+    {
+        if connection.pointee.sentBytes == connection.pointee.sentBytesBefore { return .unsent }
+        return engine.acknowledgedBytes(slot) <= connection.pointee.wireBytesBefore
+            ? .unacknowledged : .possiblyReceived
     }
 
     /// Fails the current attempt through the backend's fault. The next attempt prefers another backend, unless a sticky
@@ -60,94 +63,94 @@ extension Worker where E: ~Copyable {
         _ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>, cost: Request.RetryCost
     ) {
         let backend = request.pointee.attempt.backendIndex
-        let isHome =
+        let staysSticky =
             backend >= 0 && backend == request.pointee.stickyBackend
-            && request.pointee.route?.pointee.isHome(backend, now) == true
+            && request.pointee.upstream?.pointee.keepsAffinity(backend, now) == true
         request.pointee.retryCost = cost
-        if !isHome || cost == .paid { request.pointee.tried.insert(backend) }
-        report(event, request)
+        if !staysSticky || cost == .paid { request.pointee.tried.insert(backend) }
+        handleEvent(event, request)
     }
 
-    mutating func upstreamSent(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        guard upstream.pointee.state == .serving else { return }
-        let request = requests[upstream.pointee.request]
+    mutating func handleBackendSent(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        guard connection.pointee.state == .serving else { return }
+        let request = requests[connection.pointee.request]
         if request.pointee.exchange.isTunnel {
             engine.receive(request.pointee.client, limit: ScratchBuffer.capacity)
             return
         }
-        awaitResponse(slot, upstream, request)
-        continueRequest(request)
+        updateResponseTimer(slot, connection, request)
+        continueRequestBody(request)
     }
 
     /// Marks the connection as unable to send. The pending receive still delivers what the backend has sent, and then
     /// reports the error.
-    mutating func upstreamSendFailed(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        upstream.pointee.isSendBroken = true
-        if upstream.pointee.state == .carrying { sessionEnded(slot) }
+    mutating func handleBackendSendFailed(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        connection.pointee.isSendBroken = true
+        if connection.pointee.state == .http2 { handleHTTP2BackendClosed(slot) }
     }
 
-    mutating func keepUpstream(of request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.upstream
-        let timeouts = request.pointee.route?.pointee.timeouts ?? .standard
-        release(request)
-        if upstreams[slot].pointee.isStream { return finishStream(slot, upstreams[slot]) }
-        keepSession(slot, upstreams[slot])
-        keepIdle(slot, for: timeouts.keepAlive)
+    mutating func poolBackendConnection(of request: UnsafeMutablePointer<Request>) {
+        let slot = request.pointee.attempt.connection
+        let timeouts = request.pointee.upstream?.pointee.timeouts ?? .standard
+        endAttempt(request)
+        if backendConnections[slot].pointee.isStream { return finishBackendStream(slot, backendConnections[slot]) }
+        saveTLSSession(slot, backendConnections[slot])
+        recycleConnection(slot, for: timeouts.keepAlive)
     }
 
-    mutating func discardUpstream(of request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.upstream
-        release(request)
+    mutating func discardBackendConnection(of request: UnsafeMutablePointer<Request>) {
+        let slot = request.pointee.attempt.connection
+        endAttempt(request)
         guard slot != .none else { return }
-        if upstreams[slot].pointee.isStream { return closeUpstream(slot) }
+        if backendConnections[slot].pointee.isStream { return closeBackendConnection(slot) }
         let unspliced = engine.unsplicedBytes(slot)
         if unspliced > 0 {
-            request.pointee.logEntry?.pointee.bytes += upstreams[slot].pointee.spliced - unspliced
+            request.pointee.logEntry?.pointee.bodyBytes += backendConnections[slot].pointee.spliceLength - unspliced
         }
-        closeUpstream(slot)
+        closeBackendConnection(slot)
     }
 
     /// Detaches the request from its backend, and releases the capacity that the attempt held.
-    private mutating func release(_ request: UnsafeMutablePointer<Request>) {
+    private mutating func endAttempt(_ request: UnsafeMutablePointer<Request>) {
         if let backend = request.pointee.backend {
             backend.pointee.counters.pointee.activeRequests.subtract(1, ordering: .releasing)
         }
         request.pointee.attempt.backendIndex = -1
-        request.pointee.attempt.upstream = .none
-        giveBackRoom(request)
+        request.pointee.attempt.connection = .none
+        releaseUpstreamPermit(request)
     }
 
     /// Saves the connection's TLS session for resumption, at most once per connection.
     @inline(__always)
-    mutating func keepSession(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>) {
-        guard upstream.pointee.security != nil, !upstream.pointee.hasGivenSession, !upstream.pointee.isStream,
+    mutating func saveTLSSession(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>) {
+        guard connection.pointee.tlsClient != nil, !connection.pointee.hasSavedTLSSession, !connection.pointee.isStream,
             let session = engine.takeSession(slot)
         else { return }
-        upstream.pointee.hasGivenSession = true
-        pool.keep(session, of: upstream)
+        connection.pointee.hasSavedTLSSession = true
+        idlePool.saveTLSSession(session, for: connection)
     }
 
-    mutating func closeUpstream(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        keepSession(slot, upstream)
-        if upstream.pointee.state == .mirroring { mirrors -= 1 }
-        upstream.pointee.state = .closed
-        upstream.pointee.timer = .none
-        upstream.pointee.request = .none
-        if upstream.pointee.isStream, upstream.pointee.carrier == .none {
-            streamPool.leave(slot, in: upstreams)
-            return upstreamClosed(slot)
+    mutating func closeBackendConnection(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        saveTLSSession(slot, connection)
+        if connection.pointee.state == .mirroring { mirrorsInFlight -= 1 }
+        connection.pointee.state = .closed
+        connection.pointee.timer = .none
+        connection.pointee.request = .none
+        if connection.pointee.isStream, connection.pointee.parent == .none {
+            http2Pool.removeQueuedStream(slot, in: backendConnections)
+            return freeBackendSlot(slot)
         }
-        engine.close(slot, .orderly)
+        engine.close(slot, .graceful)
     }
 
-    mutating func upstreamClosed(_ slot: ConnectionSlot) {
+    mutating func freeBackendSlot(_ slot: ConnectionSlot) {
         timers.cancel(slot)
-        keptRequests.giveBack(&upstreams[slot].pointee.longHead)
-        if upstreams[slot].pointee.isStream { return leaveSession(slot, upstreams[slot]) }
-        upstreams.remove(slot)
-        counters.pointee.upstreamConnections.change(by: -1)
+        buffers.release(&backendConnections[slot].pointee.longHead)
+        if backendConnections[slot].pointee.isStream { return releaseBackendStream(slot, backendConnections[slot]) }
+        backendConnections.remove(slot)
+        counters.pointee.backendConnections.change(by: -1)
     }
 }

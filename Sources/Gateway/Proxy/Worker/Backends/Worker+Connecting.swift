@@ -6,31 +6,33 @@ import TLS
 /// Choosing a backend for a request, and getting a connection to it.
 extension Worker where E: ~Copyable {
     @inline(__always)
-    func isServing(_ slot: ConnectionSlot) -> Bool { slot != .none && upstreams[slot].pointee.state == .serving }
+    func isServing(_ slot: ConnectionSlot) -> Bool {
+        slot != .none && backendConnections[slot].pointee.state == .serving
+    }
 
     /// Picks a backend for the request and starts an attempt on a pooled or new connection. Queues or fails the request
     /// if no backend can take it.
-    mutating func connect(_ request: UnsafeMutablePointer<Request>) {
-        guard let route = request.pointee.route else { return report(.unroutable, request) }
-        guard takeRoom(request, route) else { return }
-        let isHashed = route.pointee.algorithm == .ipHash
-        let hash = isHashed ? StableHash.hash(request.pointee.address) : 0
+    mutating func connectToBackend(_ request: UnsafeMutablePointer<Request>) {
+        guard let upstream = request.pointee.upstream else { return handleEvent(.unroutable, request) }
+        guard acquireUpstreamPermit(request, upstream) else { return }
+        let isHashed = upstream.pointee.algorithm == .ipHash
+        let hash = isHashed ? StableHash.hash(request.pointee.clientAddress) : 0
         while true {
-            var choice = route.pointee.pick(
+            var backendIndex = upstream.pointee.pick(
                 preferred: request.pointee.stickyBackend, clientHash: hash, random: &random,
                 tried: request.pointee.tried, now: now)
-            if choice == nil { choice = standIn(request, route) }
-            guard let choice else { return }
+            if backendIndex == nil { backendIndex = pickFallbackBackend(request, upstream) }
+            guard let backendIndex else { return }
             // The sticky backend was skipped only temporarily. Treat the substitute as sticky, so that the response
             // sets no new cookie and the next request returns to the original backend.
-            if request.pointee.stickyBackend >= 0, request.pointee.stickyBackend != choice,
-                route.pointee.isHome(request.pointee.stickyBackend, now)
+            if request.pointee.stickyBackend >= 0, request.pointee.stickyBackend != backendIndex,
+                upstream.pointee.keepsAffinity(request.pointee.stickyBackend, now)
             {
-                request.pointee.stickyBackend = choice
+                request.pointee.stickyBackend = backendIndex
             }
-            let counters = route.pointee.backends[Int(choice)].counters
+            let counters = upstream.pointee.backends[Int(backendIndex)].counters
             let active = counters.pointee.activeRequests.add(1, ordering: .relaxed).newValue
-            if active <= route.pointee.roomPerBackend { return attempt(choice, request, route) }
+            if active <= upstream.pointee.maxRequestsPerBackend { return startAttempt(backendIndex, request, upstream) }
             // Another worker has just used up this backend's capacity, so pick again.
             counters.pointee.activeRequests.subtract(1, ordering: .relaxed)
         }
@@ -38,36 +40,36 @@ extension Worker where E: ~Copyable {
 
     /// Starts an attempt at the chosen backend, whose `activeRequests` must already include this request.
     @inline(__always)
-    private mutating func attempt(
-        _ choice: Int32, _ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>
+    private mutating func startAttempt(
+        _ backendIndex: Int32, _ request: UnsafeMutablePointer<Request>, _ upstream: UnsafePointer<UpstreamTable>
     ) {
-        endWait(request)
+        finishWaiting(request)
         // During an outage, an attempt counts as a retry only if a backend may have received the request before.
-        if request.pointee.exchange.isRetried, !request.pointee.wait.isTrying || request.pointee.retryCost != .none {
-            countRetry(at: route)
+        if request.pointee.exchange.isRetried, !request.pointee.wait.isProbing || request.pointee.retryCost != .none {
+            countRetry(at: upstream)
         }
         request.pointee.attempts += 1
         request.pointee.attempt.startedAt = now
-        request.pointee.attempt.backendIndex = choice
-        let backend = route.pointee.backends[Int(choice)]
+        request.pointee.attempt.backendIndex = backendIndex
+        let backend = upstream.pointee.backends[Int(backendIndex)]
         request.pointee.logEntry?.pointee.backend = backend.address
         backend.counters.pointee.requests.add(1, ordering: .relaxed)
-        if !request.pointee.needsFreshConnection, let pooled = takeIdle(backend, for: request) {
-            serve(pooled, request, isReused: true)
-            report(.connected, request)
+        if !request.pointee.needsFreshConnection, let pooled = takePooledConnection(backend, for: request) {
+            attachConnection(pooled, request, isReused: true)
+            handleEvent(.connected, request)
         } else {
-            open(backend, route.pointee.timeouts.connect, request)
+            openConnection(backend, upstream.pointee.timeouts.connect, request)
         }
     }
 
-    private mutating func open(
+    private mutating func openConnection(
         _ backend: BackendSlot, _ timeout: Nanoseconds, _ request: UnsafeMutablePointer<Request>
     ) {
         do throws(SystemError) {
-            guard let upstream = try dial(backend, timeout, for: request) else {
+            guard let slot = try dial(backend, timeout, for: request) else {
                 return failAttempt(.connectFailed, request, cost: .none)
             }
-            request.pointee.attempt.upstream = upstream
+            request.pointee.attempt.connection = slot
         } catch {
             failConnect(request, error.code)
         }
@@ -79,116 +81,120 @@ extension Worker where E: ~Copyable {
     ///   uses one.
     mutating func dial(
         _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>,
-        after introduction: UnsafeRawBufferPointer? = nil
+        after preamble: UnsafeRawBufferPointer? = nil
     ) throws(SystemError) -> ConnectionSlot? {
-        if speaksHTTP2(backend, to: request) { return try dialStream(backend, timeout, for: request) }
-        guard hasRoomForConnection, let upstream = upstreams.insert(BackendConnection(to: backend)) else { return nil }
+        if usesHTTP2(backend, for: request) { return try dialStream(backend, timeout, for: request) }
+        guard canOpenConnection, let slot = backendConnections.insert(BackendConnection(to: backend)) else {
+            return nil
+        }
         do throws(SystemError) {
-            try engine.connect(upstream, to: backend.address)
+            try engine.connect(slot, to: backend.address)
         } catch {
-            upstreams.remove(upstream)
+            backendConnections.remove(slot)
             throw error
         }
-        if let security = backend.security {
-            engine.secure(
-                upstream, dialling: security.takeUnretainedValue(), at: backend.address,
-                after: introduction ?? self.introduction(of: request),
-                resuming: pool.session(of: upstreams[upstream].pointee))
+        if let tlsClient = backend.security {
+            engine.startTLS(
+                slot, asClient: tlsClient.takeUnretainedValue(), at: backend.address,
+                after: preamble ?? self.proxyHeader(of: request),
+                resuming: idlePool.tlsSession(for: backendConnections[slot].pointee))
         }
-        counters.pointee.upstreamConnects.increase()
-        counters.pointee.upstreamConnections.change(by: 1)
-        upstreams[upstream].pointee.request = request.pointee.slot
-        setTimer(.connect, upstream: upstream, timeout)
-        return upstream
+        counters.pointee.backendConnects.increase()
+        counters.pointee.backendConnections.change(by: 1)
+        backendConnections[slot].pointee.request = request.pointee.slot
+        setTimer(.connect, backend: slot, timeout)
+        return slot
     }
 
-    var hasRoomForConnection: Bool {
-        counters.pointee.upstreamConnections.load(ordering: .relaxed) < options.limits.upstreamConnections
+    var canOpenConnection: Bool {
+        counters.pointee.backendConnections.load(ordering: .relaxed) < options.limits.backendConnections
     }
 
     /// Whether a connect errno means that this machine ran out of a resource, so that the backend is not at fault.
-    func isOwnShortage(_ code: Int32) -> Bool {
+    func isLocalResourceError(_ code: Int32) -> Bool {
         switch code {
         case EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL: true
         default: false
         }
     }
 
-    private mutating func serve(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, isReused: Bool) {
-        let upstream = upstreams[slot]
-        upstream.pointee.beginExchange(.serving)
-        upstream.pointee.request = request.pointee.slot
-        upstream.pointee.isReused = isReused
-        upstream.pointee.wireBytesBefore = engine.wireBytes(slot, of: upstream.pointee.sentBytes)
-        request.pointee.attempt.upstream = slot
+    private mutating func attachConnection(
+        _ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, isReused: Bool
+    ) {
+        let connection = backendConnections[slot]
+        connection.pointee.startExchange(.serving)
+        connection.pointee.request = request.pointee.slot
+        connection.pointee.isReused = isReused
+        connection.pointee.wireBytesBefore = engine.wireBytes(slot, of: connection.pointee.sentBytes)
+        request.pointee.attempt.connection = slot
     }
 
-    mutating func upstreamConnected(_ slot: ConnectionSlot) {
-        switch upstreams[slot].pointee.state {
-        case .connecting, .serving, .idle, .resting, .racing, .closed: break
-        case .carrying: return sessionConnected(slot)
-        case .connectingSecond: return secondConnected(slot)
-        case .mirroring: return mirrorConnected(slot)
-        case .asking: return questionConnected(slot)
-        case .nodeFetch: return nodeFetchConnected(slot)
+    mutating func handleBackendConnected(_ slot: ConnectionSlot) {
+        switch backendConnections[slot].pointee.state {
+        case .connecting, .serving, .idle, .quarantined, .hedging, .closed: break
+        case .http2: return handleHTTP2BackendConnected(slot)
+        case .connectingHedge: return handleHedgeConnected(slot)
+        case .mirroring: return handleMirrorConnected(slot)
+        case .forwardAuth: return handleForwardAuthConnected(slot)
+        case .peerFetch: return handlePeerConnected(slot)
         }
-        let request = requests[upstreams[slot].pointee.request]
-        guard introduce(request, to: slot) else { return failConnect(request, ENOBUFS) }
-        serve(slot, request, isReused: false)
-        if request.pointee.wait.isTrying { noteConnected(request) }
-        report(.connected, request)
+        let request = requests[backendConnections[slot].pointee.request]
+        guard sendProxyHeader(request, to: slot) else { return failConnect(request, ENOBUFS) }
+        attachConnection(slot, request, isReused: false)
+        if request.pointee.wait.isProbing { recordProbeConnected(request) }
+        handleEvent(.connected, request)
     }
 
-    mutating func upstreamConnectFailed(_ slot: ConnectionSlot, _ code: Int32) {
-        if upstreams[slot].pointee.state == .carrying { return sessionFailed(slot, code) }
-        connectFailed(slot, code, engine.serverFault(slot))
+    mutating func handleBackendConnectFailed(_ slot: ConnectionSlot, _ code: Int32) {
+        if backendConnections[slot].pointee.state == .http2 { return handleHTTP2ConnectFailed(slot, code) }
+        dispatchConnectFailure(slot, code, engine.backendTLSError(slot))
     }
 
     /// Passes a failed connect on to the request, hedge or subrequest that was waiting for the connection.
     ///
     /// - Parameter tlsError: The handshake error, if TLS was the cause.
-    mutating func connectFailed(_ slot: ConnectionSlot, _ code: Int32, _ fault: OutboundTLSFailure?) {
-        let upstream = upstreams[slot]
-        if upstream.pointee.state == .mirroring { return closeUpstream(slot) }
-        if upstream.pointee.state == .asking { return endQuestion(slot, .unverifiable) }
-        if upstream.pointee.state == .nodeFetch { return endNodeFetch(slot, .absent) }
-        let request = requests[upstream.pointee.request]
-        if let fault { tell(fault, upstream.pointee.address, request) }
-        if upstream.pointee.state == .connectingSecond {
-            let reached: PassiveFailure? = isOwnShortage(code) ? nil : .connect(code)
-            return secondFailed(slot, fault.map { .notSecured($0) } ?? reached)
+    mutating func dispatchConnectFailure(_ slot: ConnectionSlot, _ code: Int32, _ tlsError: OutboundTLSFailure?) {
+        let connection = backendConnections[slot]
+        if connection.pointee.state == .mirroring { return closeBackendConnection(slot) }
+        if connection.pointee.state == .forwardAuth { return endForwardAuth(slot, .unverifiable) }
+        if connection.pointee.state == .peerFetch { return endPeerFetch(slot, .unavailable) }
+        let request = requests[connection.pointee.request]
+        if let tlsError { recordTLSFailure(tlsError, connection.pointee.address, request) }
+        if connection.pointee.state == .connectingHedge {
+            let backendFailure: PassiveFailure? = isLocalResourceError(code) ? nil : .connect(code)
+            return handleHedgeFailed(slot, tlsError.map { .tlsFailed($0) } ?? backendFailure)
         }
-        guard let fault else { return failConnect(request, code) }
-        noteFailure(.notSecured(fault), of: request)
+        guard let tlsError else { return failConnect(request, code) }
+        recordFailure(.tlsFailed(tlsError), of: request)
         failAttempt(.connectFailed, request, cost: .none)
     }
 
-    private mutating func tell(
-        _ fault: OutboundTLSFailure, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
+    private mutating func recordTLSFailure(
+        _ tlsError: OutboundTLSFailure, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
     ) {
-        engine.handshakes.note(fault, of: address, upstream: upstreamName(of: request))
+        engine.handshakes.recordFailure(tlsError, of: address, upstream: upstreamName(of: request))
     }
 
-    mutating func failureAtConnectTimeout(
-        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>
+    mutating func classifyConnectTimeout(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>
     ) -> PassiveFailure {
-        let connection = upstream.pointee.isStream ? streamPool.dialled(upstream.pointee.backendID) : slot
-        guard connection != .none, engine.isShakingHands(connection) else { return .connectTimedOut }
-        tell(.timedOut, upstream.pointee.address, requests[upstream.pointee.request])
-        return .notSecured(.timedOut)
+        let socketSlot = connection.pointee.isStream ? http2Pool.connecting(connection.pointee.backendID) : slot
+        guard socketSlot != .none, engine.isHandshaking(socketSlot) else { return .connectTimedOut }
+        recordTLSFailure(.timedOut, connection.pointee.address, requests[connection.pointee.request])
+        return .tlsFailed(.timedOut)
     }
 
     /// Returns the reason why a new connection ended before any response byte arrived.
-    mutating func failureAtEnd(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>)
+    mutating func classifyEarlyClose(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
         -> PassiveFailure
     {
-        guard let fault = engine.serverFault(slot) else { return .closedBeforeReply }
-        tell(fault, upstream.pointee.address, requests[upstream.pointee.request])
-        return .notSecured(fault)
+        guard let tlsError = engine.backendTLSError(slot) else { return .closedBeforeResponse }
+        recordTLSFailure(tlsError, connection.pointee.address, requests[connection.pointee.request])
+        return .tlsFailed(tlsError)
     }
 
     private mutating func failConnect(_ request: UnsafeMutablePointer<Request>, _ code: Int32) {
-        if !isOwnShortage(code) { noteFailure(.connect(code), of: request) }
+        if !isLocalResourceError(code) { recordFailure(.connect(code), of: request) }
         failAttempt(.connectFailed, request, cost: .none)
     }
 }

@@ -6,18 +6,18 @@ import TLS
 /// treats each request's stream as a connection of its own.
 extension Worker where E: ~Copyable {
     /// How long an HTTP/2 connection with open streams may be silent before it is checked with a PING.
-    private static var longestSilence: Nanoseconds { .seconds(10) }
+    private static var pingInterval: Nanoseconds { .seconds(10) }
 
     /// Whether the request is expected to reach the backend over HTTP/2. If the version is negotiated, a protocol
     /// upgrade uses HTTP/1.1.
     @inline(__always)
-    func speaksHTTP2(_ backend: BackendSlot, to request: UnsafeMutablePointer<Request>) -> Bool {
+    func usesHTTP2(_ backend: BackendSlot, for request: UnsafeMutablePointer<Request>) -> Bool {
         switch backend.version {
         case .http1: false
         case .http2: true
         case .auto:
             backend.security != nil && !request.pointee.exchange.request.wantsUpgrade
-                && streamPool.offersHTTP2(backend.runtimeID, at: now)
+                && http2Pool.offersHTTP2(backend.runtimeID, at: now)
         }
     }
 
@@ -26,12 +26,14 @@ extension Worker where E: ~Copyable {
     /// Opens a stream on an established connection to the backend. Returns nil if no connection has capacity.
     ///
     /// - Parameter reportsConnected: Whether the engine reports a `connected` completion for the stream.
-    mutating func openStream(to backend: BackendSlot, isTold: Bool = false) -> ConnectionSlot? {
+    mutating func openBackendStream(to backend: BackendSlot, reportsConnected: Bool = false) -> ConnectionSlot? {
         var index = 0
-        while let connection = streamPool.connection(index, to: backend.runtimeID) {
-            if hasRoom(connection) {
-                guard let slot = upstreams.insert(BackendConnection(to: backend, isStream: true)) else { return nil }
-                openStream(slot, on: connection, isTold: isTold)
+        while let connectionSlot = http2Pool.connection(index, to: backend.runtimeID) {
+            if hasStreamCapacity(connectionSlot) {
+                guard let slot = backendConnections.insert(BackendConnection(to: backend, isStream: true)) else {
+                    return nil
+                }
+                openBackendStream(slot, on: connectionSlot, reportsConnected: reportsConnected)
                 return slot
             }
             index += 1
@@ -39,19 +41,21 @@ extension Worker where E: ~Copyable {
         return nil
     }
 
-    private func hasRoom(_ connection: ConnectionSlot) -> Bool {
-        upstreams[connection].pointee.streams < engine.streamLimit(connection)
+    private func hasStreamCapacity(_ connectionSlot: ConnectionSlot) -> Bool {
+        backendConnections[connectionSlot].pointee.openStreams < engine.streamLimit(connectionSlot)
     }
 
-    private mutating func openStream(_ slot: ConnectionSlot, on connection: ConnectionSlot, isTold: Bool) {
-        let carrier = upstreams[connection]
-        upstreams[slot].pointee.carrier = connection
-        carrier.pointee.streams += 1
-        counters.pointee.upstreamStreams.change(by: 1)
-        if carrier.pointee.timer != .silence {
-            setTimer(.silence, upstream: connection, Worker.longestSilence)
+    private mutating func openBackendStream(
+        _ slot: ConnectionSlot, on connectionSlot: ConnectionSlot, reportsConnected: Bool
+    ) {
+        let connection = backendConnections[connectionSlot]
+        backendConnections[slot].pointee.parent = connectionSlot
+        connection.pointee.openStreams += 1
+        counters.pointee.backendStreams.change(by: 1)
+        if connection.pointee.timer != .ping {
+            setTimer(.ping, backend: connectionSlot, Worker.pingInterval)
         }
-        engine.openStream(slot, on: connection, isTold: isTold)
+        engine.openStream(slot, on: connectionSlot, reportsConnected: reportsConnected)
     }
 
     /// Opens a stream to a backend, first connecting if no connection has capacity and none is being opened. Returns
@@ -59,200 +63,215 @@ extension Worker where E: ~Copyable {
     mutating func dialStream(
         _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>
     ) throws(SystemError) -> ConnectionSlot? {
-        let keepAlive = (request.pointee.route?.pointee.timeouts ?? .standard).keepAlive
-        var stream = openStream(to: backend, isTold: true)
-        if stream == nil { stream = try awaitSession(backend, timeout, keepAlive) }
+        let keepAlive = (request.pointee.upstream?.pointee.timeouts ?? .standard).keepAlive
+        var stream = openBackendStream(to: backend, reportsConnected: true)
+        if stream == nil { stream = try queueStreamForConnection(backend, timeout, keepAlive) }
         guard let slot = stream else { return nil }
-        upstreams[slot].pointee.request = request.pointee.slot
-        setTimer(.connect, upstream: slot, timeout)
+        backendConnections[slot].pointee.request = request.pointee.slot
+        setTimer(.connect, backend: slot, timeout)
         return slot
     }
 
     /// Creates a stream that is queued until an HTTP/2 connection is ready, and starts connecting if necessary.
-    private mutating func awaitSession(
+    private mutating func queueStreamForConnection(
         _ backend: BackendSlot, _ timeout: Nanoseconds, _ keepAlive: Nanoseconds
     ) throws(SystemError) -> ConnectionSlot? {
         let stream = BackendConnection(to: backend, isStream: true)
-        if streamPool.dialled(backend.runtimeID) == .none {
-            var carrier = BackendConnection(carrying: stream)
-            (carrier.isChoice, carrier.connectTime, carrier.keepAlive) = (backend.version == .auto, timeout, keepAlive)
-            guard try dialSession(carrier) else { return nil }
+        if http2Pool.connecting(backend.runtimeID) == .none {
+            var connection = BackendConnection(parentOf: stream)
+            (connection.allowsHTTP1, connection.connectTimeout, connection.keepAlive) = (
+                backend.version == .auto, timeout, keepAlive
+            )
+            guard try dialHTTP2Connection(connection) else { return nil }
         }
-        guard let slot = upstreams.insert(stream) else { return nil }
-        streamPool.wait(slot, in: upstreams)
+        guard let slot = backendConnections.insert(stream) else { return nil }
+        http2Pool.enqueueStream(slot, in: backendConnections)
         return slot
     }
 
     /// Ends a stream whose response is complete. If the backend has not ended its side yet, it gets a short time to do
     /// so before the stream is reset.
-    mutating func finishStream(_ slot: ConnectionSlot, _ stream: UnsafeMutablePointer<BackendConnection>) {
-        if engine.endStream(slot) { return closeUpstream(slot) }
-        stream.pointee.state = .resting
+    mutating func finishBackendStream(_ slot: ConnectionSlot, _ stream: UnsafeMutablePointer<BackendConnection>) {
+        if engine.endStream(slot) { return closeBackendConnection(slot) }
+        stream.pointee.state = .quarantined
         stream.pointee.request = .none
-        setTimer(.rest, upstream: slot, options.pauses.rest)
+        setTimer(.quarantine, backend: slot, options.timings.quarantine)
     }
 
     /// Frees the slot of a stream that has closed or never got a connection. The last stream of a connection starts its
     /// idle timer.
-    mutating func leaveSession(_ slot: ConnectionSlot, _ stream: UnsafeMutablePointer<BackendConnection>) {
-        let connection = stream.pointee.carrier
-        upstreams.remove(slot)
-        if connection == .none { return }
-        let carrier = upstreams[connection]
-        carrier.pointee.streams -= 1
-        counters.pointee.upstreamStreams.change(by: -1)
-        guard carrier.pointee.streams == 0, carrier.pointee.state == .carrying else { return }
-        keepSession(connection, carrier)
-        if carrier.pointee.keepAlive == .zero { return endSession(connection, carrier) }
-        setTimer(.idle, upstream: connection, carrier.pointee.keepAlive)
+    mutating func releaseBackendStream(_ slot: ConnectionSlot, _ stream: UnsafeMutablePointer<BackendConnection>) {
+        let connectionSlot = stream.pointee.parent
+        backendConnections.remove(slot)
+        if connectionSlot == .none { return }
+        let connection = backendConnections[connectionSlot]
+        connection.pointee.openStreams -= 1
+        counters.pointee.backendStreams.change(by: -1)
+        guard connection.pointee.openStreams == 0, connection.pointee.state == .http2 else { return }
+        saveTLSSession(connectionSlot, connection)
+        if connection.pointee.keepAlive == .zero { return closeHTTP2Backend(connectionSlot, connection) }
+        setTimer(.idle, backend: connectionSlot, connection.pointee.keepAlive)
     }
 
     // MARK: - Connections
 
     /// Starts opening an HTTP/2 connection. Returns false if the worker's connection limit is reached.
-    private mutating func dialSession(_ carrier: BackendConnection) throws(SystemError) -> Bool {
-        guard hasRoomForConnection, let slot = upstreams.insert(carrier) else { return false }
-        do throws(SystemError) { try engine.connect(slot, to: carrier.address) } catch {
-            upstreams.remove(slot)
+    private mutating func dialHTTP2Connection(_ connection: BackendConnection) throws(SystemError) -> Bool {
+        guard canOpenConnection, let slot = backendConnections.insert(connection) else { return false }
+        do throws(SystemError) { try engine.connect(slot, to: connection.address) } catch {
+            backendConnections.remove(slot)
             throw error
         }
-        if let security = carrier.security {
-            engine.secure(
-                slot, dialling: Unmanaged<TLSClientContext>.fromOpaque(security).takeUnretainedValue(), at: carrier.address,
-                after: .empty, resuming: pool.session(of: carrier), offering: carrier.isChoice ? .both : .http2)
+        if let tlsClient = connection.tlsClient {
+            engine.startTLS(
+                slot, asClient: Unmanaged<TLSClientContext>.fromOpaque(tlsClient).takeUnretainedValue(),
+                at: connection.address,
+                after: .empty, resuming: idlePool.tlsSession(for: connection),
+                offering: connection.allowsHTTP1 ? .both : .http2)
         }
-        engine.carry(
-            dialled: slot, isChoice: carrier.isChoice, headBytes: tables.current.pointee.clients.responseHead.bytes)
-        streamPool.dial(slot, to: carrier.backendID)
-        counters.pointee.upstreamConnects.increase()
-        counters.pointee.upstreamConnections.change(by: 1)
+        engine.startHTTP2(
+            backend: slot, allowsHTTP1: connection.allowsHTTP1,
+            maxHeadBytes: tables.current.pointee.clients.responseHeadLimits.bytes)
+        http2Pool.markConnecting(slot, to: connection.backendID)
+        counters.pointee.backendConnects.increase()
+        counters.pointee.backendConnections.change(by: 1)
         // Time out slightly later than the queued streams, whose own timers report the failure in more detail.
-        setTimer(.connect, upstream: slot, carrier.connectTime + .milliseconds(100))
+        setTimer(.connect, backend: slot, connection.connectTimeout + .milliseconds(100))
         return true
     }
 
     /// Handles an established connection: opens the queued streams on it, or falls back if the backend chose HTTP/1.1.
-    mutating func sessionConnected(_ slot: ConnectionSlot) {
-        let carrier = upstreams[slot]
-        let backend = carrier.pointee.backendID
-        guard engine.isCarrier(slot) else { return serveHTTP1(slot, carrier) }
-        streamPool.add(slot, to: backend)
-        carrier.pointee.timer = .none
-        while streamPool.waiting(backend) > 0 {
-            guard hasRoom(slot) else { return dialAnother(carrier.pointee) }
-            guard let waiting = streamPool.callNext(backend, in: upstreams) else { break }
-            openStream(waiting, on: slot, isTold: false)
-            upstreamConnected(waiting)
+    mutating func handleHTTP2BackendConnected(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        let backend = connection.pointee.backendID
+        guard engine.isHTTP2Connection(slot) else { return fallBackToHTTP1(slot, connection) }
+        http2Pool.add(slot, to: backend)
+        connection.pointee.timer = .none
+        while http2Pool.queuedStreams(backend) > 0 {
+            guard hasStreamCapacity(slot) else { return dialAdditionalConnection(connection.pointee) }
+            guard let queuedStream = http2Pool.dequeueStream(backend, in: backendConnections) else { break }
+            openBackendStream(queuedStream, on: slot, reportsConnected: false)
+            handleBackendConnected(queuedStream)
         }
-        if carrier.pointee.streams == 0 { setTimer(.idle, upstream: slot, carrier.pointee.keepAlive) }
+        if connection.pointee.openStreams == 0 { setTimer(.idle, backend: slot, connection.pointee.keepAlive) }
         // The routing table may have changed while this connection was being opened.
-        endForeignSessions()
+        drainObsoleteHTTP2Connections()
     }
 
     /// Opens another HTTP/2 connection because `full` has reached its stream limit while streams are still queued.
-    private mutating func dialAnother(_ full: BackendConnection) {
-        if streamPool.dialled(full.backendID) != .none { return }
+    private mutating func dialAdditionalConnection(_ full: BackendConnection) {
+        if http2Pool.connecting(full.backendID) != .none { return }
         // If the backend allows no streams at all, opening further connections would loop forever.
-        if full.streams == 0 { return failWaiting(full.backendID, ECONNREFUSED, nil) }
+        if full.openStreams == 0 { return failQueuedStreams(full.backendID, ECONNREFUSED, nil) }
         do throws(SystemError) {
-            var next = BackendConnection(carrying: full)
-            (next.isChoice, next.connectTime, next.keepAlive) = (full.isChoice, full.connectTime, full.keepAlive)
-            if try !dialSession(next) { failWaiting(full.backendID, ENOBUFS, nil) }
-        } catch { failWaiting(full.backendID, error.code, nil) }
+            var next = BackendConnection(parentOf: full)
+            (next.allowsHTTP1, next.connectTimeout, next.keepAlive) = (
+                full.allowsHTTP1, full.connectTimeout, full.keepAlive
+            )
+            if try !dialHTTP2Connection(next) { failQueuedStreams(full.backendID, ENOBUFS, nil) }
+        } catch { failQueuedStreams(full.backendID, error.code, nil) }
     }
 
     /// Handles a backend that chose HTTP/1.1 through ALPN. Queued requests start over on ordinary connections, while
     /// queued hedges and subrequests fail.
-    private mutating func serveHTTP1(_ slot: ConnectionSlot, _ carrier: UnsafeMutablePointer<BackendConnection>) {
-        let backend = carrier.pointee.backendID
-        streamPool.remove(slot, of: backend)
-        streamPool.noteHTTP1(backend, at: now)
-        closeUpstream(slot)
-        for _ in 0..<streamPool.waiting(backend) {
-            guard let waiting = streamPool.callNext(backend, in: upstreams) else { return }
-            switch upstreams[waiting].pointee.state {
-            case .connectingSecond: secondFailed(waiting, nil)
-            case .mirroring: closeUpstream(waiting)
-            case .asking: endQuestion(waiting, .unverifiable)
-            case .nodeFetch: endNodeFetch(waiting, .absent)
-            case .connecting, .serving, .idle, .resting, .racing, .carrying, .closed:
-                let request = requests[upstreams[waiting].pointee.request]
+    private mutating func fallBackToHTTP1(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
+    {
+        let backend = connection.pointee.backendID
+        http2Pool.remove(slot, of: backend)
+        http2Pool.recordHTTP1Fallback(backend, at: now)
+        closeBackendConnection(slot)
+        for _ in 0..<http2Pool.queuedStreams(backend) {
+            guard let queuedStream = http2Pool.dequeueStream(backend, in: backendConnections) else { return }
+            switch backendConnections[queuedStream].pointee.state {
+            case .connectingHedge: handleHedgeFailed(queuedStream, nil)
+            case .mirroring: closeBackendConnection(queuedStream)
+            case .forwardAuth: endForwardAuth(queuedStream, .unverifiable)
+            case .peerFetch: endPeerFetch(queuedStream, .unavailable)
+            case .connecting, .serving, .idle, .quarantined, .hedging, .http2, .closed:
+                let request = requests[backendConnections[queuedStream].pointee.request]
                 request.pointee.attempts -= 1
                 request.pointee.retryCost = .none
-                report(.connectFailed, request)
+                handleEvent(.connectFailed, request)
             }
         }
     }
 
-    mutating func sessionFailed(_ slot: ConnectionSlot, _ code: Int32) {
-        let (backend, fault) = (upstreams[slot].pointee.backendID, engine.serverFault(slot))
-        streamPool.remove(slot, of: backend)
-        closeUpstream(slot)
-        failWaiting(backend, code, fault)
+    mutating func handleHTTP2ConnectFailed(_ slot: ConnectionSlot, _ code: Int32) {
+        let (backend, tlsError) = (backendConnections[slot].pointee.backendID, engine.backendTLSError(slot))
+        http2Pool.remove(slot, of: backend)
+        closeBackendConnection(slot)
+        failQueuedStreams(backend, code, tlsError)
     }
 
     /// Fails the streams that are queued for the backend now. Streams that retries add during this call wait for a new
     /// connection.
-    private mutating func failWaiting(_ backend: UInt32, _ code: Int32, _ fault: OutboundTLSFailure?) {
-        for _ in 0..<streamPool.waiting(backend) {
-            guard let waiting = streamPool.callNext(backend, in: upstreams) else { return }
-            connectFailed(waiting, code, fault)
+    private mutating func failQueuedStreams(_ backend: UInt32, _ code: Int32, _ tlsError: OutboundTLSFailure?) {
+        for _ in 0..<http2Pool.queuedStreams(backend) {
+            guard let queuedStream = http2Pool.dequeueStream(backend, in: backendConnections) else { return }
+            dispatchConnectFailure(queuedStream, code, tlsError)
         }
     }
 
     /// Handles a TCP reset from a backend. Only HTTP/2 needs this, because on HTTP/1.1 the pending receive reports the
     /// reset.
-    mutating func sessionLost(_ slot: ConnectionSlot) {
-        if upstreams[slot].pointee.state == .carrying { sessionEnded(slot) }
+    mutating func handleBackendReset(_ slot: ConnectionSlot) {
+        if backendConnections[slot].pointee.state == .http2 { handleHTTP2BackendClosed(slot) }
     }
 
     /// Handles an HTTP/2 connection that the backend closed or on which a send failed. The engine reports the loss of
     /// each stream separately.
-    mutating func sessionEnded(_ slot: ConnectionSlot) {
-        let carrier = upstreams[slot]
-        if streamPool.dialled(carrier.pointee.backendID) == slot { return sessionFailed(slot, ECONNRESET) }
-        endSession(slot, carrier)
+    mutating func handleHTTP2BackendClosed(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        if http2Pool.connecting(connection.pointee.backendID) == slot {
+            return handleHTTP2ConnectFailed(slot, ECONNRESET)
+        }
+        closeHTTP2Backend(slot, connection)
     }
 
     /// Handles an HTTP/2 connection that has become unusable, because the backend sent GOAWAY or does not speak HTTP/2.
-    mutating func sessionFinished(_ slot: ConnectionSlot) {
-        let carrier = upstreams[slot]
-        if streamPool.dialled(carrier.pointee.backendID) == slot { return sessionFailed(slot, EPROTONOSUPPORT) }
-        endSession(slot, carrier)
+    mutating func handleHTTP2BackendFinished(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        if http2Pool.connecting(connection.pointee.backendID) == slot {
+            return handleHTTP2ConnectFailed(slot, EPROTONOSUPPORT)
+        }
+        closeHTTP2Backend(slot, connection)
     }
 
-    private mutating func endSession(_ slot: ConnectionSlot, _ carrier: UnsafeMutablePointer<BackendConnection>) {
-        guard carrier.pointee.state == .carrying else { return }
-        streamPool.remove(slot, of: carrier.pointee.backendID)
-        closeUpstream(slot)
+    private mutating func closeHTTP2Backend(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>
+    ) {
+        guard connection.pointee.state == .http2 else { return }
+        http2Pool.remove(slot, of: connection.pointee.backendID)
+        closeBackendConnection(slot)
     }
 
-    mutating func sessionTimeout(_ slot: ConnectionSlot, _ timer: BackendConnection.Timer) {
+    mutating func handleHTTP2BackendTimeout(_ slot: ConnectionSlot, _ timer: BackendConnection.Timer) {
         switch timer {
-        case .connect: sessionFailed(slot, ETIMEDOUT)
-        case .idle: endSession(slot, upstreams[slot])
-        case .silence: sessionSilent(slot, upstreams[slot])
-        case .none, .tryHead, .responseHead, .responseBody, .splice, .rest: break
+        case .connect: handleHTTP2ConnectFailed(slot, ETIMEDOUT)
+        case .idle: closeHTTP2Backend(slot, backendConnections[slot])
+        case .ping: handlePingTimer(slot, backendConnections[slot])
+        case .none, .perTry, .responseHead, .responseBody, .splice, .quarantine: break
         }
     }
 
     /// Sends a PING on a connection that has open streams but was silent for a whole interval. Closes the connection if
     /// the previous PING got no response.
-    private mutating func sessionSilent(_ slot: ConnectionSlot, _ carrier: UnsafeMutablePointer<BackendConnection>) {
-        if !engine.wasHeard(slot) {
-            if carrier.pointee.isAsked { return endSession(slot, carrier) }
-            carrier.pointee.isAsked = engine.ping(slot)
+    private mutating func handlePingTimer(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
+    {
+        if !engine.hasReceivedSinceLastCheck(slot) {
+            if connection.pointee.isPingPending { return closeHTTP2Backend(slot, connection) }
+            connection.pointee.isPingPending = engine.ping(slot)
         } else {
-            carrier.pointee.isAsked = false
+            connection.pointee.isPingPending = false
         }
-        setTimer(.silence, upstream: slot, Worker.longestSilence)
+        setTimer(.ping, backend: slot, Worker.pingInterval)
     }
 
     /// Stops using HTTP/2 connections whose backend has left the routing table. Each one closes after its last stream.
-    mutating func endForeignSessions() {
-        while let slot = streamPool.takeForeign(from: upstreams, unlike: pool) {
-            upstreams[slot].pointee.keepAlive = .zero
-            if upstreams[slot].pointee.streams == 0 { closeUpstream(slot) }
+    mutating func drainObsoleteHTTP2Connections() {
+        while let slot = http2Pool.takeObsolete(from: backendConnections, accordingTo: idlePool) {
+            backendConnections[slot].pointee.keepAlive = .zero
+            if backendConnections[slot].pointee.openStreams == 0 { closeBackendConnection(slot) }
         }
     }
 }

@@ -8,7 +8,7 @@ extension Worker where E: ~Copyable {
     /// been sent the complete request.
     @inline(__always)
     mutating func armHedge(_ request: UnsafeMutablePointer<Request>) {
-        guard let delay = request.pointee.route?.pointee.retry.hedgeDelay, delay > .zero else { return }
+        guard let delay = request.pointee.upstream?.pointee.retry.hedgeDelay, delay > .zero else { return }
         armHedge(request, after: delay)
     }
 
@@ -17,169 +17,173 @@ extension Worker where E: ~Copyable {
         let traits = request.pointee.exchange.request
         guard traits.method == .get || traits.method == .head, traits.framing.isEmpty, !traits.wantsUpgrade
         else { return }
-        switch request.pointee.race.handle(.sent) {
+        switch request.pointee.hedge.handle(.primarySent) {
         case .arm: setTimer(.hedge, request, delay)
-        case .none, .askSecond, .sendToSecond, .dropSecond, .replaceFirst: break
+        case .none, .connectHedge, .sendHedge, .cancelHedge, .promoteHedge: break
         }
     }
 
-    mutating func hedgeDelayOver(_ request: UnsafeMutablePointer<Request>) {
-        guard request.pointee.race.phase == .armed else { return }
-        let choice = secondBackend(of: request)
-        _ = carryOut(request.pointee.race.handle(.delayed(mayAsk: choice != nil)), request, choice: choice)
+    mutating func handleHedgeTimer(_ request: UnsafeMutablePointer<Request>) {
+        guard request.pointee.hedge.phase == .armed else { return }
+        let backendIndex = reserveHedgeBackend(of: request)
+        _ = performHedgeAction(
+            request.pointee.hedge.handle(.delayElapsed(canHedge: backendIndex != nil)), request,
+            backendIndex: backendIndex)
     }
 
     /// Picks another backend for the hedged attempt and reserves capacity there. Returns nil if none is available or
     /// the retry budget is exhausted.
-    private mutating func secondBackend(of request: UnsafeMutablePointer<Request>) -> Int32? {
-        guard let route = request.pointee.route, request.pointee.exchange.mayTryAgain,
-            isServing(request.pointee.attempt.upstream),
-            !upstreams[request.pointee.attempt.upstream].pointee.hasReplied,
-            route.pointee.hasAlternative(to: request.pointee.attempt.backendIndex, request.pointee.tried, now)
+    private mutating func reserveHedgeBackend(of request: UnsafeMutablePointer<Request>) -> Int32? {
+        guard let upstream = request.pointee.upstream, request.pointee.exchange.canRetrySafely,
+            isServing(request.pointee.attempt.connection),
+            !backendConnections[request.pointee.attempt.connection].pointee.hasResponded,
+            upstream.pointee.hasAlternative(to: request.pointee.attempt.backendIndex, request.pointee.tried, now)
         else { return nil }
         var tried = request.pointee.tried
         tried.insert(request.pointee.attempt.backendIndex)
-        let hash = route.pointee.algorithm == .ipHash ? StableHash.hash(request.pointee.address) : 0
-        let choice = route.pointee.pick(clientHash: hash, random: &random, tried: tried, now: now)
-        guard let choice, enter(route, backend: choice, request) else { return nil }
-        if takeRetry(request, route) { return choice }
-        leaveSecond(request, backend: choice)
+        let hash = upstream.pointee.algorithm == .ipHash ? StableHash.hash(request.pointee.clientAddress) : 0
+        let backendIndex = upstream.pointee.pick(clientHash: hash, random: &random, tried: tried, now: now)
+        guard let backendIndex, acquireHedgeCapacity(upstream, backend: backendIndex, request) else { return nil }
+        if chargeRetryBudget(request, upstream) { return backendIndex }
+        releaseHedgeCapacity(request, backend: backendIndex)
         return nil
     }
 
     /// Counts the hedged attempt against the concurrency limits of the backend and the upstream. Returns false if
     /// either is reached.
-    private func enter(
-        _ route: UnsafePointer<UpstreamTable>, backend: Int32, _ request: UnsafeMutablePointer<Request>
+    private func acquireHedgeCapacity(
+        _ upstream: UnsafePointer<UpstreamTable>, backend: Int32, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        let counters = route.pointee.backends[Int(backend)].counters
+        let counters = upstream.pointee.backends[Int(backend)].counters
         let active = counters.pointee.activeRequests.add(1, ordering: .relaxed).newValue
-        let isLimited = route.pointee.limits.isSet
-        if active <= route.pointee.roomPerBackend,
+        let isLimited = upstream.pointee.limits.isSet
+        if active <= upstream.pointee.maxRequestsPerBackend,
             !isLimited
-                || (route.pointee.gate.pointee.waiting == 0 && route.pointee.gate.pointee.enter(route.pointee.limits))
+                || (upstream.pointee.gate.pointee.queueLength == 0
+                    && upstream.pointee.gate.pointee.tryAcquire(upstream.pointee.limits))
         {
-            request.pointee.second.hasRoom = isLimited
+            request.pointee.hedgeAttempt.holdsPermit = isLimited
             return true
         }
         counters.pointee.activeRequests.subtract(1, ordering: .relaxed)
         return false
     }
 
-    private mutating func leaveSecond(_ request: UnsafeMutablePointer<Request>, backend: Int32) {
-        guard let route = request.pointee.route else { return }
-        route.pointee.backends[Int(backend)].counters.pointee.activeRequests.subtract(1, ordering: .releasing)
-        guard request.pointee.second.hasRoom else { return }
-        request.pointee.second.hasRoom = false
-        makeRoom(request, route)
+    private mutating func releaseHedgeCapacity(_ request: UnsafeMutablePointer<Request>, backend: Int32) {
+        guard let upstream = request.pointee.upstream else { return }
+        upstream.pointee.backends[Int(backend)].counters.pointee.activeRequests.subtract(1, ordering: .releasing)
+        guard request.pointee.hedgeAttempt.holdsPermit else { return }
+        request.pointee.hedgeAttempt.holdsPermit = false
+        releasePermitAndWake(request, upstream)
     }
 
     /// Performs an action of the hedge state machine. Returns true if the hedged attempt has replaced the primary one.
-    private mutating func carryOut(
-        _ action: HedgeStateMachine.Action, _ request: UnsafeMutablePointer<Request>, choice: Int32? = nil
+    private mutating func performHedgeAction(
+        _ action: HedgeStateMachine.Action, _ request: UnsafeMutablePointer<Request>, backendIndex: Int32? = nil
     ) -> Bool {
         switch action {
         case .none, .arm: break
-        case .askSecond: if let choice { ask(choice, request) }
-        case .sendToSecond: sendToSecond(request)
-        case .dropSecond: dropSecond(request)
-        case .replaceFirst:
-            replaceFirst(request)
+        case .connectHedge: if let backendIndex { connectHedge(backendIndex, request) }
+        case .sendHedge: sendHedge(request)
+        case .cancelHedge: cancelHedge(request)
+        case .promoteHedge:
+            promoteHedge(request)
             return true
         }
         return false
     }
 
-    private mutating func ask(_ choice: Int32, _ request: UnsafeMutablePointer<Request>) {
-        guard let route = request.pointee.route else { return }
-        let backend = route.pointee.backends[Int(choice)]
+    private mutating func connectHedge(_ backendIndex: Int32, _ request: UnsafeMutablePointer<Request>) {
+        guard let upstream = request.pointee.upstream else { return }
+        let backend = upstream.pointee.backends[Int(backendIndex)]
         backend.counters.pointee.requests.add(1, ordering: .relaxed)
-        UpstreamCounters(route.pointee.cells, worker: index).countHedge()
+        UpstreamCounters(upstream.pointee.counters, worker: index).countHedge()
         request.pointee.logEntry?.pointee.isHedged = true
-        request.pointee.second.backendIndex = choice
-        request.pointee.second.startedAt = now
-        if let pooled = takeIdle(backend, for: request) {
-            request.pointee.second.upstream = pooled
-            upstreams[pooled].pointee.request = request.pointee.slot
-            upstreams[pooled].pointee.isReused = true
-            _ = carryOut(request.pointee.race.handle(.secondConnected), request)
+        request.pointee.hedgeAttempt.backendIndex = backendIndex
+        request.pointee.hedgeAttempt.startedAt = now
+        if let pooled = takePooledConnection(backend, for: request) {
+            request.pointee.hedgeAttempt.connection = pooled
+            backendConnections[pooled].pointee.request = request.pointee.slot
+            backendConnections[pooled].pointee.isReused = true
+            _ = performHedgeAction(request.pointee.hedge.handle(.hedgeConnected), request)
             return
         }
         do throws(SystemError) {
-            if let dialled = try dial(backend, route.pointee.timeouts.connect, for: request) {
-                request.pointee.second.upstream = dialled
-                upstreams[dialled].pointee.state = .connectingSecond
+            if let slot = try dial(backend, upstream.pointee.timeouts.connect, for: request) {
+                request.pointee.hedgeAttempt.connection = slot
+                backendConnections[slot].pointee.state = .connectingHedge
                 return
             }
         } catch {
-            if !isOwnShortage(error.code) { noteSecondFailure(.connect(error.code), request) }
+            if !isLocalResourceError(error.code) { recordHedgeFailure(.connect(error.code), request) }
         }
-        _ = carryOut(request.pointee.race.handle(.secondFailed), request)
+        _ = performHedgeAction(request.pointee.hedge.handle(.hedgeFailed), request)
     }
 
     // MARK: - Events of the hedged attempt
 
-    mutating func secondConnected(_ upstreamSlot: ConnectionSlot) {
-        let request = requests[upstreams[upstreamSlot].pointee.request]
-        let isIntroduced = introduce(request, to: upstreamSlot)
-        _ = carryOut(request.pointee.race.handle(isIntroduced ? .secondConnected : .secondFailed), request)
+    mutating func handleHedgeConnected(_ slot: ConnectionSlot) {
+        let request = requests[backendConnections[slot].pointee.request]
+        let isProxyHeaderSent = sendProxyHeader(request, to: slot)
+        _ = performHedgeAction(
+            request.pointee.hedge.handle(isProxyHeaderSent ? .hedgeConnected : .hedgeFailed), request)
     }
 
-    private mutating func sendToSecond(_ request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.second.upstream
-        let upstream = upstreams[slot]
-        upstream.pointee.beginExchange(.racing)
-        upstream.pointee.wireBytesBefore = engine.wireBytes(slot, of: upstream.pointee.sentBytes)
+    private mutating func sendHedge(_ request: UnsafeMutablePointer<Request>) {
+        let slot = request.pointee.hedgeAttempt.connection
+        let connection = backendConnections[slot]
+        connection.pointee.startExchange(.hedging)
+        connection.pointee.wireBytesBefore = engine.wireBytes(slot, of: connection.pointee.sentBytes)
         engine.receive(slot, limit: ScratchBuffer.unreadCapacity)
-        upstream.pointee.sentBytes += UInt64(request.pointee.kept.count)
-        switch engine.send(slot, request.pointee.kept.bytes) {
+        connection.pointee.sentBytes += UInt64(request.pointee.replayBuffer.count)
+        switch engine.send(slot, request.pointee.replayBuffer.bytes) {
         case .done, .pending: break
         // The pending receive will report the broken connection.
-        case .failed: upstream.pointee.isSendBroken = true
+        case .failed: connection.pointee.isSendBroken = true
         }
-        if let route = request.pointee.route {
-            setTimer(.responseHead, upstream: slot, route.pointee.timeouts.response)
+        if let upstream = request.pointee.upstream {
+            setTimer(.responseHead, backend: slot, upstream.pointee.timeouts.response)
         }
     }
 
     /// Handles a hedged attempt that could not connect or lost its connection. `failure` is nil if the backend is not
     /// at fault.
-    mutating func secondFailed(_ upstreamSlot: ConnectionSlot, _ failure: PassiveFailure?) {
-        let request = requests[upstreams[upstreamSlot].pointee.request]
-        if let failure { noteSecondFailure(failure, request) }
-        _ = carryOut(request.pointee.race.handle(.secondFailed), request)
+    mutating func handleHedgeFailed(_ slot: ConnectionSlot, _ failure: PassiveFailure?) {
+        let request = requests[backendConnections[slot].pointee.request]
+        if let failure { recordHedgeFailure(failure, request) }
+        _ = performHedgeAction(request.pointee.hedge.handle(.hedgeFailed), request)
     }
 
-    private mutating func noteSecondFailure(_ failure: PassiveFailure, _ request: UnsafeMutablePointer<Request>) {
-        let second = request.pointee.second
-        noteFailure(failure, of: request, at: second.backendIndex, since: second.startedAt)
-        request.pointee.tried.insert(second.backendIndex)
+    private mutating func recordHedgeFailure(_ failure: PassiveFailure, _ request: UnsafeMutablePointer<Request>) {
+        let hedgeAttempt = request.pointee.hedgeAttempt
+        recordFailure(failure, of: request, at: hedgeAttempt.backendIndex, since: hedgeAttempt.startedAt)
+        request.pointee.tried.insert(hedgeAttempt.backendIndex)
     }
 
     /// Handles the first response bytes of the hedged attempt. Returns true if it has won, in which case the caller
     /// processes `bytes` as the request's response.
-    mutating func secondReceived(_ upstreamSlot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> Bool {
-        let request = requests[upstreams[upstreamSlot].pointee.request]
-        let failure = failure(in: bytes, request)
-        if let failure { noteSecondFailure(failure, request) }
-        return carryOut(request.pointee.race.handle(.secondAnswered(isFailure: failure != nil)), request)
+    mutating func handleHedgeData(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> Bool {
+        let request = requests[backendConnections[slot].pointee.request]
+        let failure = detectFailure(in: bytes, request)
+        if let failure { recordHedgeFailure(failure, request) }
+        return performHedgeAction(request.pointee.hedge.handle(.hedgeResponded(isFailure: failure != nil)), request)
     }
 
     /// Returns the failure that the start of a response shows, or nil if the response is acceptable or its head is
     /// incomplete.
-    private func failure(
+    private func detectFailure(
         in bytes: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> PassiveFailure? {
         var progress = ParseProgress()
         let method = request.pointee.exchange.request.method
-        let limits = tables.current.pointee.clients.responseHead
+        let limits = tables.current.pointee.clients.responseHeadLimits
         switch ResponseParser.parse(bytes, to: method, fields: fields, progress: &progress, limits: limits) {
         case .incomplete: return nil
-        case .invalid(let fault): return .invalidResponse(fault)
+        case .invalid(let error): return .invalidResponse(error)
         case .complete(let head):
             let status = head.traits.status
-            let isRefused = request.pointee.route?.pointee.retry.statuses.contains(status) ?? false
-            return isRefused || EjectionPolicy.isFailure(status: status) ? .status(status) : nil
+            let isRetryable = request.pointee.upstream?.pointee.retry.statuses.contains(status) ?? false
+            return isRetryable || EjectionPolicy.isFailure(status: status) ? .status(status) : nil
         }
     }
 
@@ -187,48 +191,48 @@ extension Worker where E: ~Copyable {
 
     /// Handles a failure of the primary attempt. Returns true if the hedged attempt has taken over, so that the caller
     /// need not retry.
-    mutating func secondStandsIn(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        if request.pointee.race.phase == .unused { return false }
+    mutating func failOverToHedge(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        if request.pointee.hedge.phase == .unused { return false }
         let failed = request.pointee.attempt.backendIndex
-        guard carryOut(request.pointee.race.handle(.firstFailed), request) else { return false }
+        guard performHedgeAction(request.pointee.hedge.handle(.primaryFailed), request) else { return false }
         request.pointee.tried.insert(failed)
         return true
     }
 
     /// Cancels the hedged attempt, if there is one, because the primary attempt has started to respond.
     @inline(__always)
-    mutating func firstAnswered(_ request: UnsafeMutablePointer<Request>) {
-        if request.pointee.second.upstream == .none { return }
-        _ = carryOut(request.pointee.race.handle(.firstAnswered), request)
+    mutating func handlePrimaryResponded(_ request: UnsafeMutablePointer<Request>) {
+        if request.pointee.hedgeAttempt.connection == .none { return }
+        _ = performHedgeAction(request.pointee.hedge.handle(.primaryResponded), request)
     }
 
     /// Cancels any pending or running hedge, because the request no longer needs a backend.
     @inline(__always)
-    mutating func endRace(_ request: UnsafeMutablePointer<Request>) {
-        if request.pointee.race.phase == .unused { return }
-        _ = carryOut(request.pointee.race.handle(.ended), request)
+    mutating func endHedging(_ request: UnsafeMutablePointer<Request>) {
+        if request.pointee.hedge.phase == .unused { return }
+        _ = performHedgeAction(request.pointee.hedge.handle(.ended), request)
     }
 
-    private mutating func dropSecond(_ request: UnsafeMutablePointer<Request>) {
-        let second = request.pointee.second
-        request.pointee.second.upstream = .none
-        request.pointee.second.backendIndex = -1
-        leaveSecond(request, backend: second.backendIndex)
-        if second.upstream != .none { closeUpstream(second.upstream) }
+    private mutating func cancelHedge(_ request: UnsafeMutablePointer<Request>) {
+        let hedgeAttempt = request.pointee.hedgeAttempt
+        request.pointee.hedgeAttempt.connection = .none
+        request.pointee.hedgeAttempt.backendIndex = -1
+        releaseHedgeCapacity(request, backend: hedgeAttempt.backendIndex)
+        if hedgeAttempt.connection != .none { closeBackendConnection(hedgeAttempt.connection) }
     }
 
-    private mutating func replaceFirst(_ request: UnsafeMutablePointer<Request>) {
-        guard let route = request.pointee.route else { return }
+    private mutating func promoteHedge(_ request: UnsafeMutablePointer<Request>) {
+        guard let upstream = request.pointee.upstream else { return }
         // The primary backend lost the race, so its latency is at least the time that has elapsed.
-        if route.pointee.algorithm == .peakEWMA {
+        if upstream.pointee.algorithm == .peakEWMA {
             observeLatency(request.pointee.backend, since: request.pointee.attempt.startedAt)
         }
-        UpstreamCounters(route.pointee.cells, worker: index).countHedgeWon()
-        let second = request.pointee.second
-        request.pointee.second = BackendAttempt()
-        discardUpstream(of: request)
-        request.pointee.attempt = second
-        request.pointee.logEntry?.pointee.backend = route.pointee.backends[Int(second.backendIndex)].address
-        upstreams[second.upstream].pointee.state = .serving
+        UpstreamCounters(upstream.pointee.counters, worker: index).countHedgeWon()
+        let hedgeAttempt = request.pointee.hedgeAttempt
+        request.pointee.hedgeAttempt = BackendAttempt()
+        discardBackendConnection(of: request)
+        request.pointee.attempt = hedgeAttempt
+        request.pointee.logEntry?.pointee.backend = upstream.pointee.backends[Int(hedgeAttempt.backendIndex)].address
+        backendConnections[hedgeAttempt.connection].pointee.state = .serving
     }
 }

@@ -8,118 +8,123 @@ import Posix
 extension Worker where E: ~Copyable {
     /// Data that arrives within this time after a response counts as excess data. Later data is the backend announcing
     /// an idle close (408), which is not a fault.
-    private static var surplusTime: Nanoseconds { .seconds(3) }
+    private static var excessDataWindow: Nanoseconds { .seconds(3) }
 
     /// Returns an idle connection to the backend or a new stream on an open HTTP/2 connection, or nil if neither is
     /// available.
-    mutating func takeIdle(_ backend: BackendSlot, for request: UnsafeMutablePointer<Request>) -> ConnectionSlot? {
-        if speaksHTTP2(backend, to: request) { return openStream(to: backend) }
-        guard let slot = pool.take(backend, from: upstreams, at: now) else { return nil }
-        engine.resume(slot)
+    mutating func takePooledConnection(_ backend: BackendSlot, for request: UnsafeMutablePointer<Request>)
+        -> ConnectionSlot?
+    {
+        if usesHTTP2(backend, for: request) { return openBackendStream(to: backend) }
+        guard let slot = idlePool.take(backend, from: backendConnections, at: now) else { return nil }
+        engine.markReused(slot)
         return slot
     }
 
     /// Handles a pooled connection on which unsolicited input arrived before reuse. The request was not sent, so it is
     /// retried on a new connection.
-    mutating func notResumed(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        switch upstream.pointee.state {
+    mutating func handleReuseFailed(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        switch connection.pointee.state {
         case .serving:
-            let request = requests[upstream.pointee.request]
-            request.pointee.attempt.upstream = .none
+            let request = requests[connection.pointee.request]
+            request.pointee.attempt.connection = .none
             // Read the input before closing the connection, to find out whether it is excess data or just an EOF.
-            rest(slot, upstream)
-            upstream.pointee.keepAlive = .zero
-            if secondStandsIn(request) { return }
+            quarantineConnection(slot, connection)
+            connection.pointee.keepAlive = .zero
+            if failOverToHedge(request) { return }
             request.pointee.needsFreshConnection = true
             request.pointee.attempts -= 1
             request.pointee.retryCost = .none
-            report(.upstreamEnd(.unsent), request)
-        case .racing: secondFailed(slot, nil)
-        case .nodeFetch: nodeFetchLost(slot)
-        case .connecting, .connectingSecond, .mirroring, .asking, .idle, .resting, .carrying, .closed: break
+            handleEvent(.backendEOF(.unsent), request)
+        case .hedging: handleHedgeFailed(slot, nil)
+        case .peerFetch: handlePeerConnectionLost(slot)
+        case .connecting, .connectingHedge, .mirroring, .forwardAuth, .idle, .quarantined, .http2, .closed: break
         }
     }
 
     /// Retains a connection for reuse after its exchange has ended. Many backends wrongly send a body with a response
     /// that must not have one, so after such a response the connection is quarantined first.
-    mutating func keepIdle(_ slot: ConnectionSlot, for keepAlive: Nanoseconds) {
-        let upstream = upstreams[slot]
-        upstream.pointee.request = .none
-        upstream.pointee.idleSince = now
-        upstream.pointee.keepAlive = min(keepAlive, upstream.pointee.announcedKeepAlive)
-        if upstream.pointee.isBodiless, !isDraining { return rest(slot, upstream) }
+    mutating func recycleConnection(_ slot: ConnectionSlot, for keepAlive: Nanoseconds) {
+        let connection = backendConnections[slot]
+        connection.pointee.request = .none
+        connection.pointee.idleSince = now
+        connection.pointee.keepAlive = min(keepAlive, connection.pointee.announcedKeepAlive)
+        if connection.pointee.isBodiless, !isDraining { return quarantineConnection(slot, connection) }
         // This receive detects an EOF or unsolicited data, either of which closes the connection.
-        if putIdle(slot, upstream) { engine.receive(slot, limit: ScratchBuffer.headCapacity) }
+        if addToIdlePool(slot, connection) { engine.receive(slot, limit: ScratchBuffer.headCapacity) }
     }
 
-    private mutating func rest(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>) {
-        upstream.pointee.state = .resting
-        upstream.pointee.request = .none
-        setTimer(.rest, upstream: slot, options.pauses.rest)
+    private mutating func quarantineConnection(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>
+    ) {
+        connection.pointee.state = .quarantined
+        connection.pointee.request = .none
+        setTimer(.quarantine, backend: slot, options.timings.quarantine)
         engine.receive(slot, limit: ScratchBuffer.headCapacity)
     }
 
     /// Adds the connection to the idle pool. If it cannot be pooled, closes it and returns false.
     @discardableResult
-    mutating func putIdle(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>) -> Bool {
-        guard !isDraining, upstream.pointee.keepAlive > .zero, pool.put(slot, into: upstreams, at: now) else {
-            closeUpstream(slot)
+    mutating func addToIdlePool(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
+        guard !isDraining, connection.pointee.keepAlive > .zero, idlePool.put(slot, into: backendConnections, at: now)
+        else {
+            closeBackendConnection(slot)
             return false
         }
-        upstream.pointee.state = .idle
-        setTimer(.idle, upstream: slot, upstream.pointee.keepAlive)
+        connection.pointee.state = .idle
+        setTimer(.idle, backend: slot, connection.pointee.keepAlive)
         return true
     }
 
-    mutating func closeIdle(_ slot: ConnectionSlot) {
-        if upstreams[slot].pointee.state == .idle { pool.remove(slot, from: upstreams) }
-        closeUpstream(slot)
+    mutating func closeIdleConnection(_ slot: ConnectionSlot) {
+        if backendConnections[slot].pointee.state == .idle { idlePool.remove(slot, from: backendConnections) }
+        closeBackendConnection(slot)
     }
 
     /// Closes an idle connection on which unsolicited data arrived. The backend is not penalized for data during the
     /// quarantine after a bodiless response.
-    mutating func receivedWhileIdle(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        let isExpected = upstream.pointee.state == .resting && upstream.pointee.isBodiless
-        if !isExpected, now - upstream.pointee.idleSince < Worker.surplusTime { noteSurplus(upstream) }
-        closeIdle(slot)
+    mutating func handleDataWhileIdle(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        let isExpected = connection.pointee.state == .quarantined && connection.pointee.isBodiless
+        if !isExpected, now - connection.pointee.idleSince < Worker.excessDataWindow { recordExcessData(connection) }
+        closeIdleConnection(slot)
     }
 
     /// Handles a response head that cannot be parsed. On a reused connection, an invalid status line may be left over
     /// from the previous response, so the request is retried on a new connection.
-    mutating func refuseResponse(
-        _ fault: HTTPError, _ upstream: UnsafeMutablePointer<BackendConnection>,
+    mutating func handleInvalidResponseHead(
+        _ error: HTTPError, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ request: UnsafeMutablePointer<Request>
     ) {
-        guard fault == .invalidStatusLine || fault == .invalidVersion, upstream.pointee.isReused,
-            request.pointee.exchange.mayTryAgain
-        else { return refuseResponse(fault, request) }
-        noteSurplus(upstream)
-        if secondStandsIn(request) { return }
+        guard error == .invalidStatusLine || error == .invalidVersion, connection.pointee.isReused,
+            request.pointee.exchange.canRetrySafely
+        else { return rejectInvalidResponse(error, request) }
+        recordExcessData(connection)
+        if failOverToHedge(request) { return }
         request.pointee.needsFreshConnection = true
         request.pointee.attempts -= 1
         request.pointee.retryCost = .due
-        report(.tryAgain(.backendFaulty(fault)), request)
+        handleEvent(.retry(.malformedResponse(error)), request)
     }
 
     /// Disables connection reuse for a backend that sent data beyond the end of a response, and logs a warning.
     @inline(never)
-    mutating func noteSurplus(_ upstream: UnsafeMutablePointer<BackendConnection>) {
-        guard pool.distrust(upstream, at: now) else { return }
+    mutating func recordExcessData(_ connection: UnsafeMutablePointer<BackendConnection>) {
+        guard idlePool.disableReuse(connection, at: now) else { return }
         Log.warning(
-            "proxy: \(upstream.pointee.address) sent excess data; check its Content-Length and bodies for HEAD, "
-                + "204 and 304. Reuse is off for \(Int(IdleConnectionPool.distrustTime.seconds) / 60) minutes."
+            "proxy: \(connection.pointee.address) sent excess data; check its Content-Length and bodies for HEAD, "
+                + "204 and 304. Reuse is off for \(Int(IdleConnectionPool.reusePenalty.seconds) / 60) minutes."
         )
     }
 }
 
 extension TLSLayer where Base: ~Copyable {
     @inline(__always)
-    mutating func resume(_ slot: ConnectionSlot) { base.resume(slot) }
+    mutating func markReused(_ slot: ConnectionSlot) { base.markReused(slot) }
 
-    func isMute(_ slot: ConnectionSlot) -> Bool { base.isMute(slot) }
+    func isTainted(_ slot: ConnectionSlot) -> Bool { base.isTainted(slot) }
 
     @inline(__always)
-    mutating func watch(_ slot: ConnectionSlot) { base.watch(slot) }
+    mutating func watchForPeerClose(_ slot: ConnectionSlot) { base.watchForPeerClose(slot) }
 }

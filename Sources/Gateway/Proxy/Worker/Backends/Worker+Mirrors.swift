@@ -10,31 +10,31 @@ extension Worker where E: ~Copyable {
     /// Mirrors the request if it has been received completely. A request that is too large for the replay buffer is not
     /// mirrored.
     @inline(never)
-    mutating func mirror(_ request: UnsafeMutablePointer<Request>) {
+    mutating func startMirror(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.isBodyRead else { return }
-        request.pointee.isMirrorDue = false
-        guard let mirror = request.pointee.plan?.pointee.mirror?.pointee, request.pointee.kept.base != nil,
+        request.pointee.isMirrorPending = false
+        guard let mirror = request.pointee.plan?.pointee.mirror?.pointee, request.pointee.replayBuffer.base != nil,
             let table = request.pointee.planTable ?? request.pointee.table,
-            mirrors < min(Worker.maximumMirrors, options.limits.upstreamConnections / 8),
+            mirrorsInFlight < min(Worker.maximumMirrors, options.limits.backendConnections / 8),
             random.below(100) < mirror.percent
         else { return }
-        let route = table.pointee.targets.baseAddress! + Int(mirror.target)
-        let hash = StableHash.hash(request.pointee.address)
-        let choice = route.pointee.pick(clientHash: hash, random: &random, tried: TriedBackends(), now: now)
-        guard let choice, let copy = copy(of: request.pointee.kept.bytes) else { return }
-        let backend = route.pointee.backends[Int(choice)]
-        guard let upstream = try? dial(backend, route.pointee.timeouts.connect, for: request, after: .empty) else {
+        let upstream = table.pointee.targets.baseAddress! + Int(mirror.target)
+        let hash = StableHash.hash(request.pointee.clientAddress)
+        let backendIndex = upstream.pointee.pick(clientHash: hash, random: &random, tried: TriedBackends(), now: now)
+        guard let backendIndex, let copy = makeMirrorRequest(from: request.pointee.replayBuffer.bytes) else { return }
+        let backend = upstream.pointee.backends[Int(backendIndex)]
+        guard let slot = try? dial(backend, upstream.pointee.timeouts.connect, for: request, after: .empty) else {
             return
         }
-        mirrors += 1
-        upstreams[upstream].pointee.request = .none
-        upstreams[upstream].pointee.state = .mirroring
-        upstreams[upstream].pointee.longHead = keptRequests.hold(copyOf: copy)
+        mirrorsInFlight += 1
+        backendConnections[slot].pointee.request = .none
+        backendConnections[slot].pointee.state = .mirroring
+        backendConnections[slot].pointee.longHead = buffers.acquire(copying: copy)
     }
 
     /// Returns a copy of the request with `X-Mirrored-By` and `Connection: close` added, or nil if it does not fit into
     /// `headBuffer`.
-    private func copy(of request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    private func makeMirrorRequest(from request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         var end = 0
         while end + 4 <= request.count, request.loadUnaligned(fromByteOffset: end, as: UInt32.self) != 0x0a0d_0a0d {
             end += 1
@@ -47,12 +47,12 @@ extension Worker where E: ~Copyable {
         return output.count.map { UnsafeRawBufferPointer(rebasing: headBuffer[..<$0]) }
     }
 
-    mutating func mirrorConnected(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        setTimer(.responseHead, upstream: slot, UpstreamTimeouts.standard.response)
+    mutating func handleMirrorConnected(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        setTimer(.responseHead, backend: slot, UpstreamTimeouts.standard.response)
         engine.receive(slot, limit: ScratchBuffer.headCapacity)
         // The engine buffers whatever the kernel does not accept at once, so the request can be released afterwards.
-        _ = engine.send(slot, upstream.pointee.longHead.bytes)
-        keptRequests.giveBack(&upstream.pointee.longHead)
+        _ = engine.send(slot, connection.pointee.longHead.bytes)
+        buffers.release(&connection.pointee.longHead)
     }
 }

@@ -6,17 +6,17 @@ extension Worker where E: ~Copyable {
     /// in the engine.
     ///
     /// - Returns: `actions`, extended if the body is now complete or replaced if it is invalid.
-    mutating func takeEarlyBody(
+    mutating func bufferEarlyBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, _ actions: ExchangeActions
     ) -> ExchangeActions {
-        if !bytes.isEmpty { request.pointee.isBodyDue = true }
-        if !canKeep(bytes.count, request) {
+        if !bytes.isEmpty { request.pointee.isBodyExpected = true }
+        if !fitsInReplayBuffer(bytes.count, request) {
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return actions
         }
         do throws(HTTPError) {
             let (part, _) = try decodeRequestBody(request, bytes)
-            keep(part, request)
+            appendToReplayBuffer(part, request)
             return request.pointee.isBodyRead ? actions.union(request.pointee.exchange.handle(.requestEnd)) : actions
         } catch {
             return request.pointee.exchange.handle(.invalidRequest(error))
@@ -25,45 +25,45 @@ extension Worker where E: ~Copyable {
 
     mutating func readRequestBody(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer) {
         request.pointee.bodyBytesSinceCheck += bytes.count
-        guard isServing(request.pointee.attempt.upstream) else {
-            let actions = takeEarlyBody(request, bytes, [])
-            if request.pointee.isMirrorDue { mirror(request) }
+        guard isServing(request.pointee.attempt.connection) else {
+            let actions = bufferEarlyBody(request, bytes, [])
+            if request.pointee.isMirrorPending { startMirror(request) }
             perform(actions, request)
             return
         }
-        guard canSendBody(to: request.pointee.attempt.upstream) else {
+        guard canSendBody(to: request.pointee.attempt.connection) else {
             // This receive was started for a previous backend, which has failed since. Put the bytes back until the new
             // one is ready.
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return
         }
-        bodyIsDue(request)
+        stopAwaitingContinue(request)
         let part: UnsafeRawBufferPointer
-        let cutTrailer: Int
+        let partialTrailerBytes: Int
         do throws(HTTPError) {
-            (part, cutTrailer) = try decodeRequestBody(request, bytes)
+            (part, partialTrailerBytes) = try decodeRequestBody(request, bytes)
         } catch {
-            report(.invalidRequest(error), request)
+            handleEvent(.invalidRequest(error), request)
             return
         }
-        if request.pointee.kept.base != nil {
-            if canKeep(part.count, request) {
-                keep(part, request)
+        if request.pointee.replayBuffer.base != nil {
+            if fitsInReplayBuffer(part.count, request) {
+                appendToReplayBuffer(part, request)
             } else {
-                request.pointee.answerForm = .accepted(inHead: request.pointee.kept.bytes)
-                dropKeptRequest(request)
-                report(.requestNotKept, request)
+                request.pointee.errorFormat = .negotiate(inHead: request.pointee.replayBuffer.bytes)
+                releaseReplayBuffer(request)
+                handleEvent(.replayBufferDropped, request)
             }
-            if request.pointee.isMirrorDue { mirror(request) }
+            if request.pointee.isMirrorPending { startMirror(request) }
         }
         let event: ExchangeEvent = request.pointee.isBodyRead ? .requestEnd : .requestBody
         let actions = request.pointee.exchange.handle(event)
-        if actions.contains(.forwardRequestBody) && !part.isEmpty { send(part, toUpstreamOf: request) }
-        if request.pointee.isCall { heardCaller(request) }
+        if actions.contains(.forwardRequestBody) && !part.isEmpty { send(part, toBackendOf: request) }
+        if request.pointee.isGRPC { restartGRPCIdleTimer(request) }
         perform(actions, request)
         // The partial trailer section was put back and will be counted when it is received again.
-        request.pointee.bodyBytesSinceCheck -= cutTrailer
-        continueRequest(request, needsMore: cutTrailer > 0)
+        request.pointee.bodyBytesSinceCheck -= partialTrailerBytes
+        continueRequestBody(request, needsMore: partialTrailerBytes > 0)
     }
 
     /// Decodes request body bytes and frames them for the backend, in place. Bytes after the body are put back for the
@@ -77,10 +77,10 @@ extension Worker where E: ~Copyable {
         if !progress.trailer.isEmpty, let plan = request.pointee.plan {
             // Fields that the route strips from the head must not be smuggled in as trailers.
             if let access = plan.pointee.access {
-                progress.trailer = access.pointee.statements.drop(fromTrailer: progress.trailer, of: bytes)
+                progress.trailer = access.pointee.identityFields.drop(fromTrailer: progress.trailer, of: bytes)
             }
             if let headers = plan.pointee.requestHeaders {
-                progress.trailer = headers.pointee.replaced.drop(fromTrailer: progress.trailer, of: bytes)
+                progress.trailer = headers.pointee.droppedNames.drop(fromTrailer: progress.trailer, of: bytes)
             }
         }
         request.pointee.isBodyRead = progress.isComplete
@@ -88,7 +88,7 @@ extension Worker where E: ~Copyable {
         let isChunked = request.pointee.exchange.request.framing == .chunked
         if isChunked {
             request.pointee.bodyBytes += UInt64(progress.data.count)
-            if request.pointee.bodyBytes > longestBody(request) { throw .bodyTooLarge }
+            if request.pointee.bodyBytes > maxBodyBytes(request) { throw .bodyTooLarge }
         }
         return (
             InPlaceFraming.frame(bytes, progress, isChunked: isChunked),
@@ -98,114 +98,120 @@ extension Worker where E: ~Copyable {
 
     /// The request body limit of the request's route, or the global limit if it has no route.
     @inline(__always)
-    func longestBody(_ request: UnsafeMutablePointer<Request>) -> UInt64 {
-        request.pointee.plan?.pointee.bodyBytes ?? tables.current.pointee.clients.bodyBytes
+    func maxBodyBytes(_ request: UnsafeMutablePointer<Request>) -> UInt64 {
+        request.pointee.plan?.pointee.maxBodyBytes ?? tables.current.pointee.clients.maxBodyBytes
     }
 
-    private func canKeep(_ count: Int, _ request: UnsafeMutablePointer<Request>) -> Bool {
-        let room = BufferPool.smallCapacity - Int(request.pointee.kept.count)
-        return request.pointee.kept.base != nil && count + InPlaceFraming.maximumGrowth <= room
+    private func fitsInReplayBuffer(_ count: Int, _ request: UnsafeMutablePointer<Request>) -> Bool {
+        let freeSpace = BufferPool.smallCapacity - Int(request.pointee.replayBuffer.count)
+        return request.pointee.replayBuffer.base != nil && count + InPlaceFraming.maximumGrowth <= freeSpace
     }
 
-    private mutating func keep(_ part: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>) {
+    private mutating func appendToReplayBuffer(_ part: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>)
+    {
         if part.isEmpty { return }
-        keptRequests.append(part, to: &request.pointee.kept)
+        buffers.append(part, to: &request.pointee.replayBuffer)
     }
 
     /// Receives more of the request body, provided that the backend has accepted everything sent so far.
-    mutating func continueRequest(_ request: UnsafeMutablePointer<Request>, needsMore: Bool = false) {
+    mutating func continueRequestBody(_ request: UnsafeMutablePointer<Request>, needsMore: Bool = false) {
         let slot = request.pointee.client
         guard !request.pointee.isBodyRead, !clients[slot].pointee.session.clientEnded,
-            isServing(request.pointee.attempt.upstream), canSendBody(to: request.pointee.attempt.upstream)
+            isServing(request.pointee.attempt.connection), canSendBody(to: request.pointee.attempt.connection)
         else {
             if request.pointee.timer == .requestBody { request.pointee.timer = .none }
             return
         }
-        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: bodyLimit(request)) }
-        if request.pointee.timer != .requestBody, !request.pointee.awaitsContinue { awaitBody(request) }
+        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: bodyReceiveLimit(request)) }
+        if request.pointee.timer != .requestBody, !request.pointee.awaitsContinue { armRequestBodyTimer(request) }
     }
 
     /// Ends the wait for 100 Continue. From now on the client's body timeout applies instead of the backend's response
     /// timeout.
-    mutating func bodyIsDue(_ request: UnsafeMutablePointer<Request>) {
+    mutating func stopAwaitingContinue(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.awaitsContinue else { return }
-        request.pointee.isBodyDue = true
-        awaitResponse(request.pointee.attempt.upstream, upstreams[request.pointee.attempt.upstream], request)
+        request.pointee.isBodyExpected = true
+        updateResponseTimer(
+            request.pointee.attempt.connection, backendConnections[request.pointee.attempt.connection], request)
     }
 
     /// Arms the timeout for the next part of the request body. In a gRPC call, the client may stay silent as long as
     /// the backend is sending.
-    mutating func awaitBody(_ request: UnsafeMutablePointer<Request>) {
+    mutating func armRequestBodyTimer(_ request: UnsafeMutablePointer<Request>) {
         request.pointee.bodyBytesSinceCheck = 0
-        setTimer(.requestBody, request, silence(in: request) ?? clientTimeouts.requestBody)
+        setTimer(.requestBody, request, grpcIdleTimeout(of: request) ?? clientTimeouts.requestBody)
     }
 
     /// Restarts the backend's idle timer when a gRPC client sends data, because the backend may stay silent as long as
     /// the client is sending.
-    private mutating func heardCaller(_ request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.upstream
-        guard isServing(slot), upstreams[slot].pointee.timer == .responseBody, let limit = silence(in: request) else {
+    private mutating func restartGRPCIdleTimer(_ request: UnsafeMutablePointer<Request>) {
+        let slot = request.pointee.attempt.connection
+        guard isServing(slot), backendConnections[slot].pointee.timer == .responseBody,
+            let limit = grpcIdleTimeout(of: request)
+        else {
             return
         }
-        setTimer(.responseBody, upstream: slot, limit)
+        setTimer(.responseBody, backend: slot, limit)
     }
 
     /// The time for which both sides of a gRPC call may be silent, or nil if the request is not gRPC.
-    private func silence(in request: UnsafeMutablePointer<Request>) -> Nanoseconds? {
-        request.pointee.isCall ? request.pointee.route?.pointee.timeouts.idle : nil
+    private func grpcIdleTimeout(of request: UnsafeMutablePointer<Request>) -> Nanoseconds? {
+        request.pointee.isGRPC ? request.pointee.upstream?.pointee.timeouts.idle : nil
     }
 
-    private func canSendBody(to upstream: ConnectionSlot) -> Bool {
-        !upstreams[upstream].pointee.isSendBroken && engine.unsentBytes(upstream) == 0 && !engine.isMute(upstream)
+    private func canSendBody(to slot: ConnectionSlot) -> Bool {
+        !backendConnections[slot].pointee.isSendBroken && engine.unsentBytes(slot) == 0 && !engine.isTainted(slot)
     }
 
     /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
     /// into the engine's unread buffer.
-    private func bodyLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
+    private func bodyReceiveLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
         guard let remaining = request.pointee.body.remaining else { return ScratchBuffer.unreadCapacity }
-        return Int(min(remaining, UInt64(ScratchBuffer.capacity - ScratchBuffer.headCapacity))) + ScratchBuffer.headCapacity
+        return Int(min(remaining, UInt64(ScratchBuffer.capacity - ScratchBuffer.headCapacity)))
+            + ScratchBuffer.headCapacity
     }
 
     /// Sends the request head and any buffered body to the backend, and then streams the rest of the body.
     mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
         // Limit the first receive to a head and a small body, so that the rest of a long body can be spliced.
-        engine.receive(request.pointee.attempt.upstream, limit: ScratchBuffer.unreadCapacity)
-        send(request.pointee.kept.bytes, toUpstreamOf: request)
+        engine.receive(request.pointee.attempt.connection, limit: ScratchBuffer.unreadCapacity)
+        send(request.pointee.replayBuffer.bytes, toBackendOf: request)
         if !request.pointee.isBodyRead {
             // Flush the head first. A long body cannot be replayed, so none of it is consumed until the connection is
             // known to be usable.
-            engine.settle(request.pointee.attempt.upstream)
-            continueRequest(request)
+            engine.flushSends(request.pointee.attempt.connection)
+            continueRequestBody(request)
         }
         armHedge(request)
     }
 
-    private mutating func send(_ bytes: UnsafeRawBufferPointer, toUpstreamOf request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.upstream
-        let upstream = upstreams[slot]
-        if upstream.pointee.isSendBroken { return }
-        upstream.pointee.sentBytes += UInt64(bytes.count)
+    private mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {
+        let slot = request.pointee.attempt.connection
+        let connection = backendConnections[slot]
+        if connection.pointee.isSendBroken { return }
+        connection.pointee.sentBytes += UInt64(bytes.count)
         switch engine.send(slot, bytes) {
         case .done, .pending: break
-        case .failed: upstream.pointee.isSendBroken = true
+        case .failed: connection.pointee.isSendBroken = true
         }
-        awaitResponse(slot, upstream, request)
+        updateResponseTimer(slot, connection, request)
     }
 
     /// Arms the response timeout while the backend has to read or respond, and disarms it while the gateway is waiting
     /// for the client's body.
-    mutating func awaitResponse(
-        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>, _ request: UnsafeMutablePointer<Request>
+    mutating func updateResponseTimer(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
+        _ request: UnsafeMutablePointer<Request>
     ) {
-        guard upstream.pointee.awaitsHead, let route = request.pointee.route else { return }
+        guard connection.pointee.awaitsHead, let upstream = request.pointee.upstream else { return }
         if request.pointee.isBodyRead || request.pointee.awaitsContinue || engine.unsentBytes(slot) > 0 {
-            if let limit = route.pointee.retry.tryTimeout, request.pointee.attempts <= route.pointee.retries {
-                setTimer(.tryHead, upstream: slot, limit)
+            if let limit = upstream.pointee.retry.tryTimeout, request.pointee.attempts <= upstream.pointee.retries {
+                setTimer(.perTry, backend: slot, limit)
             } else {
-                setTimer(.responseHead, upstream: slot, route.pointee.timeouts.response)
+                setTimer(.responseHead, backend: slot, upstream.pointee.timeouts.response)
             }
         } else {
-            upstream.pointee.timer = .none
+            connection.pointee.timer = .none
         }
     }
 }

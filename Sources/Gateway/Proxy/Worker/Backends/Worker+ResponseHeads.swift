@@ -2,84 +2,89 @@ import Posix
 
 /// Receiving data from backends and parsing response heads.
 extension Worker where E: ~Copyable {
-    mutating func upstreamReceived(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
-        let upstream = upstreams[slot]
-        switch upstream.pointee.state {
-        case .racing: if secondReceived(slot, UnsafeRawBufferPointer(bytes)) { upstreamReceived(slot, bytes) }
+    mutating func handleBackendData(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
+        let connection = backendConnections[slot]
+        switch connection.pointee.state {
+        case .hedging: if handleHedgeData(slot, UnsafeRawBufferPointer(bytes)) { handleBackendData(slot, bytes) }
         case .serving:
-            let request = requests[upstream.pointee.request]
+            let request = requests[connection.pointee.request]
             if request.pointee.exchange.isTunnel {
                 tunnelToClient(slot, request, UnsafeRawBufferPointer(bytes))
-            } else if upstream.pointee.longHead.base != nil {
-                collectHead(slot, upstream, bytes)
-            } else if upstream.pointee.awaitsHead {
-                readResponseHeads(slot, upstream, bytes)
+            } else if connection.pointee.longHead.base != nil {
+                collectLongHead(slot, connection, bytes)
+            } else if connection.pointee.awaitsHead {
+                readResponseHeads(slot, connection, bytes)
             } else {
-                forwardReply(slot, upstream, head: nil, bytes)
+                forwardResponseBody(slot, connection, head: nil, bytes)
             }
-        case .idle, .resting: receivedWhileIdle(slot)
+        case .idle, .quarantined: handleDataWhileIdle(slot)
         case .mirroring: engine.receive(slot, limit: ScratchBuffer.headCapacity)
-        case .asking: questionAnswered(slot, bytes)
-        case .nodeFetch: nodeFetchReceived(slot, bytes)
-        case .connecting, .connectingSecond, .carrying, .closed: break
+        case .forwardAuth: handleForwardAuthData(slot, bytes)
+        case .peerFetch: handlePeerData(slot, bytes)
+        case .connecting, .connectingHedge, .http2, .closed: break
         }
     }
 
     /// Parses and handles the interim response heads and the final response head, as far as they have arrived.
     mutating func readResponseHeads(
-        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>, _ bytes: UnsafeMutableRawBufferPointer
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
+        _ bytes: UnsafeMutableRawBufferPointer
     ) {
-        let request = requests[upstream.pointee.request]
+        let request = requests[connection.pointee.request]
         var rest = bytes
         while true {
             let source = UnsafeRawBufferPointer(rest)
             let method = request.pointee.exchange.request.method
-            let limits = tables.current.pointee.clients.responseHead
+            let limits = tables.current.pointee.clients.responseHeadLimits
             switch ResponseParser.parse(
-                source, to: method, fields: fields, progress: &upstream.pointee.parse, limits: limits)
+                source, to: method, fields: fields, progress: &connection.pointee.parseProgress, limits: limits)
             {
-            case .incomplete: return awaitHead(slot, upstream, rest)
-            case .invalid(let fault): return refuseResponse(fault, upstream, request)
+            case .incomplete: return handlePartialResponseHead(slot, connection, rest)
+            case .invalid(let error): return handleInvalidResponseHead(error, connection, request)
             case .complete(let head):
-                upstream.pointee.parse = ParseProgress()
-                upstream.pointee.hasReplied = true
-                if isRejected(head.traits, request) { return }
-                if request.pointee.isCall, isRejected(call: head, source, request) { return }
-                if request.pointee.cacheUse == .stale, standsIn(for: head, slot, upstream, source, request) { return }
-                if let plan = request.pointee.plan, plan.pointee.features.contains(.errorPages),
-                    plan.pointee.errorPages?.pointee.replaceBackends(answer: head.traits.status) == true
+                connection.pointee.parseProgress = ParseProgress()
+                connection.pointee.hasResponded = true
+                if retryOnResponse(head.traits, request) { return }
+                if request.pointee.isGRPC, retryOnGRPCStatus(in: head, source, request) { return }
+                if request.pointee.cacheStatus == .stale,
+                    handleRevalidation(response: head, slot, connection, source, request)
                 {
-                    firstAnswered(request)
-                    return report(.answered(.replaced(head.traits.status)), request)
+                    return
                 }
-                var beginning: BodyDecodeResult?
+                if let plan = request.pointee.plan, plan.pointee.features.contains(.errorPages),
+                    plan.pointee.errorPages?.pointee.replacesBackendResponse(withStatus: head.traits.status) == true
+                {
+                    handlePrimaryResponded(request)
+                    return handleEvent(.respondedLocally(.errorPage(head.traits.status)), request)
+                }
+                var firstBodyPart: BodyDecodeResult?
                 if !head.traits.isInterim {
                     // Decode the first body bytes before anything is sent to the client, so that a framing error can
                     // still become a 502.
-                    upstream.pointee.body = BodyDecoder(head.traits.framing, from: .backend)
+                    connection.pointee.body = BodyDecoder(head.traits.framing, from: .backend)
                     do throws(HTTPError) {
-                        beginning = try upstream.pointee.body.decode(
+                        firstBodyPart = try connection.pointee.body.decode(
                             UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...]))
-                    } catch { return refuseResponse(error, request) }
+                    } catch { return rejectInvalidResponse(error, request) }
                 }
-                firstAnswered(request)
+                handlePrimaryResponded(request)
                 let actions = request.pointee.exchange.handle(.response(head.traits))
                 if actions.contains(.forwardResponse) {
-                    return beginReply(head, slot, upstream, actions, rest, beginning)
+                    return forwardResponseHead(head, slot, connection, actions, rest, firstBodyPart)
                 }
-                guard request.pointee.exchange.phase == .awaiting else { return perform(actions, request) }
+                guard request.pointee.exchange.phase == .awaitingResponse else { return perform(actions, request) }
                 rest = UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...])
                 if head.traits.status == 100, request.pointee.awaitsContinue {
-                    bodyIsDue(request)
-                    continueRequest(request)
+                    stopAwaitingContinue(request)
+                    continueRequestBody(request)
                 }
                 if actions.contains(.forwardInterim) {
-                    switch sendInterim(head, of: source, request) {
+                    switch sendInterimResponse(head, of: source, request) {
                     case .done: break
                     case .pending:
                         engine.unread(slot, UnsafeRawBufferPointer(rest))
-                        return pauseReply(request, upstream)
-                    case .failed: return report(.clientLost, request)
+                        return pauseResponse(request, connection)
+                    case .failed: return handleEvent(.clientLost, request)
                     }
                 }
                 if rest.isEmpty { return engine.receive(slot, limit: ScratchBuffer.capacity) }
@@ -87,16 +92,17 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    private mutating func awaitHead(
-        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>, _ bytes: UnsafeMutableRawBufferPointer
+    private mutating func handlePartialResponseHead(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
+        _ bytes: UnsafeMutableRawBufferPointer
     ) {
-        if !upstream.pointee.hasReplied {
-            upstream.pointee.hasReplied = true
-            let request = requests[upstream.pointee.request]
-            firstAnswered(request)
-            report(.responseStarted, request)
+        if !connection.pointee.hasResponded {
+            connection.pointee.hasResponded = true
+            let request = requests[connection.pointee.request]
+            handlePrimaryResponded(request)
+            handleEvent(.responseStarted, request)
         }
-        guard bytes.count < ScratchBuffer.unreadCapacity else { return collectHead(slot, upstream, bytes) }
+        guard bytes.count < ScratchBuffer.unreadCapacity else { return collectLongHead(slot, connection, bytes) }
         engine.unread(slot, UnsafeRawBufferPointer(bytes))
         engine.receiveMore(slot)
     }

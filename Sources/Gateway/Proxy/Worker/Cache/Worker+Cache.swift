@@ -5,15 +5,15 @@ extension Worker where E: ~Copyable {
     /// Looks the request up in the cache. The request is then a hit, a miss that fills the cache, a pass, or suspended
     /// until another request's fill completes.
     @inline(never)
-    mutating func askCache(
+    mutating func lookUpCache(
         _ rules: CacheRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) {
-        let isPatient = request.pointee.cacheUse != .pass
-        if request.pointee.timer == .cache { request.pointee.timer = .none }
+        let mayWait = request.pointee.cacheStatus != .pass
+        if request.pointee.timer == .cacheLock { request.pointee.timer = .none }
         let method = head.traits.method
         guard method == .get || method == .head, head.traits.framing.isEmpty, !head.traits.wantsUpgrade,
-            !request.pointee.isCall, let facts = request.pointee.knownFacts
+            !request.pointee.isGRPC, let variables = request.pointee.variables
         else { return }
         let client = clients[request.pointee.client]
         var isPersonal = request.pointee.consumer != nil
@@ -23,153 +23,156 @@ extension Worker where E: ~Copyable {
         var headers = backendHeaders(head, request, bytes, trustedField, trace)
         var mayFill = method == .get
         for index in 0..<head.fieldCount {
-            if rules.isPersonal(fields[index], headers, fields) { isPersonal = true }
-            if Self.wantsPart(fields[index], of: bytes) { mayFill = false }
+            if rules.isCredential(fields[index], headers, fields) { isPersonal = true }
+            if Self.preventsCacheFill(fields[index], of: bytes) { mayFill = false }
         }
         // Build the key in `responseBuffer`, because `headers` uses `headBuffer` and `linesBuffer`.
         let keyBuffer = UnsafeMutableRawBufferPointer(
-            rebasing: answerBuffer[LocalResponseWriter.headRoom...].prefix(linesBuffer.count))
+            rebasing: responseBuffer[LocalResponseWriter.headCapacity...].prefix(linesBuffer.count))
         var output = HeadWriter(keyBuffer)
-        rules.writeKey(of: facts, to: &output)
+        rules.writeKey(of: variables, to: &output)
         let keyEnd = output.end
-        guard ForwardedURL.write(&headers, fields, facts, to: &output), let count = output.count else { return }
+        guard ForwardedURL.write(&headers, fields, variables, to: &output), let count = output.count else { return }
         let key = UnsafeRawBufferPointer(rebasing: keyBuffer[..<keyEnd])
-        var question = CacheLookup(
-            key: key, hash: options.cache.hash(key), path: head.normalPath(of: bytes, fields),
-            host: facts.host,
-            scope: rules.scope(of: request.pointee.target), coding: request.pointee.coding,
-            isPersonal: isPersonal, mayFill: mayFill)
-        question.forwardedURL = UnsafeRawBufferPointer(rebasing: keyBuffer[keyEnd..<count])
-        if isDesk {
-            guard suitsNode(head, bytes, in: question.scopeForNodes) else { return }
-            question.isNodes = true
-        } else if isPatient, let table = request.pointee.table {
-            question.owners = table.pointee.owners
-            question.listener = client.pointee.listenerName
-            question.asksOtherNodes = rules.asksOtherNodes
+        var lookup = CacheLookup(
+            key: key, hash: options.cache.hash(key), path: head.normalizedPath(of: bytes, fields),
+            host: variables.host,
+            scope: rules.scope(of: request.pointee.upstreamIndex), coding: request.pointee.coding,
+            hasCredentials: isPersonal, mayFill: mayFill)
+        lookup.forwardedURL = UnsafeRawBufferPointer(rebasing: keyBuffer[keyEnd..<count])
+        if servesPeers {
+            guard canFetchForPeer(head, bytes, in: lookup.peerScope) else { return }
+            lookup.isPeerRequest = true
+        } else if mayWait, let table = request.pointee.table {
+            lookup.owners = table.pointee.owners
+            lookup.listener = client.pointee.listenerNameHash
+            lookup.allowsPeerFetch = rules.allowsPeerFetch
         }
-        var reply = options.cache.ask(question, &headers, fields, at: now)
-        if case .ask(let filling, let stale, let node) = reply,
-            ask(
-                question.owners.nodes[node], for: filling, insteadOf: stale, rules, question.scopeForNodes, headers,
+        var result = options.cache.lookUp(lookup, &headers, fields, at: now)
+        if case .fetchFromPeer(let fill, let stale, let node) = result,
+            startPeerFetch(
+                lookup.owners.nodes[node], for: fill, insteadOf: stale, rules, lookup.peerScope, headers,
                 request)
         {
             // The subrequest has overwritten the head buffer.
             headers = backendHeaders(head, request, bytes, trustedField, trace)
             // Look up again, so that this request waits for the peer fetch like any other, or gets the stale response.
-            reply = options.cache.ask(question, &headers, fields, at: now)
+            result = options.cache.lookUp(lookup, &headers, fields, at: now)
         }
-        if case .busy = reply, isPatient {
-            question.waiter = beginPause(request)
-            reply = options.cache.ask(question, &headers, fields, at: now)
-            if case .wait = reply { return setTimer(.cache, request, CacheFill.patience) }
+        if case .locked = result, mayWait {
+            lookup.waiter = suspend(request)
+            result = options.cache.lookUp(lookup, &headers, fields, at: now)
+            if case .waiting = result { return setTimer(.cacheLock, request, CacheFill.lockTimeout) }
             request.pointee.wait = Request.WaitState()
         }
-        take(reply, head, request, bytes)
+        applyCacheResult(result, head, request, bytes)
     }
 
-    private mutating func take(
-        _ reply: CacheLookupResult, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+    private mutating func applyCacheResult(
+        _ result: CacheLookupResult, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer
     ) {
-        let course = courses + Int(request.pointee.slot.index)
-        switch reply {
-        case .answer(let answer):
-            course.initialize(
-                to: CacheContext(answer: .passRetained(answer), part: answer.part(for: head, bytes, fields)))
-            request.pointee.cacheUse = .hit
+        let context = cacheContexts + Int(request.pointee.slot.index)
+        switch result {
+        case .hit(let response):
+            context.initialize(
+                to: CacheContext(response: .passRetained(response), part: response.part(for: head, bytes, fields)))
+            request.pointee.cacheStatus = .hit
             counters.pointee.cacheHits.increase()
-        case .fetch(let filling, let stale), .ask(let filling, let stale, _):
-            course.initialize(to: CacheContext(filling: .passRetained(filling)))
+        case .fetchFromBackend(let fill, let stale), .fetchFromPeer(let fill, let stale, _):
+            context.initialize(to: CacheContext(fill: .passRetained(fill)))
             if let stale {
-                course.pointee.answer = .passRetained(stale)
-                course.pointee.part = stale.part(for: head, bytes, fields)
+                context.pointee.response = .passRetained(stale)
+                context.pointee.part = stale.part(for: head, bytes, fields)
             }
-            request.pointee.cacheUse = stale == nil ? .miss : .stale
+            request.pointee.cacheStatus = stale == nil ? .miss : .stale
             counters.pointee.cacheMisses.increase()
             // Drop the client's conditional fields, because the cache needs the full response whatever the client
             // already has.
-            for index in 0..<head.fieldCount where Self.isCondition(fields[index], of: bytes) {
+            for index in 0..<head.fieldCount where Self.isRevalidationField(fields[index], of: bytes) {
                 fields.drop(index)
             }
-        case .busy, .wait, .pass:
-            request.pointee.cacheUse = .pass
+        case .locked, .waiting, .pass:
+            request.pointee.cacheStatus = .pass
             counters.pointee.cachePasses.increase()
         }
     }
 
     /// Whether the field (Range, If-Match or If-Unmodified-Since) can make the backend's response useless to other
     /// clients.
-    private static func wantsPart(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
+    private static func preventsCacheFill(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         switch field.name.count {
-        case 5: source.equals(field.name, "range")
-        case 8: source.equals(field.name, "if-match")
-        case 19: source.equals(field.name, "if-unmodified-since")
+        case 5: source.equalsIgnoringCase(field.name, "range")
+        case 8: source.equalsIgnoringCase(field.name, "if-match")
+        case 19: source.equalsIgnoringCase(field.name, "if-unmodified-since")
         case _: false
         }
     }
 
-    private static func isCondition(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
+    private static func isRevalidationField(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         switch field.name.count {
-        case 13: source.equals(field.name, "if-none-match")
-        case 17: source.equals(field.name, "if-modified-since")
+        case 13: source.equalsIgnoringCase(field.name, "if-none-match")
+        case 17: source.equalsIgnoringCase(field.name, "if-modified-since")
         case _: false
         }
     }
 
     /// Resumes a request that has waited too long for another request's cache fill. It bypasses the cache instead.
-    mutating func cacheTimeout(_ request: UnsafeMutablePointer<Request>) {
-        let number = request.pointee.wait.pause
-        if number == 0 { return }
-        request.pointee.cacheUse = .pass
-        proceed(SuspendedRequest(worker: index, request: request.pointee.slot, number: number), .limit(.unknown))
+    mutating func handleCacheLockTimeout(_ request: UnsafeMutablePointer<Request>) {
+        let suspensionID = request.pointee.wait.suspensionID
+        if suspensionID == 0 { return }
+        request.pointee.cacheStatus = .pass
+        resume(
+            SuspendedRequest(worker: index, request: request.pointee.slot, suspensionID: suspensionID),
+            .rateLimit(.unknown))
     }
 
     /// Writes the conditional header fields with which the backend revalidates the stale cached response.
     func writeValidators(_ request: UnsafeMutablePointer<Request>, to output: inout HeadWriter) {
-        guard let answer = courses[Int(request.pointee.slot.index)].answer?.takeUnretainedValue() else {
+        guard let response = cacheContexts[Int(request.pointee.slot.index)].response?.takeUnretainedValue() else {
             return
         }
-        if let tag = answer.value(of: "etag:") {
+        if let etag = response.value(of: "etag:") {
             output.write("If-None-Match: ")
-            output.write(tag)
+            output.write(etag)
             output.write("\r\n")
         }
-        if let moment = answer.value(of: "last-modified:") {
+        if let lastModified = response.value(of: "last-modified:") {
             output.write("If-Modified-Since: ")
-            output.write(moment)
+            output.write(lastModified)
             output.write("\r\n")
         }
     }
 
     /// Writes the Cache-Status field (RFC 9211) of a backend's response, which states why the request was forwarded.
     func writeCacheStatus(_ request: UnsafeMutablePointer<Request>, to output: inout HeadWriter) {
-        switch request.pointee.cacheUse {
+        switch request.pointee.cacheStatus {
         case .hit: return
         case .none: output.write("Cache-Status: gwnode; fwd=method")
         case .pass: output.write("Cache-Status: gwnode; fwd=bypass")
         case .miss: output.write("Cache-Status: gwnode; fwd=uri-miss")
         case .stale: output.write("Cache-Status: gwnode; fwd=stale")
         }
-        output.write(request.pointee.pipe?.pointee.keepsBody == true ? "; stored\r\n" : "\r\n")
+        output.write(request.pointee.bodyFilter?.pointee.fillsCache == true ? "; stored\r\n" : "\r\n")
     }
 
     /// Releases the cache state of a request that has ended, and abandons its cache fill if that is unfinished.
-    mutating func endCourse(_ request: UnsafeMutablePointer<Request>) {
-        guard request.pointee.cacheUse.hasCourse else { return }
+    mutating func endCacheContext(_ request: UnsafeMutablePointer<Request>) {
+        guard request.pointee.cacheStatus.hasContext else { return }
         let failure = request.pointee.exchange.failure
-        let isBackends = failure != nil && failure != .clientGone && failure != .clientTooSlow
+        let isBackendFailure = failure != nil && failure != .clientGone && failure != .clientTooSlow
         // If only the client went away, the waiting requests take over the fill one at a time. If the backend failed,
         // they all go to the backend at once.
-        endFilling(
-            request, pause: isBackends ? .seconds(1) : .zero, isFailure: isBackends && (failure?.status ?? 0) >= 500)
-        releaseAnswer(of: request)
-        request.pointee.cacheUse = .none
+        endCacheFill(
+            request, passDuration: isBackendFailure ? .seconds(1) : .zero,
+            isFailure: isBackendFailure && (failure?.status ?? 0) >= 500)
+        releaseCachedResponse(of: request)
+        request.pointee.cacheStatus = .none
     }
 
-    mutating func releaseAnswer(of request: UnsafeMutablePointer<Request>) {
-        let course = courses + Int(request.pointee.slot.index)
-        course.pointee.answer?.release()
-        course.pointee.answer = nil
+    mutating func releaseCachedResponse(of request: UnsafeMutablePointer<Request>) {
+        let context = cacheContexts + Int(request.pointee.slot.index)
+        context.pointee.response?.release()
+        context.pointee.response = nil
     }
 }

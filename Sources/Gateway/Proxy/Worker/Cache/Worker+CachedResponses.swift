@@ -3,204 +3,207 @@ import Posix
 /// Sending cached responses to clients, including revalidated and stale ones.
 extension Worker where E: ~Copyable {
     /// The maximum number of body bytes that are sent together with the head of a cached response.
-    private static var firstPart: Int { 96 << 10 }
+    private static var firstSendBodyBytes: Int { 96 << 10 }
 
-    mutating func answerFromCache(_ request: UnsafeMutablePointer<Request>) {
-        _ = request.pointee.exchange.handle(.stored)
-        sendStored(request, because: "hit")
+    mutating func respondFromCache(_ request: UnsafeMutablePointer<Request>) {
+        _ = request.pointee.exchange.handle(.servedFromCache)
+        sendCachedResponse(request, because: "hit")
     }
 
     /// Sends the cached response that the request's `CacheContext` holds.
     ///
     /// - Parameter reason: The parameters of the Cache-Status field (RFC 9211).
-    private mutating func sendStored(
+    private mutating func sendCachedResponse(
         _ request: UnsafeMutablePointer<Request>, because reason: StaticString
     ) {
-        let course = courses + Int(request.pointee.slot.index)
-        guard let answer = course.pointee.answer?.takeUnretainedValue() else {
-            return report(.clientLost, request)
+        let context = cacheContexts + Int(request.pointee.slot.index)
+        guard let response = context.pointee.response?.takeUnretainedValue() else {
+            return handleEvent(.clientLost, request)
         }
-        request.pointee.cacheUse = .hit
-        request.pointee.compression = answer.compression
+        request.pointee.cacheStatus = .hit
+        request.pointee.compression = response.compression
         let method = request.pointee.exchange.request.method
         // Leave headroom before the cached head, into which it is rewritten for the client.
-        let place = UnsafeMutableRawBufferPointer(rebasing: answerBuffer[LocalResponseWriter.headRoom...])
-        guard var head = answer.writeHead(of: course.pointee.part, because: reason, at: now, fields, into: place) else {
-            return report(.clientLost, request)
+        let buffer = UnsafeMutableRawBufferPointer(rebasing: responseBuffer[LocalResponseWriter.headCapacity...])
+        guard
+            var head = response.writeHead(of: context.pointee.part, cacheStatus: reason, at: now, fields, into: buffer)
+        else {
+            return handleEvent(.clientLost, request)
         }
-        let source = UnsafeRawBufferPointer(rebasing: place[..<head.byteCount])
-        let content = Self.content(of: answer, course.pointee.part)
-        let hasBody = head.traits.mayHaveBody(answering: method)
+        let source = UnsafeRawBufferPointer(rebasing: buffer[..<head.byteCount])
+        let content = Self.bodyRange(of: response, context.pointee.part)
+        let hasBody = head.traits.mayHaveBody(requestMethod: method)
         head.contentLength = head.traits.status == 304 ? nil : UInt64(content.count)
         head.traits.framing = hasBody ? .length(UInt64(content.count)) : .none
         let status = head.traits.status
         counters.pointee.countResponse(status: status)
         request.pointee.status = status
         request.pointee.logEntry?.pointee.status = status
-        if hasBody { request.pointee.logEntry?.pointee.bytes += UInt64(content.count) }
+        if hasBody { request.pointee.logEntry?.pointee.bodyBytes += UInt64(content.count) }
         let client = clients[request.pointee.client]
-        let reply = client.pointee.session.forward(
+        let responseFraming = client.pointee.session.forward(
             head.traits.framing, to: request.pointee.exchange.request,
             isRequestRead: request.pointee.exchange.requestEnded)
-        request.pointee.replyFraming = reply.framing
-        guard let written = write(head, of: source, reply, request) else {
-            return report(.clientLost, request)
+        request.pointee.responseFraming = responseFraming.framing
+        guard let written = writeResponseHead(head, of: source, responseFraming, request) else {
+            return handleEvent(.clientLost, request)
         }
         // The engine coalesces short plaintext sends as it copies them, so the body need not be copied here. With TLS,
         // two sends would become two records.
-        let isJoined = !client.pointee.isSecure && !isDesk && written.count + content.count <= SendBatch.longest
-        let first = hasBody && !isJoined ? min(content.count, Self.firstPart) : 0
-        if first > 0, let start = answer.body.bytes.baseAddress {
+        let isCoalesced =
+            !client.pointee.isSecure && !servesPeers && written.count + content.count <= SendBatch.maxSendBytes
+        let first = hasBody && !isCoalesced ? min(content.count, Self.firstSendBodyBytes) : 0
+        if first > 0, let start = response.body.bytes.baseAddress {
             // This may overwrite the source head, which is no longer needed.
             (written.baseAddress! + written.count).copyMemory(
                 from: start + content.lowerBound, byteCount: first)
         }
-        course.pointee.rest = hasBody ? content.lowerBound + first..<content.upperBound : 0..<0
+        context.pointee.unsentRange = hasBody ? content.lowerBound + first..<content.upperBound : 0..<0
         let message = UnsafeRawBufferPointer(start: written.baseAddress, count: written.count + first)
-        sendOn(request, send(message, to: request))
+        sendCachedBody(request, send(message, to: request))
     }
 
-    private static func content(of answer: CachedResponse, _ part: CachedResponsePart) -> Range<Int> {
+    private static func bodyRange(of response: CachedResponse, _ part: CachedResponsePart) -> Range<Int> {
         switch part {
-        case .whole: 0..<answer.body.bytes.count
+        case .full: 0..<response.body.bytes.count
         case .range(let range): range
-        case .notModified, .none: 0..<0
+        case .notModified, .unsatisfiableRange: 0..<0
         }
     }
 
-    mutating func continueStored(_ request: UnsafeMutablePointer<Request>) { sendOn(request, .done) }
+    mutating func continueCachedResponse(_ request: UnsafeMutablePointer<Request>) { sendCachedBody(request, .done) }
 
-    private mutating func sendOn(_ request: UnsafeMutablePointer<Request>, _ outcome: SendOutcome) {
-        let course = courses + Int(request.pointee.slot.index)
+    private mutating func sendCachedBody(_ request: UnsafeMutablePointer<Request>, _ outcome: SendOutcome) {
+        let context = cacheContexts + Int(request.pointee.slot.index)
         var outcome = outcome
-        while case .done = outcome, !course.pointee.rest.isEmpty,
-            let answer = course.pointee.answer?.takeUnretainedValue()
+        while case .done = outcome, !context.pointee.unsentRange.isEmpty,
+            let response = context.pointee.response?.takeUnretainedValue()
         {
-            let rest = course.pointee.rest
+            let rest = context.pointee.unsentRange
             let end = min(rest.lowerBound + ScratchBuffer.capacity, rest.upperBound)
-            course.pointee.rest = end..<rest.upperBound
+            context.pointee.unsentRange = end..<rest.upperBound
             outcome = send(
-                UnsafeRawBufferPointer(rebasing: answer.body.bytes[rest.lowerBound..<end]), to: request)
+                UnsafeRawBufferPointer(rebasing: response.body.bytes[rest.lowerBound..<end]), to: request)
         }
-        if case .failed = outcome { return report(.clientLost, request) }
-        if !course.pointee.rest.isEmpty {
+        if case .failed = outcome { return handleEvent(.clientLost, request) }
+        if !context.pointee.unsentRange.isEmpty {
             let client = clients[request.pointee.client]
-            client.pointee.afterSend.insert(.receiveFromUpstream)
-            return awaitSend(request.pointee.client, client)
+            client.pointee.afterSend.insert(.resumeResponse)
+            return armWriteTimer(request.pointee.client, client)
         }
-        request.pointee.isReplyEnded = true
-        report(.responseEnd(isClean: course.pointee.isClean), request)
+        request.pointee.isResponseEnded = true
+        handleEvent(.responseEnd(isClean: context.pointee.isConnectionReusable), request)
     }
 
     // MARK: - Stale responses
 
     /// Handles the backend's response to a revalidation. Returns true if the client gets the cached response instead,
     /// after a 304 or under stale-if-error.
-    mutating func standsIn(
-        for head: ResponseHead, _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>,
+    mutating func handleRevalidation(
+        response head: ResponseHead, _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard request.pointee.cacheUse == .stale, !head.traits.isInterim else { return false }
-        if head.traits.status >= 500, isUsableAfterError(request) {
-            firstAnswered(request)
-            report(.answered(.backendRefused(head.traits.status)), request)
+        guard request.pointee.cacheStatus == .stale, !head.traits.isInterim else { return false }
+        if head.traits.status >= 500, allowsStaleIfError(request) {
+            handlePrimaryResponded(request)
+            handleEvent(.respondedLocally(.backendRefused(head.traits.status)), request)
             return true
         }
         guard head.traits.status == 304 else { return false }
-        firstAnswered(request)
+        handlePrimaryResponded(request)
         _ = request.pointee.exchange.handle(.response(head.traits))
-        upstream.pointee.body = BodyDecoder(.none, from: .backend)
-        upstream.pointee.awaitsHead = false
-        upstream.pointee.isBodiless = true
-        upstream.pointee.timer = .none
-        dropKeptRequest(request)
-        let course = courses + Int(request.pointee.slot.index)
-        course.pointee.isClean =
-            head.byteCount == source.count && !upstream.pointee.isSendBroken
+        connection.pointee.body = BodyDecoder(.none, from: .backend)
+        connection.pointee.awaitsHead = false
+        connection.pointee.isBodiless = true
+        connection.pointee.timer = .none
+        releaseReplayBuffer(request)
+        let context = cacheContexts + Int(request.pointee.slot.index)
+        context.pointee.isConnectionReusable =
+            head.byteCount == source.count && !connection.pointee.isSendBroken
             && engine.unsentBytes(slot) == 0
-        refresh(request, by: head, source)
-        counters.pointee.cacheRefreshes.increase()
-        sendStored(request, because: "fwd=stale; fwd-status=304")
+        freshenCachedResponse(request, by: head, source)
+        counters.pointee.cacheRevalidations.increase()
+        sendCachedResponse(request, because: "fwd=stale; fwd-status=304")
         return true
     }
 
     /// Updates the stale cached response with the header fields of a 304, and renews its freshness (RFC 9111 section
     /// 4.3.4).
-    private mutating func refresh(
+    private mutating func freshenCachedResponse(
         _ request: UnsafeMutablePointer<Request>, by head: ResponseHead,
         _ source: UnsafeRawBufferPointer
     ) {
-        let course = courses + Int(request.pointee.slot.index)
+        let context = cacheContexts + Int(request.pointee.slot.index)
         guard let rules = request.pointee.plan?.pointee.cache?.pointee,
-            let filling = course.pointee.filling?.takeUnretainedValue(),
-            let answer = course.pointee.answer?.takeUnretainedValue()
+            let fill = context.pointee.fill?.takeUnretainedValue(),
+            let response = context.pointee.response?.takeUnretainedValue()
         else { return }
         // Merge both heads into one. A field in the 304 replaces the stored field of the same name.
         var output = HeadWriter(
-            UnsafeMutableRawBufferPointer(rebasing: answerBuffer[LocalResponseWriter.headRoom...]))
+            UnsafeMutableRawBufferPointer(rebasing: responseBuffer[LocalResponseWriter.headCapacity...]))
         output.write("HTTP/1.1 ")
-        for line in HeadLines(answer.head)
-        where !CachedHead.isReplaced(line, of: answer.head, head, source, fields) {
-            output.write(line, of: answer.head)
+        for line in HeadLines(response.head)
+        where !CachedHead.isReplaced(line, of: response.head, head, source, fields) {
+            output.write(line, of: response.head)
             output.write("\r\n")
         }
-        let news = CachedHead.copy(head, source, fields)
-        news.withUnsafeBytes { news in
-            let start = (news.firstIndex(of: .lineFeed) ?? -1) + 1
-            output.write(start..<news.count, of: news)
+        let updatedHead = CachedHead.serialize(head, source, fields)
+        updatedHead.withUnsafeBytes { updatedHead in
+            let start = (updatedHead.firstIndex(of: .lineFeed) ?? -1) + 1
+            output.write(start..<updatedHead.count, of: updatedHead)
         }
         output.write("\r\n")
-        guard let count = output.count, count <= LocalResponseWriter.headRoom / 2 else { return }
+        guard let count = output.count, count <= LocalResponseWriter.headCapacity / 2 else { return }
         let merged = UnsafeRawBufferPointer(
-            rebasing: answerBuffer[LocalResponseWriter.headRoom..<LocalResponseWriter.headRoom + count])
+            rebasing: responseBuffer[LocalResponseWriter.headCapacity..<LocalResponseWriter.headCapacity + count])
         var progress = ParseProgress()
         guard
-            case .complete(let all) = ResponseParser.parse(
-                merged, to: .get, fields: fields, progress: &progress), !all.isMended
+            case .complete(let mergedHead) = ResponseParser.parse(
+                merged, to: .get, fields: fields, progress: &progress), !mergedHead.isRepaired
         else {
             return
         }
-        let lifetime = CacheFreshness.of(
-            all, merged, fields, isPersonal: filling.isPersonal, standard: rules.standardLifetime,
-            now: seconds)
+        let lifetime = CacheFreshness.evaluate(
+            mergedHead, merged, fields, hasCredentials: fill.hasCredentials, defaultLifetime: rules.defaultLifetime,
+            now: unixSeconds)
         let refreshed = CachedResponse(
-            head: CachedHead.copy(all, merged, fields), status: answer.status, body: answer.body,
-            lifetime: lifetime ?? CacheFreshness(), at: now, scope: answer.scope,
-            forwardedURL: answer.forwardedURL, coding: answer.coding,
-            selecting: answer.selecting, compression: answer.compression)
-        endFilling(request, with: lifetime == nil ? nil : refreshed, pause: Self.pauseAfterPass)
-        releaseAnswer(of: request)
-        course.pointee.answer = .passRetained(refreshed)
+            head: CachedHead.serialize(mergedHead, merged, fields), status: response.status, body: response.body,
+            freshness: lifetime ?? CacheFreshness(), at: now, scope: response.scope,
+            forwardedURL: response.forwardedURL, coding: response.coding,
+            varyFields: response.varyFields, compression: response.compression)
+        endCacheFill(request, with: lifetime == nil ? nil : refreshed, passDuration: Self.hitForPassDuration)
+        releaseCachedResponse(of: request)
+        context.pointee.response = .passRetained(refreshed)
     }
 
     /// Serves the stale cached response in place of a backend failure, if stale-if-error allows that (RFC 5861 section
     /// 4). Returns true if it did.
-    mutating func answersInstead(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        guard request.pointee.cacheUse == .stale, request.pointee.exchange.answer.isBackendsFault,
-            isUsableAfterError(request)
+    mutating func serveStaleOnError(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard request.pointee.cacheStatus == .stale, request.pointee.exchange.localResponse.isBackendFailure,
+            allowsStaleIfError(request)
         else { return false }
-        endFilling(request, pause: .seconds(1), isFailure: true)
-        giveUpWaiting(request)
+        endCacheFill(request, passDuration: .seconds(1), isFailure: true)
+        cancelWaiting(request)
         request.pointee.timer = .none
-        request.pointee.exchange.standIn()
+        request.pointee.exchange.serveCachedInstead()
         counters.pointee.cacheHits.increase()
-        sendStored(request, because: "hit")
+        sendCachedResponse(request, because: "hit")
         return true
     }
 
-    private func isUsableAfterError(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        guard let answer = courses[Int(request.pointee.slot.index)].answer?.takeUnretainedValue() else {
+    private func allowsStaleIfError(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard let response = cacheContexts[Int(request.pointee.slot.index)].response?.takeUnretainedValue() else {
             return false
         }
-        return answer.rest(at: now) + answer.lifetime.ifError > 0
+        return response.remainingFreshness(at: now) + response.freshness.staleIfError > 0
     }
 }
 
 extension LocalResponse {
     /// Whether this local response reports that no usable response could be obtained from a backend.
-    fileprivate var isBackendsFault: Bool {
+    fileprivate var isBackendFailure: Bool {
         switch self {
-        case .noBackend, .overloaded, .waitedTooLong, .backendUnreachable, .backendLost, .backendFaulty,
+        case .noBackend, .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .malformedResponse,
             .backendRefused, .connectTimeout, .responseTimeout, .totalTimeout:
             true
         case _: false

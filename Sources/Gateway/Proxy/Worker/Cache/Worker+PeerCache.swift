@@ -3,34 +3,36 @@ import Posix
 /// The peer cache worker, which serves other nodes' fetches from this node's cache. It is a separate worker, so that
 /// these requests affect none of the clients' limits or counters.
 ///
-/// It treats other nodes like trusted proxies, and its routes only fetch and cache (see `RoutePlan.forNodes`). It
+/// It treats other nodes like trusted proxies, and its routes only fetch and cache (see `RoutePlan.forPeers`). It
 /// refuses requests whose response it cannot cache, and the requesting node then goes to the backend itself.
 extension Worker where E: ~Copyable {
     /// Adopts a connection from a peer that claims to be a cluster node. The TLS handshake authenticates it.
     ///
     /// - Parameter listener: The name hash of the listener for whose clients the peer fetches.
-    mutating func takeVisitor(_ descriptor: Int32, listener: UInt64) {
-        guard let server = options.desk, !isDraining, let peer = Socket.peerAddress(of: descriptor) else {
-            return refuse(descriptor)
+    mutating func acceptPeerConnection(_ descriptor: Int32, listener: UInt64) {
+        guard let server = options.peerCacheServer, !isDraining, let peer = Socket.peerAddress(of: descriptor) else {
+            return refuseConnection(descriptor)
         }
-        guard let slot = enter(descriptor, by: ListenerSettings(server: server), on: ListenerID(0), from: peer) else {
+        guard let slot = admitClient(descriptor, by: ListenerSettings(tlsServer: server), on: ListenerID(0), from: peer)
+        else {
             return
         }
-        clients[slot].pointee.listenerName = listener
+        clients[slot].pointee.listenerNameHash = listener
         // The original client's scheme comes from each request's forwarding fields, not from this connection.
         clients[slot].pointee.isSecure = false
         awaitFirstRequest(slot)
         // Shorten the timeout. The peer would otherwise get that of a trusted proxy before it has authenticated.
-        setTimer(.keepAlive, slot, options.pauses.visitor)
+        setTimer(.keepAlive, slot, options.timings.peerHandshake)
     }
 
     /// Whether this node can fetch the response for the requesting node, judging by the `PeerFetchRequirements` field
     /// of the request. Drops that field.
-    func suitsNode(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer, in scope: UInt64) -> Bool {
-        for index in 0..<head.fieldCount where bytes.equals(fields[index].name, PeerFetchRequirements.field) {
+    func canFetchForPeer(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer, in scope: UInt64) -> Bool {
+        for index in 0..<head.fieldCount
+        where bytes.equalsIgnoringCase(fields[index].name, PeerFetchRequirements.fieldName) {
             fields.drop(index)
             let task = PeerFetchRequirements(UnsafeRawBufferPointer(rebasing: bytes[fields[index].value.range]))
-            return task.map { options.cache.suits($0, in: scope) } ?? false
+            return task.map { options.cache.satisfies($0, in: scope) } ?? false
         }
         return false
     }
@@ -39,25 +41,27 @@ extension Worker where E: ~Copyable {
     /// fetched.
     ///
     /// - Returns: The refusal if the request cannot be cached, and otherwise nil.
-    mutating func replyToNode(_ request: UnsafeMutablePointer<Request>) -> ExchangeEvent? {
-        switch request.pointee.cacheUse {
+    mutating func acknowledgePeerRequest(_ request: UnsafeMutablePointer<Request>) -> ExchangeEvent? {
+        switch request.pointee.cacheStatus {
         case .hit: return nil
         case .none, .pass:
-            if request.pointee.wait.pause == 0 { return .answered(.given(RoutePlan.refusalToNodes)) }
+            if request.pointee.wait.suspensionID == 0 {
+                return .respondedLocally(.directResponse(RoutePlan.peerRefusalStatus))
+            }
         case .miss, .stale: break
         }
-        giveSign(to: request)
+        sendPeerHeartbeat(to: request)
         return nil
     }
 
-    private mutating func giveSign(to request: UnsafeMutablePointer<Request>) {
-        let sign: StaticString = "HTTP/1.1 102 Processing\r\n\r\n"
-        _ = send(UnsafeRawBufferPointer(start: sign.utf8Start, count: sign.utf8CodeUnitCount), to: request)
-        setTimer(.sign, request.pointee.client, options.pauses.silence / 4)
+    private mutating func sendPeerHeartbeat(to request: UnsafeMutablePointer<Request>) {
+        let heartbeat: StaticString = "HTTP/1.1 102 Processing\r\n\r\n"
+        _ = send(UnsafeRawBufferPointer(start: heartbeat.utf8Start, count: heartbeat.utf8CodeUnitCount), to: request)
+        setTimer(.peerHeartbeat, request.pointee.client, options.timings.peerIdle / 4)
     }
 
     /// Sends another 102 Processing to the requesting node if the final response has not started yet.
-    mutating func signIsDue(_ client: UnsafeMutablePointer<ClientConnection>) {
-        if let request = request(on: client), request.pointee.status == 0 { giveSign(to: request) }
+    mutating func handlePeerHeartbeatTimer(_ client: UnsafeMutablePointer<ClientConnection>) {
+        if let request = request(on: client), request.pointee.status == 0 { sendPeerHeartbeat(to: request) }
     }
 }

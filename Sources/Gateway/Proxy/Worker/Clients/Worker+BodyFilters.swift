@@ -6,35 +6,36 @@ extension Worker where E: ~Copyable {
     /// Sets up compression and caching for a response body as the route requires, and updates `head` to what the client
     /// will get.
     @inline(never)
-    mutating func beginPipe(
+    mutating func startBodyFilter(
         by plan: UnsafePointer<RoutePlan>, _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer,
-        _ beginning: BodyDecodeResult?, _ request: UnsafeMutablePointer<Request>
+        _ firstBodyPart: BodyDecodeResult?, _ request: UnsafeMutablePointer<Request>
     ) {
-        let unchanged = head
+        let originalHead = head
         if let rules = plan.pointee.compression {
-            beginCompression(by: rules.pointee, &head, source, beginning, request)
+            startCompression(by: rules.pointee, &head, source, firstBodyPart, request)
         }
-        if let rules = plan.pointee.cache { beginFilling(by: rules.pointee, unchanged, source, request) }
+        if let rules = plan.pointee.cache { startCacheFill(by: rules.pointee, originalHead, source, request) }
     }
 
     /// Decides whether to compress the response. If so, sets up a compressor and updates the framing in `head`.
-    private mutating func beginCompression(
+    private mutating func startCompression(
         by rules: CompressionRules, _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer,
-        _ beginning: BodyDecodeResult?, _ request: UnsafeMutablePointer<Request>
+        _ firstBodyPart: BodyDecodeResult?, _ request: UnsafeMutablePointer<Request>
     ) {
         let hasBody = head.traits.framing != .none
-        let complete = hasBody && beginning?.isComplete == true ? beginning.map { UInt64($0.data.count) } : nil
-        let length = head.contentLength ?? complete
+        let completeLength =
+            hasBody && firstBodyPart?.isComplete == true ? firstBodyPart.map { UInt64($0.data.count) } : nil
+        let length = head.contentLength ?? completeLength
         let effect = rules.effect(on: head, of: source, fields, length: length, for: request.pointee.coding)
         request.pointee.compression = effect
         guard case .compresses(let coding) = effect else { return }
         if hasBody {
-            guard let pipe = pipes.take(coding, level: rules.level(of: coding), length: length) else {
-                counters.pointee.uncompressed.increase()
+            guard let filter = bodyFilters.acquire(coding, level: rules.level(of: coding), length: length) else {
+                counters.pointee.compressionsSkipped.increase()
                 request.pointee.compression = .varies
                 return
             }
-            request.pointee.pipe = pipe
+            request.pointee.bodyFilter = filter
             head.traits.framing = .chunked
         }
         head.contentLength = nil
@@ -43,69 +44,78 @@ extension Worker where E: ~Copyable {
     /// Runs the next part of the body through the filter. Returns the framed bytes to send, preceded by `head` if
     /// given, or nil if compression fails.
     @inline(never)
-    mutating func pass(
-        _ bytes: UnsafeMutableRawBufferPointer, _ progress: BodyDecodeResult, through pipe: UnsafeMutablePointer<BodyFilter>,
+    mutating func filterBody(
+        _ bytes: UnsafeMutableRawBufferPointer, _ progress: BodyDecodeResult,
+        through filter: UnsafeMutablePointer<BodyFilter>,
         behind head: UnsafeMutableRawBufferPointer?, _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeRawBufferPointer? {
         let data = UnsafeRawBufferPointer(rebasing: bytes[progress.data])
-        let isChunked = request.pointee.replyFraming == .chunked
-        guard pipe.pointee.encoder != nil else {
-            keep(data, isComplete: progress.isComplete, request)
-            request.pointee.logEntry?.pointee.bytes += UInt64(data.count)
+        let isChunked = request.pointee.responseFraming == .chunked
+        guard filter.pointee.encoder != nil else {
+            appendToCacheFill(data, isComplete: progress.isComplete, request)
+            request.pointee.logEntry?.pointee.bodyBytes += UInt64(data.count)
             let body = InPlaceFraming.frame(bytes, progress, isChunked: isChunked)
             return head.map { Worker.prepend($0, to: body) } ?? body
         }
         // While the client is still sending, the request's timer is in use for the body and cannot schedule a flush, so
         // flush every part.
-        let step: BodyCompressor.FlushMode = progress.isComplete ? .end : request.pointee.isBodyRead ? .goOn : .flush
-        piece.begin(behind: head?.count ?? 0)
-        guard encode(data, step, pipe, request) else { return nil }
-        pipe.pointee.holdsBack = step == .goOn && (pipe.pointee.holdsBack || !data.isEmpty)
-        let message = piece.framed(
+        let step: BodyCompressor.FlushMode =
+            progress.isComplete ? .finish : request.pointee.isBodyRead ? .process : .flush
+        filterOutput.reset(headroom: head?.count ?? 0)
+        guard compress(data, step, filter, request) else { return nil }
+        filter.pointee.hasUnflushedData = step == .process && (filter.pointee.hasUnflushedData || !data.isEmpty)
+        let message = filterOutput.framed(
             isChunked: isChunked, isComplete: progress.isComplete,
             trailer: UnsafeRawBufferPointer(rebasing: bytes[progress.trailer]))
         return head.map { Worker.prepend($0, to: message) } ?? message
     }
 
-    private mutating func encode(
-        _ data: UnsafeRawBufferPointer, _ step: BodyCompressor.FlushMode, _ pipe: UnsafeMutablePointer<BodyFilter>,
+    private mutating func compress(
+        _ data: UnsafeRawBufferPointer, _ step: BodyCompressor.FlushMode, _ filter: UnsafeMutablePointer<BodyFilter>,
         _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard let encoder = pipe.pointee.encoder, encoder.encode(data, step, into: &piece) else { return false }
-        keep(piece.bytes, isComplete: step == .end, request)
-        counters.pointee.compressedFrom.increase(by: UInt64(data.count))
-        counters.pointee.compressedTo.increase(by: UInt64(piece.data.count))
-        request.pointee.logEntry?.pointee.bytes += UInt64(piece.data.count)
+        guard let encoder = filter.pointee.encoder, encoder.encode(data, step, into: &filterOutput) else {
+            return false
+        }
+        appendToCacheFill(filterOutput.bytes, isComplete: step == .finish, request)
+        counters.pointee.compressionInputBytes.increase(by: UInt64(data.count))
+        counters.pointee.compressionOutputBytes.increase(by: UInt64(filterOutput.data.count))
+        request.pointee.logEntry?.pointee.bodyBytes += UInt64(filterOutput.data.count)
         return true
     }
 
     /// Schedules a flush of the compressor for the next timer tick, so that the client gets the buffered data if the
     /// backend stalls.
-    mutating func awaitPause(_ request: UnsafeMutablePointer<Request>, _ pipe: UnsafeMutablePointer<BodyFilter>) {
-        if pipe.pointee.holdsBack, request.pointee.timer == .none { setTimer(.flush, request, .zero) }
+    mutating func armFlushTimer(_ request: UnsafeMutablePointer<Request>, _ filter: UnsafeMutablePointer<BodyFilter>) {
+        if filter.pointee.hasUnflushedData, request.pointee.timer == .none { setTimer(.flush, request, .zero) }
     }
 
-    mutating func flush(_ request: UnsafeMutablePointer<Request>) {
-        guard let pipe = request.pointee.pipe, pipe.pointee.holdsBack else { return }
+    mutating func flushBodyFilter(_ request: UnsafeMutablePointer<Request>) {
+        guard let filter = request.pointee.bodyFilter, filter.pointee.hasUnflushedData else { return }
         // The client still has output to read, so postpone the flush.
         if engine.unsentBytes(request.pointee.client) > 0 { return setTimer(.flush, request, .zero) }
-        pipe.pointee.holdsBack = false
-        piece.begin(behind: 0)
-        guard encode(.empty, .flush, pipe, request) else { return report(.upstreamLost(.possible), request) }
-        let message = piece.framed(isChunked: request.pointee.replyFraming == .chunked, isComplete: false)
-        if case .failed = send(message, to: request) { report(.clientLost, request) }
+        filter.pointee.hasUnflushedData = false
+        filterOutput.reset(headroom: 0)
+        guard compress(.empty, .flush, filter, request) else {
+            return handleEvent(.backendLost(.possiblyReceived), request)
+        }
+        let message = filterOutput.framed(isChunked: request.pointee.responseFraming == .chunked, isComplete: false)
+        if case .failed = send(message, to: request) { handleEvent(.clientLost, request) }
     }
 
     /// Finishes the filter for a body that was delimited by connection close. Returns false if the body is not
     /// compressed, in which case the caller still has to terminate it.
-    mutating func endBody(of request: UnsafeMutablePointer<Request>, _ pipe: UnsafeMutablePointer<BodyFilter>) -> Bool {
-        guard pipe.pointee.encoder != nil else {
-            keep(.empty, isComplete: true, request)
+    mutating func finishFilteredBody(
+        of request: UnsafeMutablePointer<Request>, _ filter: UnsafeMutablePointer<BodyFilter>
+    ) -> Bool {
+        guard filter.pointee.encoder != nil else {
+            appendToCacheFill(.empty, isComplete: true, request)
             return false
         }
-        piece.begin(behind: 0)
-        guard encode(.empty, .end, pipe, request) else { return true }
-        _ = send(piece.framed(isChunked: request.pointee.replyFraming == .chunked, isComplete: true), to: request)
+        filterOutput.reset(headroom: 0)
+        guard compress(.empty, .finish, filter, request) else { return true }
+        _ = send(
+            filterOutput.framed(isChunked: request.pointee.responseFraming == .chunked, isComplete: true), to: request)
         return true
     }
 }

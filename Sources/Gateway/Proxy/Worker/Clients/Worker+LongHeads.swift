@@ -4,33 +4,34 @@ import Posix
 /// separate buffer and parsed once complete, so ordinary connections pay nothing for this.
 extension Worker where E: ~Copyable {
     /// Appends `bytes` to the long request head in `client.longHead`, and parses the head once it is complete.
-    mutating func collectHead(
+    mutating func collectLongHead(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
-        let limits = tables.current.pointee.clients.head
-        guard keptRequests.collect(bytes, in: &client.pointee.longHead, limits) else {
+        let limits = tables.current.pointee.clients.requestHeadLimits
+        guard buffers.appendToLongHead(bytes, in: &client.pointee.longHead, limits) else {
             return engine.receive(slot, limit: ScratchBuffer.headCapacity)
         }
-        var held = client.pointee.longHead
+        var buffer = client.pointee.longHead
         client.pointee.longHead = .none
-        defer { keptRequests.giveBack(&held) }
-        client.pointee.parse = ParseProgress()
-        readRequestHead(slot, client, held.writable)
+        defer { buffers.release(&buffer) }
+        client.pointee.parseProgress = ParseProgress()
+        readRequestHead(slot, client, buffer.mutableBytes)
     }
 
     /// Appends `bytes` to the long response head in `connection.longHead`, and parses the head once it is complete.
-    mutating func collectHead(
-        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>, _ bytes: UnsafeMutableRawBufferPointer
+    mutating func collectLongHead(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
+        _ bytes: UnsafeMutableRawBufferPointer
     ) {
-        let limits = tables.current.pointee.clients.responseHead
-        guard keptRequests.collect(bytes, in: &upstream.pointee.longHead, limits) else {
+        let limits = tables.current.pointee.clients.responseHeadLimits
+        guard buffers.appendToLongHead(bytes, in: &connection.pointee.longHead, limits) else {
             return engine.receive(slot, limit: ScratchBuffer.headCapacity)
         }
-        var held = upstream.pointee.longHead
-        upstream.pointee.longHead = .none
-        defer { keptRequests.giveBack(&held) }
-        upstream.pointee.parse = ParseProgress()
-        readResponseHeads(slot, upstream, held.writable)
+        var buffer = connection.pointee.longHead
+        connection.pointee.longHead = .none
+        defer { buffers.release(&buffer) }
+        connection.pointee.parseProgress = ParseProgress()
+        readResponseHeads(slot, connection, buffer.mutableBytes)
     }
 
     /// Enlarges `headBuffer` to hold a request head of `count` bytes plus the fields that the gateway adds.
@@ -43,7 +44,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Returns `headBuffer` to its normal size. Called once a second.
-    mutating func tidyHeadBuffer() {
+    mutating func shrinkHeadBuffer() {
         if headBuffer.count == BufferPool.smallCapacity { return }
         headBuffer.deallocate()
         headBuffer = .allocate(byteCount: BufferPool.smallCapacity, alignment: 64)
@@ -54,26 +55,28 @@ extension BufferPool {
     /// Appends bytes to a long head. The bytes of the first call must be known to be incomplete.
     ///
     /// - Returns: True if the head should be parsed now, because it is complete or exceeds the limit.
-    mutating func collect(
-        _ bytes: UnsafeMutableRawBufferPointer, in held: inout PooledBuffer, _ limits: HeadLimits
+    mutating func appendToLongHead(
+        _ bytes: UnsafeMutableRawBufferPointer, in buffer: inout PooledBuffer, _ limits: HeadLimits
     ) -> Bool {
-        let isFirst = held.base == nil
-        if isFirst { held = takeLong() }
+        let isFirst = buffer.base == nil
+        if isFirst { buffer = acquireForLongHead() }
         // The CRLF CRLF that ends the head may straddle the old and the new bytes.
-        let start = max(Int(held.count) - 3, 0)
-        append(UnsafeRawBufferPointer(bytes), to: &held)
+        let start = max(Int(buffer.count) - 3, 0)
+        append(UnsafeRawBufferPointer(bytes), to: &buffer)
         if isFirst { return false }
-        return held.count >= limits.bytes || BufferPool.hasEmptyLine(held.bytes.bytes, from: start)
+        return buffer.count >= limits.bytes || BufferPool.hasEmptyLine(buffer.bytes.bytes, from: start)
     }
 
     private static func hasEmptyLine(_ bytes: RawSpan, from start: Int) -> Bool {
         var position = start
-        while let lineFeed = ByteScanner.lineFeed(bytes, from: position, to: bytes.byteCount) {
+        while let lineFeed = ByteScanner.firstLineFeed(bytes, from: position, to: bytes.byteCount) {
             position = lineFeed + 1
             guard position < bytes.byteCount else { return false }
             let next = ByteScanner.byte(bytes, position)
             if next == .lineFeed { return true }
-            if next == .carriageReturn, position + 1 < bytes.byteCount, ByteScanner.byte(bytes, position + 1) == .lineFeed {
+            if next == .carriageReturn, position + 1 < bytes.byteCount,
+                ByteScanner.byte(bytes, position + 1) == .lineFeed
+            {
                 return true
             }
         }

@@ -2,13 +2,13 @@ import Posix
 
 /// The start of a request: parses the head, matches a route, identifies the client and runs the route's steps.
 extension Worker where E: ~Copyable {
-    mutating func clientReceived(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
+    mutating func handleClientData(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
         let client = clients[slot]
         counters.pointee.bytesReceived.increase(by: UInt64(bytes.count))
         if let request = request(on: client) {
             request.pointee.receivedBytes += UInt64(bytes.count)
             if request.pointee.exchange.isTunnel {
-                tunnelToUpstream(request, UnsafeRawBufferPointer(bytes))
+                tunnelToBackend(request, UnsafeRawBufferPointer(bytes))
             } else {
                 readRequestBody(request, bytes)
             }
@@ -16,12 +16,12 @@ extension Worker where E: ~Copyable {
         }
         client.pointee.receivedBytes += UInt64(bytes.count)
         switch client.pointee.state {
-        case .introducing: readIntroduction(slot, client, bytes)
-        case .greeting: readGreeting(slot, client, bytes)
-        case .open where client.pointee.longHead.base != nil: collectHead(slot, client, bytes)
+        case .awaitingProxyHeader: readProxyHeader(slot, client, bytes)
+        case .detectingProtocol: detectProtocol(slot, client, bytes)
+        case .open where client.pointee.longHead.base != nil: collectLongHead(slot, client, bytes)
         case .open: readRequestHead(slot, client, bytes)
-        case .lingering: dropLingering(slot, client, bytes.count)
-        case .carrying, .closing, .closed: break
+        case .lingering: discardLingeringInput(slot, client, bytes.count)
+        case .http2, .closing, .closed: break
         }
     }
 
@@ -29,72 +29,77 @@ extension Worker where E: ~Copyable {
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
         switch RequestParser.parse(
-            bytes, fields: fields, progress: &client.pointee.parse, limits: tables.current.pointee.clients.head)
+            bytes, fields: fields, progress: &client.pointee.parseProgress,
+            limits: tables.current.pointee.clients.requestHeadLimits)
         {
         case .complete(var head):
-            client.pointee.parse = ParseProgress()
+            client.pointee.parseProgress = ParseProgress()
             if client.pointee.isStream { head.traits.version = .http2 }
             // A head can be long without having gone through `collectLongHead`, because one receive can deliver more
             // than the engine buffers.
             if head.byteCount > ScratchBuffer.unreadCapacity { growHeadBuffer(for: head.byteCount) }
-            begin(head, slot, client, bytes)
+            startRequest(head, slot, client, bytes)
         case .incomplete where bytes.count < ScratchBuffer.unreadCapacity:
             // The timeout runs from the first byte of the head. If each byte restarted it, a client could keep a head
             // open forever.
             if client.pointee.timer != .requestHead { setTimer(.requestHead, slot, clientTimeouts.requestHead) }
             engine.unread(slot, UnsafeRawBufferPointer(bytes))
             engine.receiveMore(slot)
-        case .incomplete: collectHead(slot, client, bytes)
-        case .invalid(let fault):
-            if client.pointee.isStream { Self.nameVersion(in: bytes) }
-            refuse(fault, slot, UnsafeRawBufferPointer(bytes))
+        case .incomplete: collectLongHead(slot, client, bytes)
+        case .invalid(let error):
+            if client.pointee.isStream { Self.relabelAsHTTP2(in: bytes) }
+            rejectInvalidRequestHead(error, slot, UnsafeRawBufferPointer(bytes))
         }
     }
 
-    private mutating func refuse(_ fault: HTTPError, _ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
+    private mutating func rejectInvalidRequestHead(
+        _ error: HTTPError, _ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer
+    ) {
         counters.pointee.requests.increase()
-        let request = beginRequest(.ofUnreadHead, on: slot, clients[slot])
-        if accessLog.isOn { request.pointee.logEntry = accessLog.beginRefused(bytes, now: now) }
-        request.pointee.answerForm = .text
-        report(.invalidRequest(fault), request)
+        let request = allocateRequest(.forUnparsedHead, on: slot, clients[slot])
+        if accessLog.isEnabled { request.pointee.logEntry = accessLog.startMalformedEntry(bytes, now: now) }
+        request.pointee.errorFormat = .text
+        handleEvent(.invalidRequest(error), request)
     }
 
-    private mutating func begin(
+    private mutating func startRequest(
         _ head: RequestHead, _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>,
         _ bytes: UnsafeMutableRawBufferPointer
     ) {
         counters.pointee.requests.increase()
         counters.pointee.activeRequests.change(by: 1)
-        noteRequest(client)
-        client.pointee.latestRequest = now
-        let request = beginRequest(Exchange(head.traits), on: slot, client)
+        markConnectionBusy(client)
+        client.pointee.lastRequestAt = now
+        let request = allocateRequest(Exchange(head.traits), on: slot, client)
         request.pointee.startedAt = now
         request.pointee.receivedBytes = client.pointee.receivedBytes
         client.pointee.receivedBytes = 0
         request.pointee.body = BodyDecoder(head.traits.framing)
         request.pointee.isBodyRead = head.traits.framing.isEmpty
-        var earlyRefusal = route(head, request, UnsafeRawBufferPointer(bytes))
-        let trustedField = identify(head, request, UnsafeRawBufferPointer(bytes))
+        var earlyRejection = matchRoute(head, request, UnsafeRawBufferPointer(bytes))
+        let trustedField = resolveClientAddress(head, request, UnsafeRawBufferPointer(bytes))
         let trace = RequestTrace.decide(
             head, of: UnsafeRawBufferPointer(bytes), fields, tables.current.pointee.tracing,
             isTrusted: trustedField != nil, &traceRandom)
         // `plan` is nil for a plain route that only names an upstream, so that such requests skip all steps.
         let plan = request.pointee.plan.flatMap { $0.pointee.features.isEmpty ? nil : $0 }
-        if let plan, !beginSteps(head, request, UnsafeRawBufferPointer(bytes), trace, trustedField, plan) {
-            earlyRefusal = .invalidRequest(.headTooLarge)
+        if let plan, !prepareSteps(head, request, UnsafeRawBufferPointer(bytes), trace, trustedField, plan) {
+            earlyRejection = .invalidRequest(.headTooLarge)
         }
         request.pointee.stickyBackend =
-            request.pointee.route?.pointee.sticky?.backend(head, of: UnsafeRawBufferPointer(bytes), fields) ?? -1
-        if let total = longestTime(head, request, UnsafeRawBufferPointer(bytes)) { setDeadline(request, after: total) }
+            request.pointee.upstream?.pointee.sticky?.backend(head, of: UnsafeRawBufferPointer(bytes), fields) ?? -1
+        if let total = effectiveTotalTimeout(head, request, UnsafeRawBufferPointer(bytes)) {
+            armTotalTimeout(request, after: total)
+        }
         let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...])
         if request.pointee.isBodyRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
-        if accessLog.isOn, plan?.pointee.features.contains(.unlogged) != true {
-            request.pointee.logEntry = accessLog.begin(
+        if accessLog.isEnabled, plan?.pointee.features.contains(.skipsAccessLog) != true {
+            request.pointee.logEntry = accessLog.startEntry(
                 head, of: UnsafeRawBufferPointer(bytes), fields, trace, now: now)
         }
-        takeRoute(
+        processRequest(
             head, request, UnsafeRawBufferPointer(bytes), rest: rest, trustedField, trace, plan,
-            earlyRefusal: earlyRefusal)
+            earlyRejection: earlyRejection)
     }
 
     /// Runs the checks and route steps, and then suspends the request, responds locally or from the cache, or sends it
@@ -104,31 +109,32 @@ extension Worker where E: ~Copyable {
     ///   - rest: The bytes that arrived after the head.
     ///   - plan: The route's plan, or nil if the route only names an upstream.
     @inline(__always)
-    mutating func takeRoute(
+    mutating func processRequest(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         rest: UnsafeMutableRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace,
-        _ plan: UnsafePointer<RoutePlan>?, earlyRefusal: ExchangeEvent? = nil
+        _ plan: UnsafePointer<RoutePlan>?, earlyRejection: ExchangeEvent? = nil
     ) {
         var actions = ExchangeActions.connect
-        let refusal = earlyRefusal == nil ? refusal(head, request, bytes, trustedField, trace, plan) : earlyRefusal
-        if plan != nil, request.pointee.wait.pause != 0 {
-            return pause(head, request, bytes, rest: UnsafeRawBufferPointer(rest), trustedField, trace)
+        let rejection =
+            earlyRejection == nil ? runChecksAndSteps(head, request, bytes, trustedField, trace, plan) : earlyRejection
+        if plan != nil, request.pointee.wait.suspensionID != 0 {
+            return saveSuspendedHead(head, request, bytes, rest: UnsafeRawBufferPointer(rest), trustedField, trace)
         }
-        if plan != nil, refusal == nil, request.pointee.cacheUse == .hit { return answerFromCache(request) }
-        if let refusal {
-            request.pointee.answerForm = .accepted(inHead: bytes)
-            actions = request.pointee.exchange.handle(refusal)
-        } else if request.pointee.route == nil {
-            request.pointee.answerForm = .accepted(inHead: bytes)
+        if plan != nil, rejection == nil, request.pointee.cacheStatus == .hit { return respondFromCache(request) }
+        if let rejection {
+            request.pointee.errorFormat = .negotiate(inHead: bytes)
+            actions = request.pointee.exchange.handle(rejection)
+        } else if request.pointee.upstream == nil {
+            request.pointee.errorFormat = .negotiate(inHead: bytes)
         } else {
-            if !keepHead(head, request, bytes, trustedField, trace, plan) {
+            if !buildBackendRequest(head, request, bytes, trustedField, trace, plan) {
                 actions = request.pointee.exchange.handle(.invalidRequest(.headTooLarge))
             } else if !request.pointee.isBodyRead, !rest.isEmpty {
-                actions = takeEarlyBody(request, rest, actions)
+                actions = bufferEarlyBody(request, rest, actions)
             }
             if let plan, plan.pointee.features.contains(.mirror), !head.traits.wantsUpgrade {
-                request.pointee.isMirrorDue = true
-                mirror(request)
+                request.pointee.isMirrorPending = true
+                startMirror(request)
             }
         }
         perform(actions, request)
@@ -137,49 +143,49 @@ extension Worker where E: ~Copyable {
     /// Returns the request's total timeout: that of its upstream, or the client's `grpc-timeout` if that is shorter.
     /// Also marks a gRPC request as such.
     @inline(__always)
-    private func longestTime(
+    private func effectiveTotalTimeout(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> Nanoseconds? {
-        let total = request.pointee.route?.pointee.timeouts.total
+        let total = request.pointee.upstream?.pointee.timeouts.total
         guard let call = GRPCCall(head, of: bytes, fields) else { return total }
-        request.pointee.isCall = true
+        request.pointee.isGRPC = true
         return call.timeout.map { min($0, total ?? $0) } ?? total
     }
 
     /// Matches the request against the current routing table, and stores its plan and upstream.
     ///
     /// - Returns: A rejection if a backend could interpret the path as that of a route with stricter access rules.
-    private mutating func route(
+    private mutating func matchRoute(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> ExchangeEvent? {
         let table = tables.current
-        table.pointee.users += 1
-        let listener = clients[request.pointee.client].pointee.listenerName
+        table.pointee.activeRequests += 1
+        let listener = clients[request.pointee.client].pointee.listenerNameHash
         let decision = table.pointee.route(head, of: bytes, fields, listener: listener)
-        let plan = decision.map { table.pointee.plans.baseAddress! + Int($0.target) }
+        let plan = decision.map { table.pointee.plans.baseAddress! + Int($0.planIndex) }
         request.pointee.table = table
         request.pointee.plan = plan
-        request.pointee.target = plan?.pointee.target ?? -1
-        return decision?.conflict == nil ? nil : .answered(.ambiguousRequest)
+        request.pointee.upstreamIndex = plan?.pointee.target ?? -1
+        return decision?.conflict == nil ? nil : .respondedLocally(.ambiguousRequest)
     }
 
     /// Determines the client's address, using the forwarding fields if the peer is a trusted proxy.
     ///
     /// - Returns: The forwarding field that is trusted from this peer, or nil if the peer is not a trusted proxy.
     @inline(__always)
-    private func identify(
+    private func resolveClientAddress(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> ClientAddressField? {
         let settings = tables.current.pointee.clients
         let peer = clients[request.pointee.client].pointee.peer.ip
         guard let field = settings.trustedField(of: peer) else { return nil }
-        if isDesk {
+        if servesPeers {
             // The requesting node has already resolved the client's address. Its X-Forwarded-For may start with
             // anything that the client wrote, so use X-Real-IP.
-            request.pointee.address = ClientAddressResolver.realIP(bytes, fields, count: head.fieldCount) ?? peer
+            request.pointee.clientAddress = ClientAddressResolver.realIP(bytes, fields, count: head.fieldCount) ?? peer
             return field
         }
-        request.pointee.address = ClientAddressResolver.find(
+        request.pointee.clientAddress = ClientAddressResolver.find(
             from: peer, bytes, fields, count: head.fieldCount, in: field, trusted: settings.trustedProxies)
         return field
     }
@@ -187,27 +193,28 @@ extension Worker where E: ~Copyable {
     /// Runs the general request checks and the route's steps. Returns the event for a local response, or nil if the
     /// request continues or is suspended.
     @inline(__always)
-    private mutating func refusal(
+    private mutating func runChecksAndSteps(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ trustedField: ClientAddressField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
     ) -> ExchangeEvent? {
         let settings = tables.current.pointee.clients
         let client = clients[request.pointee.client]
-        if case .length(let count) = head.traits.framing, count > longestBody(request) {
+        if case .length(let count) = head.traits.framing, count > maxBodyBytes(request) {
             return .invalidRequest(.bodyTooLarge)
         }
         if client.pointee.isStream, isMisdirected(head, client, bytes) { return .invalidRequest(.misdirected) }
-        if client.pointee.redirectPort != 0, plan?.pointee.features.contains(.unredirected) != true {
-            return redirect(head, request, bytes)
+        if client.pointee.redirectPort != 0, plan?.pointee.features.contains(.bypassesListenerRedirect) != true {
+            return redirectToHTTPS(head, request, bytes)
         }
-        if head.maxForwards == 0 { return .answered(.lastHop) }
+        if head.maxForwards == 0 { return .respondedLocally(.maxForwardsReached) }
         if let plan {
-            if let answer = takeSteps(head, request, bytes, trustedField, trace, plan) { return answer }
-            if request.pointee.wait.pause != 0 { return nil }
+            if let event = runSteps(head, request, bytes, trustedField, trace, plan) { return event }
+            if request.pointee.wait.suspensionID != 0 { return nil }
         }
         if !client.pointee.isPeerCounted {
-            guard admission.enter(from: request.pointee.address, limit: settings.connectionsPerAddress) else {
-                return .answered(.tooManyConnections)
+            guard admission.tryAcquire(from: request.pointee.clientAddress, limit: settings.maxConnectionsPerAddress)
+            else {
+                return .respondedLocally(.tooManyConnections)
             }
             request.pointee.isAddressCounted = true
         }
@@ -216,41 +223,41 @@ extension Worker where E: ~Copyable {
 
     /// Writes the request head for backends into `replayBuffer`, where it stays until a response arrives. Returns false
     /// if the head is too long.
-    private mutating func keepHead(
+    private mutating func buildBackendRequest(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ trustedField: ClientAddressField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
     ) -> Bool {
-        guard let route = request.pointee.route else { return true }
+        guard let upstream = request.pointee.upstream else { return true }
         let client = clients[request.pointee.client]
         // The backend's address is only needed as the Host of a request that names none. Any other request can wait for
         // an upstream that has no backend yet, so a placeholder will do.
-        let own = head.authority.isEmpty ? nil : client.pointee.peer
-        guard let backend = route.pointee.backends.first?.address ?? own else { return true }
+        let fallback = head.authority.isEmpty ? nil : client.pointee.peer
+        guard let backend = upstream.pointee.backends.first?.address ?? fallback else { return true }
         let context = forwardingContext(request, trustedField, backend: backend)
         var edits = RequestEdits()
-        if let plan, !plan.pointee.features.isDisjoint(with: .requests) {
-            guard editRequest(head, request, bytes, plan, into: &edits) else { return false }
+        if let plan, !plan.pointee.features.isDisjoint(with: .affectingRequests) {
+            guard applyRequestEdits(head, request, bytes, plan, into: &edits) else { return false }
         }
         guard
             let count = RequestHeadWriter.write(
                 head, of: bytes, fields: fields, context: context, trace: trace, edits: edits, into: headBuffer)
         else { return false }
-        request.pointee.kept = keptRequests.hold(copyOf: UnsafeRawBufferPointer(rebasing: headBuffer[..<count]))
+        request.pointee.replayBuffer = buffers.acquire(copying: UnsafeRawBufferPointer(rebasing: headBuffer[..<count]))
         return true
     }
 
-    private mutating func redirect(
+    private mutating func redirectToHTTPS(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> ExchangeEvent {
         if head.host.isEmpty { return .invalidRequest(.missingHost) }
-        var output = answerLines
+        var output = localResponseFields
         let port = clients[request.pointee.client].pointee.redirectPort
         HTTPSRedirectLocation.write(head, of: bytes, port: port, to: &output)
-        return keep(output, request, for: .movedToHTTPS)
+        return prepareLocalResponse(output, request, for: .httpsRedirect)
     }
 
     @inline(__always)
-    mutating func dropKeptRequest(_ request: UnsafeMutablePointer<Request>) {
-        keptRequests.giveBack(&request.pointee.kept)
+    mutating func releaseReplayBuffer(_ request: UnsafeMutablePointer<Request>) {
+        buffers.release(&request.pointee.replayBuffer)
     }
 }

@@ -7,20 +7,20 @@ import VirtualIP
 extension Worker where E: ~Copyable {
     /// Marks the in-flight requests on departing connections, so that the migration can wait for them. Clients with
     /// migratable connections notice nothing; the others get `Connection: close` or GOAWAY.
-    mutating func announce(_ departing: DepartingConnections) {
+    mutating func announceDeparture(_ departing: DepartingConnections) {
         departure = departing
         isDeparting = false
-        var requests = 0
+        var inFlight = 0
         for index in clients.touchedSlots {
             let client = clients[ConnectionSlot(index)]
-            client.pointee.isAwaited = false
-            guard client.pointee.isServed, belongs(ConnectionSlot(index), to: departing) else { continue }
-            if !client.pointee.isPortable { endAfterResponse(ConnectionSlot(index), client) }
+            client.pointee.isAwaitedByDeparture = false
+            guard client.pointee.isActive, belongs(ConnectionSlot(index), to: departing) else { continue }
+            if !client.pointee.isMigratable { closeAfterResponse(ConnectionSlot(index), client) }
             guard let request = request(on: client), !request.pointee.exchange.isTunnel else { continue }
-            client.pointee.isAwaited = true
-            requests += 1
+            client.pointee.isAwaitedByDeparture = true
+            inFlight += 1
         }
-        departing.await(requests)
+        departing.addInFlight(inFlight)
     }
 
     /// Detaches the departing connections that are between requests now, and the others as soon as they are. When
@@ -31,22 +31,22 @@ extension Worker where E: ~Copyable {
         isDeparting = true
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            guard client.pointee.isServed, belongs(slot, to: departing) else { continue }
+            guard client.pointee.isActive, belongs(slot, to: departing) else { continue }
             if let request = request(on: client), request.pointee.exchange.isTunnel {
-                if !departing.areForNewProcess { report(.timeout(.tunnel), request) }
-            } else if !client.pointee.isPortable, departing.areForNewProcess {
-                endAfterResponse(slot, client)
-            } else if !client.pointee.isPortable {
-                endSoon(slot, client)
+                if !departing.isUpgrade { handleEvent(.timeout(.tunnel), request) }
+            } else if !client.pointee.isMigratable, departing.isUpgrade {
+                closeAfterResponse(slot, client)
+            } else if !client.pointee.isMigratable {
+                closeWhenIdle(slot, client)
             } else if client.pointee.isBetweenRequests {
-                letGo(slot, client)
+                detachClient(slot, client)
             }
         }
     }
 
     /// Hands all migratable connections to the new process of an upgrade, and drains the others until `deadline`.
-    mutating func leaveToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
-        beginDraining(until: deadline)
+    mutating func transferToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
+        startDraining(until: deadline)
         depart(departing)
     }
 
@@ -56,16 +56,16 @@ extension Worker where E: ~Copyable {
         admitsRequests = false
         admissionDeadline = .distantFuture
         // A connection that the kernel accepted just before its listener closed has missed the departure.
-        if let departure, departure.areForNewProcess { depart(departure) }
+        if let departure, departure.isUpgrade { depart(departure) }
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            guard client.pointee.isServed, client.pointee.request == .none else { continue }
-            let leavesAfterSend = isDeparting && client.pointee.isPortable && client.pointee.afterSend == .nextRequest
-            if !leavesAfterSend { endSoon(slot, client) }
+            guard client.pointee.isActive, client.pointee.request == .none else { continue }
+            let leavesAfterSend = isDeparting && client.pointee.isMigratable && client.pointee.afterSend == .nextRequest
+            if !leavesAfterSend { closeWhenIdle(slot, client) }
         }
     }
 
-    mutating func stayed() {
+    mutating func endDeparture() {
         departure = nil
         isDeparting = false
     }
@@ -74,84 +74,88 @@ extension Worker where E: ~Copyable {
     /// progress.
     ///
     /// - Returns: True if the connection is leaving, so that no further request may be read from it.
-    mutating func isLeaving(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
-        noteAnswered(client)
-        guard isDeparting, client.pointee.isPortable, let departure, belongs(slot, to: departure) else { return false }
-        letGo(slot, client)
+    mutating func detachIfDeparting(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
+        notifyDepartureOfResponse(client)
+        guard isDeparting, client.pointee.isMigratable, let departure, belongs(slot, to: departure) else {
+            return false
+        }
+        detachClient(slot, client)
         return true
     }
 
-    func noteAnswered(_ client: UnsafeMutablePointer<ClientConnection>) {
-        guard client.pointee.isAwaited else { return }
-        client.pointee.isAwaited = false
-        departure?.answered()
+    func notifyDepartureOfResponse(_ client: UnsafeMutablePointer<ClientConnection>) {
+        guard client.pointee.isAwaitedByDeparture else { return }
+        client.pointee.isAwaitedByDeparture = false
+        departure?.requestCompleted()
     }
 
-    private mutating func letGo(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
-        engine.settle(slot)
+    private mutating func detachClient(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
+        engine.flushSends(slot)
         if engine.unsentBytes(slot) > 0 {
             client.pointee.afterSend = .nextRequest
-            return awaitSend(slot, client)
+            return armWriteTimer(slot, client)
         }
-        withdraw(slot)
+        withdrawFromStore(slot)
         client.pointee.state = .closed
         client.pointee.timer = .none
         timers.cancel(slot)
         engine.detach(slot)
     }
 
-    mutating func abandon(_ addresses: Set<IPAddress>) {
+    mutating func dropConnections(_ addresses: Set<IPAddress>) {
         for index in clients.touchedSlots {
             let slot = ConnectionSlot(index)
             // HTTP/2 streams are skipped, because they end with their connection.
-            guard clients[slot].pointee.isServed, !clients[slot].pointee.isStream,
-                let own = engine.localAddress(slot), addresses.contains(own.ip)
+            guard clients[slot].pointee.isActive, !clients[slot].pointee.isStream,
+                let local = engine.localAddress(slot), addresses.contains(local.ip)
             else { continue }
             TCPRepairSocket.abandon(engine.descriptor(slot))
-            clientLost(slot)
+            handleClientLost(slot)
         }
     }
 
-    mutating func detached(_ slot: ConnectionSlot) {
+    mutating func handleDetached(_ slot: ConnectionSlot) {
         let socket = engine.takeDetached(slot)
         if let departure {
             departure.add(socket)
         } else {
             close(socket.descriptor)
         }
-        clientClosed(slot)
+        freeClientSlot(slot)
     }
 
     /// Hands a newly accepted socket straight to the departure if its local address is migrating. Returns false if the
     /// connection stays here.
-    func leavesAtOnce(_ descriptor: Int32) -> Bool {
-        guard isDeparting, let departure, let own = Socket.localAddress(of: descriptor)?.ip,
-            departure.addresses.contains(own)
+    func divertToDeparture(_ descriptor: Int32) -> Bool {
+        guard isDeparting, let departure, let local = Socket.localAddress(of: descriptor)?.ip,
+            departure.addresses.contains(local)
         else { return false }
         departure.add(DetachedSocket(descriptor: descriptor, unread: []))
         return true
     }
 
     private func belongs(_ slot: ConnectionSlot, to departing: DepartingConnections) -> Bool {
-        if departing.areForNewProcess { return true }
+        if departing.isUpgrade { return true }
         return engine.localAddress(slot).map { departing.addresses.contains($0.ip) } ?? false
     }
 
     /// Continues serving connections that have migrated here, or that return after a canceled migration.
-    mutating func takeIn(_ connections: [MigratedConnection]) {
+    mutating func adoptConnections(_ connections: [MigratedConnection]) {
         for connection in connections {
             let descriptor = connection.socket.descriptor
             guard let listener = listeners.listener(onPort: connection.local.port),
-                listeners.settings(listener).arePortable
+                listeners.settings(listener).allowsMigration
             else {
-                refuse(descriptor)
+                refuseConnection(descriptor)
                 continue
             }
             let settings = listeners.settings(listener)
-            guard let slot = enter(descriptor, by: settings, on: listener, from: connection.peer) else { continue }
-            if settings.takesHTTP2 { clients[slot].pointee.state = .greeting }
+            guard let slot = admitClient(descriptor, by: settings, on: listener, from: connection.peer) else {
+                continue
+            }
+            if settings.acceptsHTTP2 { clients[slot].pointee.state = .detectingProtocol }
             connection.socket.unread.withUnsafeBytes { engine.unread(slot, $0) }
-            nextRequest(slot, clients[slot])
+            awaitNextRequest(slot, clients[slot])
         }
     }
 }

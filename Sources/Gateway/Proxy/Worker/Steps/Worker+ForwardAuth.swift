@@ -5,74 +5,81 @@ import Posix
 extension Worker where E: ~Copyable {
     /// Starts the forward-auth subrequest and suspends the request. Returns false if the subrequest cannot be started.
     @inline(never)
-    mutating func ask(
-        _ forward: ForwardAuthRules, _ access: AccessRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+    mutating func startForwardAuth(
+        _ forward: ForwardAuthRules, _ access: AccessRules, _ head: RequestHead,
+        _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
-        guard let table = request.pointee.table, let facts = request.pointee.knownFacts, forward.target >= 0 else {
+        guard let table = request.pointee.table, let variables = request.pointee.variables, forward.target >= 0 else {
             return false
         }
-        let route = table.pointee.targets.baseAddress! + Int(forward.target)
-        let hash = StableHash.hash(request.pointee.address)
-        guard let choice = route.pointee.pick(clientHash: hash, random: &random, tried: TriedBackends(), now: now)
+        let upstream = table.pointee.targets.baseAddress! + Int(forward.target)
+        let hash = StableHash.hash(request.pointee.clientAddress)
+        guard
+            let backendIndex = upstream.pointee.pick(
+                clientHash: hash, random: &random, tried: TriedBackends(), now: now)
         else { return false }
-        let backend = route.pointee.backends[Int(choice)]
-        let count = forward.writeQuestion(
-            head, of: bytes, fields, facts, access.statements, backend: backend.address, into: headBuffer)
+        let backend = upstream.pointee.backends[Int(backendIndex)]
+        let count = forward.writeSubrequest(
+            head, of: bytes, fields, variables, access.identityFields, backend: backend.address, into: headBuffer)
         guard let count,
-            let slot = try? dial(backend, route.pointee.timeouts.connect, for: request, after: .empty)
+            let slot = try? dial(backend, upstream.pointee.timeouts.connect, for: request, after: .empty)
         else { return false }
-        let upstream = upstreams[slot]
-        upstream.pointee.state = .asking
-        upstream.pointee.question = beginPause(request).number
-        upstream.pointee.longHead = keptRequests.hold(copyOf: UnsafeRawBufferPointer(rebasing: headBuffer[..<count]))
+        let connection = backendConnections[slot]
+        connection.pointee.state = .forwardAuth
+        connection.pointee.suspensionID = suspend(request).suspensionID
+        connection.pointee.longHead = buffers.acquire(copying: UnsafeRawBufferPointer(rebasing: headBuffer[..<count]))
         return true
     }
 
-    mutating func questionConnected(_ slot: ConnectionSlot) {
-        let upstream = upstreams[slot]
-        upstream.pointee.beginExchange(.asking)
-        setTimer(.responseHead, upstream: slot, ForwardAuthRules.patience)
+    mutating func handleForwardAuthConnected(_ slot: ConnectionSlot) {
+        let connection = backendConnections[slot]
+        connection.pointee.startExchange(.forwardAuth)
+        setTimer(.responseHead, backend: slot, ForwardAuthRules.responseTimeout)
         engine.receive(slot, limit: ScratchBuffer.headCapacity)
         // The engine buffers whatever the kernel does not accept at once, so the subrequest can be released afterwards.
-        _ = engine.send(slot, upstream.pointee.longHead.bytes)
-        keptRequests.giveBack(&upstream.pointee.longHead)
+        _ = engine.send(slot, connection.pointee.longHead.bytes)
+        buffers.release(&connection.pointee.longHead)
     }
 
     /// Parses the forward-auth response head and acts on its status. The body is ignored.
-    mutating func questionAnswered(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
-        let (upstream, source) = (upstreams[slot], UnsafeRawBufferPointer(bytes))
-        let limits = tables.current.pointee.clients.responseHead
+    mutating func handleForwardAuthData(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
+        let (connection, source) = (backendConnections[slot], UnsafeRawBufferPointer(bytes))
+        let limits = tables.current.pointee.clients.responseHeadLimits
         switch ResponseParser.parse(
-            source, to: .get, fields: fields, progress: &upstream.pointee.parse, limits: limits)
+            source, to: .get, fields: fields, progress: &connection.pointee.parseProgress, limits: limits)
         {
         case .incomplete where bytes.count < ScratchBuffer.unreadCapacity:
             engine.unread(slot, source)
             engine.receiveMore(slot)
-        case .incomplete, .invalid: endQuestion(slot, .unverifiable)
+        case .incomplete, .invalid: endForwardAuth(slot, .unverifiable)
         case .complete(let head) where head.traits.isInterim:
-            upstream.pointee.parse = ParseProgress()
+            connection.pointee.parseProgress = ParseProgress()
             let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...])
-            if rest.isEmpty { engine.receive(slot, limit: ScratchBuffer.headCapacity) } else { questionAnswered(slot, rest) }
+            if rest.isEmpty {
+                engine.receive(slot, limit: ScratchBuffer.headCapacity)
+            } else {
+                handleForwardAuthData(slot, rest)
+            }
         case .complete(let head):
             switch head.traits.status {
             case 200..<300:
-                let told = identity(head, source, toldTo: upstream)
-                endQuestion(slot, told == nil ? .unverifiable : .unknown, told)
-            case 300..<400, 401: endQuestion(slot, .unauthenticated)
-            case 403: endQuestion(slot, .forbidden)
-            case _: endQuestion(slot, .unverifiable)
+                let authenticated = forwardAuthIdentity(head, source, on: connection)
+                endForwardAuth(slot, authenticated == nil ? .unverifiable : .unknown, authenticated)
+            case 300..<400, 401: endForwardAuth(slot, .unauthenticated)
+            case 403: endForwardAuth(slot, .forbidden)
+            case _: endForwardAuth(slot, .unverifiable)
             }
         }
     }
 
-    private func identity(
+    private func forwardAuthIdentity(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
-        toldTo upstream: UnsafeMutablePointer<BackendConnection>
+        on connection: UnsafeMutablePointer<BackendConnection>
     ) -> AuthenticatedIdentity? {
-        let request = requests[upstream.pointee.request]
-        guard request.pointee.wait.pause == upstream.pointee.question, request.pointee.client != .none,
-            let forward = request.pointee.plan?.pointee.access?.pointee.forward
+        let request = requests[connection.pointee.request]
+        guard request.pointee.wait.suspensionID == connection.pointee.suspensionID, request.pointee.client != .none,
+            let forward = request.pointee.plan?.pointee.access?.pointee.forwardAuth
         else { return nil }
         return forward.pointee.identity(in: head, source, fields)
     }
@@ -80,14 +87,16 @@ extension Worker where E: ~Copyable {
     /// Closes the forward-auth connection and resumes the request with `verdict`.
     ///
     /// - Parameter identity: The authenticated identity. Pass it only for an admitted request that has not ended.
-    mutating func endQuestion(_ slot: ConnectionSlot, _ verdict: ForwardAuthVerdict, _ identity: AuthenticatedIdentity? = nil) {
-        let upstream = upstreams[slot]
-        let paused = SuspendedRequest(
-            worker: index, request: upstream.pointee.request, number: upstream.pointee.question)
-        closeUpstream(slot)
+    mutating func endForwardAuth(
+        _ slot: ConnectionSlot, _ verdict: ForwardAuthVerdict, _ identity: AuthenticatedIdentity? = nil
+    ) {
+        let connection = backendConnections[slot]
+        let suspended = SuspendedRequest(
+            worker: index, request: connection.pointee.request, suspensionID: connection.pointee.suspensionID)
+        closeBackendConnection(slot)
         if let identity {
-            requests[paused.request].pointee.token = Unmanaged.passRetained(VerifiedToken(.empty, identity))
+            requests[suspended.request].pointee.token = Unmanaged.passRetained(VerifiedToken(.empty, identity))
         }
-        proceed(paused, .forward(verdict))
+        resume(suspended, .forwardAuth(verdict))
     }
 }

@@ -8,10 +8,10 @@ extension Worker where E: ~Copyable {
     ) -> ForwardingContext {
         let client = clients[request.pointee.client]
         var context = ForwardingContext(
-            client: request.pointee.address, peer: client.pointee.peer.ip,
+            client: request.pointee.clientAddress, peer: client.pointee.peer.ip,
             scheme: client.pointee.isSecure ? .https : .http, backend: backend, trustedField: trustedField,
             certificateSubject: client.pointee.isSecure ? engine.subject(request.pointee.client) : .empty)
-        context.isFromNode = isDesk
+        context.isFromCachePeer = servesPeers
         if trustedField == .forwarded { context.forwardedProxies = tables.current.pointee.clients.trustedProxies }
         return context
     }
@@ -19,7 +19,8 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     func routeEdits(_ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>) -> RouteEdits {
         RouteEdits(
-            plan: plan, facts: request.pointee.knownFacts, consumer: request.pointee.consumer, linesBuffer: linesBuffer)
+            plan: plan, variables: request.pointee.variables, consumer: request.pointee.consumer,
+            linesBuffer: linesBuffer)
     }
 
     /// Returns a view of the request's header fields as the backend will receive them. The view writes to `headBuffer`
@@ -28,7 +29,7 @@ extension Worker where E: ~Copyable {
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) -> BackendHeaders {
-        let backend = request.pointee.route?.pointee.backends.first?.address
+        let backend = request.pointee.upstream?.pointee.backends.first?.address
         let context = forwardingContext(
             request, trustedField, backend: backend ?? clients[request.pointee.client].pointee.peer)
         let edits = request.pointee.plan.map { routeEdits(request, $0) }
@@ -47,6 +48,7 @@ extension Worker where E: ~Copyable {
             return true
         }
         // A peer node passes on both Forwarded and X-Forwarded-Proto, and its own trusted proxies may use either.
-        return isDesk && ClientAddressResolver.isHTTPS(bytes, fields, count: head.fieldCount, in: .forwarded, trusted: trusted)
+        return servesPeers
+            && ClientAddressResolver.isHTTPS(bytes, fields, count: head.fieldCount, in: .forwarded, trusted: trusted)
     }
 }

@@ -8,33 +8,33 @@ extension Worker where E: ~Copyable {
     ///
     /// - Returns: The rejection, or nil if the request is admitted or suspended.
     @inline(never)
-    mutating func takeLimits(
+    mutating func applyRateLimits(
         _ limits: RateLimitRules, upTo end: Int, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) -> ExchangeEvent? {
         while Int(request.pointee.limitsPassed) < end {
             let rule = limits.rules[Int(request.pointee.limitsPassed)]
-            let header = countedHeader(rule, head, request, bytes, trustedField, trace)
-            let key = rule.key(header: header, from: request.pointee.address, request.pointee.consumer)
+            let header = rateLimitHeader(rule, head, request, bytes, trustedField, trace)
+            let key = rule.key(header: header, from: request.pointee.clientAddress, request.pointee.consumer)
             var decision = request.pointee.limitDecision
             request.pointee.limitDecision = .unknown
-            if decision == .unknown { decision = decide(rule, key, request) }
+            if decision == .unknown { decision = checkRateLimit(rule, key, request) }
             switch decision {
             case .admitted:
                 // Sampling one admitted request in 16 is enough to find the busiest keys.
-                if random.next() & 15 == 0 { note(rule, key, requests: 16, refused: 0, header, request) }
+                if random.next() & 15 == 0 { recordBusyKey(rule, key, requests: 16, refused: 0, header, request) }
             case .refused(let wait):
                 rule.refused.pointee.add(1, ordering: .relaxed)
-                note(rule, key, requests: 1, refused: 1, header, request)
+                recordBusyKey(rule, key, requests: 1, refused: 1, header, request)
                 if rule.isDryRun { break }
-                giveBack(limits, head, request, bytes, trustedField, trace)
-                var output = answerLines
-                rule.write(after: wait, to: &output)
-                return keep(output, request, for: .rateLimited)
+                refundRateLimits(limits, head, request, bytes, trustedField, trace)
+                var output = localResponseFields
+                rule.writeRefusalFields(retryAfter: wait, to: &output)
+                return prepareLocalResponse(output, request, for: .rateLimited)
             case .unknown:
                 guard let settings = rule.settings else { break }
-                let ask = PendingRateLimitCheck(key: key, settings: settings, waiter: beginPause(request))
-                if options.limiter.ask(ask) { return nil }
+                let query = PendingRateLimitCheck(key: key, settings: settings, waiter: suspend(request))
+                if options.limiter.submit(query) { return nil }
                 request.pointee.wait = Request.WaitState()
             }
             request.pointee.limitsPassed += 1
@@ -45,15 +45,15 @@ extension Worker where E: ~Copyable {
     /// Returns the header value by which a rate limit counts, or nil if there is none. The value is valid until
     /// `headBuffer` is next written.
     @inline(__always)
-    private func countedHeader(
+    private func rateLimitHeader(
         _ rule: RateLimitRule, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) -> UnsafeRawBufferPointer? {
         guard let name = rule.headerName else { return nil }
         // So far only authentication has dropped a field. The backend does not get that credential, but the gateway has
         // verified it, so it can serve as the key.
-        for index in 0..<head.fieldCount where fields[index].known == .dropped && bytes.equals(fields[index].name, name)
-        {
+        for index in 0..<head.fieldCount
+        where fields[index].known == .dropped && bytes.equalsIgnoringCase(fields[index].name, name) {
             // Leave out the authentication scheme, because `Bearer` is case-insensitive and would give one token
             // several keys.
             let value = bytes[fields[index].value.range]
@@ -65,52 +65,54 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func decide(
+    private mutating func checkRateLimit(
         _ rule: RateLimitRule, _ key: UInt64, _ request: UnsafeMutablePointer<Request>
     ) -> RateLimitDecision {
-        if rule.concurrent > 0 {
-            guard limits.enter(key, limit: rule.concurrent, at: now) else { return .refused(.zero) }
-            request.pointee.countedKey = key
+        if rule.maxConcurrent > 0 {
+            guard rateLimitCounts.acquireConcurrent(key, limit: rule.maxConcurrent, at: now) else {
+                return .refused(.zero)
+            }
+            request.pointee.concurrencyKey = key
         }
         guard let settings = rule.settings else { return .admitted }
-        var isNews = false
-        let decision = limits.take(key, settings, at: now, isNews: &isNews)
-        if isNews { options.limiter.noteChange() }
+        var hasChanged = false
+        let decision = rateLimitCounts.acquire(key, settings, at: now, needsSync: &hasChanged)
+        if hasChanged { options.limiter.scheduleSync() }
         return decision
     }
 
     /// Refunds the rate limits that the request has already passed, so that a request rejected by one limit does not
     /// count against the others.
-    private func giveBack(
+    private func refundRateLimits(
         _ limits: RateLimitRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) {
         for rule in limits.rules[..<Int(request.pointee.limitsPassed)] where !rule.isDryRun {
             guard let settings = rule.settings else { continue }
-            let header = countedHeader(rule, head, request, bytes, trustedField, trace)
-            self.limits.giveBack(
-                rule.key(header: header, from: request.pointee.address, request.pointee.consumer), settings)
+            let header = rateLimitHeader(rule, head, request, bytes, trustedField, trace)
+            self.rateLimitCounts.refund(
+                rule.key(header: header, from: request.pointee.clientAddress, request.pointee.consumer), settings)
         }
     }
 
-    private func note(
+    private func recordBusyKey(
         _ rule: RateLimitRule, _ key: UInt64, requests: Float, refused: Float, _ header: UnsafeRawBufferPointer?,
         _ request: UnsafeMutablePointer<Request>
     ) {
         var output = HeadWriter(linesBuffer)
-        rule.writeSubject(header: header, from: request.pointee.address, request.pointee.consumer, to: &output)
+        rule.writeSubject(header: header, from: request.pointee.clientAddress, request.pointee.consumer, to: &output)
         let subject = UnsafeRawBufferPointer(rebasing: linesBuffer[..<(output.count ?? 0)])
-        options.limiter.busy.note(key, requests: requests, refused: refused, subject)
+        options.limiter.busyKeys.record(key, requests: requests, refused: refused, subject)
     }
 
     /// Releases what the route's steps hold for the lifetime of the request: its variables, token, cache state and
     /// concurrency count.
     @inline(never)
-    mutating func endSteps(_ request: UnsafeMutablePointer<Request>) {
-        keptRequests.giveBack(&request.pointee.facts)
+    mutating func releaseStepState(_ request: UnsafeMutablePointer<Request>) {
+        buffers.release(&request.pointee.variablesBuffer)
         request.pointee.token?.release()
         request.pointee.token = nil
-        if request.pointee.cacheUse != .none { endCourse(request) }
-        if request.pointee.countedKey != 0 { limits.leave(request.pointee.countedKey) }
+        if request.pointee.cacheStatus != .none { endCacheContext(request) }
+        if request.pointee.concurrencyKey != 0 { rateLimitCounts.releaseConcurrent(request.pointee.concurrencyKey) }
     }
 }

@@ -22,7 +22,7 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
             Setting(name: "dataDirectory", value: node.dataDirectory),
             Setting(name: "peers", value: node.localPeer.map { "\($0.raft)" } ?? ""),
             Setting(name: "admin", value: "\(node.admin)"),
-            Setting(name: "virtualAddress", value: "\(node.virtualAddress)"),
+            Setting(name: "virtualAddress", value: node.virtualAddress.upgradeOfferText),
         ]
         self.workers = UInt32(workers)
         self.guardVersion = guardVersion
@@ -64,5 +64,20 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
         }
         writer.write(workers)
         writer.write(guardVersion)
+    }
+}
+
+extension VirtualAddressProvider {
+    /// The provider as released versions spell it in an offer. Both processes compare this text, so it must not change.
+    fileprivate var upgradeOfferText: String {
+        switch self {
+        case .loopback: "loopback"
+        case .none: "none"
+        case .netlink(let interface): "netlink(interface: \(interface.debugDescription))"
+        case .exec(let hook):
+            "exec(VirtualIP.AddressHook(command: \(hook.command.debugDescription), "
+                + "limits: VirtualIP.HookSequence.Limits(timeout: \(hook.limits.timeout), "
+                + "statusInterval: \(hook.limits.statusInterval), releaseRetry: \(hook.limits.releaseRetryInterval))))"
+        }
     }
 }

@@ -55,6 +55,21 @@ import VirtualIP
         #expect(throws: BinaryDecodingError.self) { try UpgradeMessage(decoding: [200] + bytes.dropFirst()) }
     }
 
+    @Test func spellsProvidersAsReleasedVersionsDo() {
+        func text(_ provider: VirtualAddressProvider) -> String? {
+            var node = NodeConfiguration(
+                cluster: "c", node: .init(id: NodeID(1), name: "a"), dataDirectory: "/d",
+                admin: .tcp(HostPort(host: "h", port: 2)), peers: [])
+            node.virtualAddress = provider
+            return UpgradeOffer(node, workers: 1, guardVersion: 0).fixedSettings.last?.value
+        }
+        let hook = AddressHookSettings(command: "/x", limits: .init(timeout: .seconds(10), statusInterval: .seconds(5)))
+        #expect(text(.netlink(interface: "eth0")) == #"netlink(interface: "eth0")"#)
+        #expect(
+            text(.exec(hook)) == #"exec(VirtualIP.AddressHook(command: "/x", limits: VirtualIP.HookSequence.Limits("#
+                + "timeout: 10.0s, statusInterval: 5.0s, releaseRetry: 1.0s)))")
+    }
+
     @Test func rejectsIncompatibleOfferAndNamesSetting() {
         #expect(Self.offer().incompatibility(for: Self.offer()) == nil)
         #expect(Self.offer().incompatibility(for: Self.offer(name: "other", workers: 3)) == nil)

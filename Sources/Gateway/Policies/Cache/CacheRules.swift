@@ -24,12 +24,7 @@ struct CacheRules {
     /// - Parameter targets: The indices of the route's upstreams in `RoutingTable.targets`.
     init(_ policy: CachePolicy, of route: Route, targets: [Int32], in arena: MemoryArena) {
         let behavior = route.behavior
-        // The key settings are part of the scope, so that responses cached under different settings are never served.
-        let key = "\(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies)"
-        // The codings are part of the scope, because nodes that fetch for each other must choose the same one.
-        let codings = behavior.compression?.encodings ?? []
-        self.routeHash = StableHash.hash(
-            "\(route.label) \(behavior.rewrite) \(behavior.requestHeaders) \(key) \(codings)")
+        routeHash = Self.hash(of: route, policy)
         self.targets = arena.copy(
             zip(route.upstreams, targets).map { Target(index: $1, hash: StableHash.hash($0)) })
         maxObjectBytes = policy.objectBytes
@@ -43,6 +38,28 @@ struct CacheRules {
         keyIncludesQuery = policy.key.query
         ignoresCookies = policy.ignoreCookies
         allowsPeerFetch = policy.askOtherNodes
+    }
+
+    /// Hashes every setting that shapes a cached response, so that responses stored under other settings are not
+    /// served. Nodes compare the result in peer fetches, so it must not depend on the names of Swift types.
+    private static func hash(of route: Route, _ policy: CachePolicy) -> UInt64 {
+        func words(of lines: [HeaderLine]) -> [[String]] {
+            lines.map { line in
+                [line.name]
+                    + line.value.parts.map { part in
+                        switch part {
+                        case .text(let text): "=" + text
+                        case .variable(let variable): variable.rawValue
+                        }
+                    }
+            }
+        }
+        let (rewrite, edits) = (route.behavior.rewrite, route.behavior.requestHeaders)
+        let codings = (route.behavior.compression?.encodings ?? []).map { "\($0)" }
+        return StableHash.hash(
+            "\(route.label) \([rewrite.prefix, rewrite.host]) \(words(of: edits.set)) \(words(of: edits.add)) "
+                + "\(edits.remove) \(edits.keep) \(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies) "
+                + "\(codings)")
     }
 
     private static let builtInClientFields = [

@@ -19,7 +19,7 @@ import Testing
             _ = exchange.handle(.invalidRequest(.repeatedHost))
             _ = exchange.handle(.connected)
         }
-        #expect(result?.standardErrorContent.contains("after the request was over".utf8) == true)
+        #expect(result?.standardErrorContent.contains("after the exchange finished".utf8) == true)
     }
 
     @Test func isSmall() { #expect(MemoryLayout<Exchange>.size <= 80) }

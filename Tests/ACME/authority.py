@@ -10,11 +10,11 @@ import urllib.request
 from pathlib import Path
 
 from harness import free_ports
-from programs import Program, wait
+from process import accepts, spawn, stop, wait_for
 
 
 class Gate:
-    """Passes connections on. Of those that come while it is closed the first tells that it is there, and all wait."""
+    """Forwards the first `passes` connections. Later ones set `is_held` and wait until `is_open` is set."""
 
     def __init__(self, target: int, passes: int) -> None:
         self.target = target
@@ -67,8 +67,8 @@ class Authority:
         flags = {"management": f"127.0.0.1:{self.names}", "dns01": f"127.0.0.1:{self.dns}", "defaultIPv4": address}
         off = ["http01", "https01", "tlsalpn01", "defaultIPv6"]
         arguments = [f"-{name}={value}" for name, value in flags.items()] + [f"-{name}=" for name in off]
-        self.resolver = Program(["pebble-challtestsrv", *arguments], folder / "names.log")
-        self.begin(refused_nonces=0)
+        self.resolver = spawn(["pebble-challtestsrv", *arguments], folder / "names.log")
+        self.start(refused_nonces=0)
 
     def make_certificate(self) -> None:
         names = "subjectAltName=DNS:localhost,IP:127.0.0.1"
@@ -77,8 +77,8 @@ class Authority:
         command = ["openssl", "req", "-x509", *key, "-subj", "/CN=pebble", "-addext", names, *files]
         subprocess.run(command, check=True, capture_output=True)
 
-    def begin(self, refused_nonces: int) -> None:
-        """Starts Pebble, which knows nothing of what was before. `refused_nonces` are per cent of the good ones."""
+    def start(self, refused_nonces: int) -> None:
+        """Starts Pebble with an empty state. It rejects `refused_nonces` per cent of the valid nonces."""
         self.log = self.folder / f"pebble-{refused_nonces}.log"
         environment = os.environ | {
             "PEBBLE_VA_NOSLEEP": "1",
@@ -86,14 +86,8 @@ class Authority:
             "PEBBLE_AUTHZREUSE": "0",
         }
         command = ["pebble", "-config", str(self.folder / "pebble.json"), "-dnsserver", f"127.0.0.1:{self.dns}"]
-        self.pebble = Program(command, self.log, environment)
-        wait("Pebble", lambda: self.accepts() or None)
-
-    def accepts(self) -> bool:
-        with contextlib.suppress(OSError):
-            socket.create_connection(("127.0.0.1", self.port), 1).close()
-            return True
-        return False
+        self.pebble = spawn(command, self.log, environment)
+        wait_for("Pebble", lambda: accepts(self.port))
 
     def break_name(self, name: str) -> None:
         body = json.dumps({"host": name}).encode()
@@ -104,6 +98,5 @@ class Authority:
     def orders(self) -> int:
         return self.log.read_text().count("Added order")
 
-    def end(self) -> None:
-        self.pebble.end()
-        self.resolver.end()
+    def close(self) -> None:
+        stop(self.pebble, self.resolver)

@@ -29,9 +29,9 @@ class Backend:
     name: str
     needs: str
     command: Callable[[int], list[str]]
-    """What clients do with it."""
+    """The task names what clients do with this backend."""
     task: str = "store"
-    """How many of it there are behind one address."""
+    """This many instances run behind one address."""
     copies: int = 1
 
 
@@ -40,7 +40,7 @@ class Client:
     name: str
     needs: str
     command: list[str]
-    """Behind these stands the URL, and behind that `rest`."""
+    """The URL follows these words, and `rest` follows the URL."""
     rest: tuple[str, ...] = ()
     task: str = "store"
 
@@ -113,7 +113,7 @@ Program = TypeVar("Program", Client, Backend)
 
 
 def installed(programs: list[Program], wanted: set[str]) -> list[Program]:
-    """Those that are there, of the wanted ones if any is wanted. Names the others."""
+    """Returns the installed programs, limited to the wanted ones if there are any, and prints the missing ones."""
     if wanted & {program.name for program in programs}:
         programs = [program for program in programs if program.name in wanted]
     missing = {program.name: program.needs for program in programs if not shutil.which(program.needs)}
@@ -136,10 +136,10 @@ def running(programs: list[Backend], work: Path) -> Iterator[dict[str, list[int]
 
 
 def fails(client: Client, url: str, work: Path) -> str:
-    """What a client complains of; empty when all went well."""
+    """Returns the client's error message, or an empty string if it succeeds."""
     try:
         command = [*client.command, url, *client.rest]
-        modules = f"{FOLDER}:{FOLDER.parent / 'Released'}:{FOLDER.parent / 'Shared'}"
+        modules = f"{FOLDER}:{FOLDER.parent / 'Shared'}"
         environment = os.environ | {"PYTHONPATH": modules, "TMPDIR": str(work)}
         result = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False, env=environment)
     except subprocess.TimeoutExpired:
@@ -148,7 +148,7 @@ def fails(client: Client, url: str, work: Path) -> str:
 
 
 def main() -> None:
-    # Whoever ends the test ends its servers, too.
+    # SIGTERM unwinds the stack, so that the servers stop with the test.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     binary, wanted = sys.argv[1], set(sys.argv[2:])
     passed, failed = 0, 0

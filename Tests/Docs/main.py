@@ -17,32 +17,32 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-import cluster
 import examples
 import pages
+from lab import BACKENDS, ROOT, Lab
+from process import TIMEOUT
 
-ROOT = cluster.ROOT
 NAMESPACES = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
-# Pages whose commands another test runs.
+# Another test runs the commands of these pages.
 ELSEWHERE = {"docs/quick-start.md": "Tests/Packaging/quick-start runs it on three machines"}
-# Commands that can not be run here, and why.
+# These commands cannot run here, for the reason given.
 LEFT_OUT = {
     r"--token TOKEN": "it is for a further machine; ClusterTests restore three nodes",
     r"--kind cut": "it needs nodes on several machines; NetworkTests run it",
     r"^gwnode consumers (key|password)": "it needs a consumer; Tests/API makes keys and passwords",
     r"^gwnode route weight": "it needs a route with a split; GatewayTests change one",
     r"--ca ": "it needs nodes with adminTls; ClusterTests run it",
-    r"^curl .*/v1/stream": "it goes on for ever; Tests/API reads the stream",
+    r"^curl .*/v1/stream": "it never ends; Tests/API reads the stream",
     r"gwnode-[\d.]+-linux": "it needs the archive; Tests/Packaging unpacks it",
     r"^(apt|install|systemctl|make) ": "it changes the machine; Tests/Packaging does so",
     r"^(?!.*\b(gwnode|curl)\b)": "it is no command of gwnode",
 }
-# Commands that go on until they are stopped, and a port that they serve.
-LASTING = {r"^gwnode run\b": 8091, r"^gwnode proxy\b": 8080}
-# The sections that begin after nodes were lost for good.
-LOST = {"Restore a cluster": ["gw1", "gw2", "gw3"], "Recover from a lost quorum": ["gw2", "gw3"]}
-# What exits with something else than 0, as its page says.
+# These commands run until they are stopped, and listen on the port given.
+SERVERS = {r"^gwnode run\b": 8091, r"^gwnode proxy\b": 8080}
+# These sections begin after the permanent loss of some nodes.
+LOST = {"Restore a cluster": [1, 2, 3], "Recover from a lost quorum": [2, 3]}
+# These commands have documented exit codes other than 0.
 EXITS = {
     r"--exit-code": {0, 1},
     r"^gwnode status": {0, 1, 2},
@@ -51,7 +51,7 @@ EXITS = {
 
 
 def commands_of(block: pages.Block) -> list[tuple[str, str | None]]:
-    """Each with the reason why it is not run, if there is one."""
+    """Returns each command with the reason to skip it, if there is one."""
     reasons = [
         (command, next((why for pattern, why in LEFT_OUT.items() if re.search(pattern, command)), None))
         for command in block.commands
@@ -65,7 +65,7 @@ def commands_of(block: pages.Block) -> list[tuple[str, str | None]]:
 
 @contextlib.contextmanager
 def ending_all() -> Iterator[None]:
-    """Ends what the commands leave running: a drill starts killed nodes again, and they write into their folders."""
+    """Kills all remaining processes: a drill restarts killed nodes, and they write into their folders."""
     if os.getpid() != 1:
         sys.exit("a section needs a PID namespace of its own")
     try:
@@ -79,72 +79,73 @@ def ending_all() -> Iterator[None]:
 
 
 def run_section(binary: Path, blocks: list[pages.Block]) -> None:
-    """Inside the namespaces. Ends the process with what went wrong."""
+    """Runs inside the namespaces, and exits with a message on the first failure."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    for address in cluster.BACKENDS:
+    for address in BACKENDS:
         host = address.partition(":")[0]
         subprocess.run(["ip", "address", "add", f"{host}/32", "dev", "lo"], check=True)
-    with tempfile.TemporaryDirectory() as folder, ending_all(), cluster.running(binary, Path(folder)) as lab:
-        carry_out(lab, "(cat gateway.json5; echo '// changed') | gwnode config apply -")
+    with tempfile.TemporaryDirectory() as folder, ending_all(), Lab(binary, Path(folder)) as lab:
+        lab.start(1, 2, 3)
+        lab.wait_for_status(0)
+        run_command(lab, "(cat gateway.json5; echo '// changed') | gwnode config apply -")
         if lost := LOST.get(blocks[0].heading):
-            carry_out(lab, "gwnode snapshot save gwnode.snapshot")
+            run_command(lab, "gwnode snapshot save gwnode.snapshot")
             lab.stop(*lost)
             lab.erase(*lost)
         for command, why in [pair for block in blocks for pair in commands_of(block)]:
             if why is None:
-                carry_out(lab, command)
+                run_command(lab, command)
 
 
-def carry_out(lab: cluster.Cluster, command: str) -> None:
+def run_command(lab: Lab, command: str) -> None:
     if command.startswith("systemctl"):
         if " start " in command:
-            lab.start("gw1")
-            lab.wait(0, 1, 2)
+            lab.start(1)
+            lab.wait_for_status(0, 1, 2)
         else:
-            lab.stop("gw1")
+            lab.stop(1)
         return
-    if port := next((port for pattern, port in LASTING.items() if re.search(pattern, command)), None):
+    if port := next((port for pattern, port in SERVERS.items() if re.search(pattern, command)), None):
         serve(lab, command, port)
         return
     wanted = next((codes for pattern, codes in EXITS.items() if re.search(pattern, command)), {0})
-    deadline = time.monotonic() + cluster.SECONDS
-    code, output = lab.run(command)
+    deadline = time.monotonic() + TIMEOUT
+    code, output = lab.shell(command)
     # A cluster that has just lost its leader says that it has none yet.
     while code == 2 and code not in wanted and time.monotonic() < deadline:
         time.sleep(0.05)
-        code, output = lab.run(command)
+        code, output = lab.shell(command)
     if code not in wanted:
-        sys.exit(f"`{command}` exits with {code}:\n{output}{lab.logs()}")
+        sys.exit(f"`{command}` exits with {code}:\n{output}{lab.log_tails()}")
 
 
-def serve(lab: cluster.Cluster, command: str, port: int) -> None:
+def serve(lab: Lab, command: str, port: int) -> None:
     lab.stop_all()
-    with (lab.folder / "lasting.log").open("wb") as log:
-        process = lab.spawn(f"exec {command}", log)
-    deadline = time.monotonic() + cluster.SECONDS
-    while lab.run(f"exec 3<>/dev/tcp/127.0.0.1/{port}")[0] != 0:
+    process = lab.background(command, "server.log")
+    deadline = time.monotonic() + TIMEOUT
+    while lab.shell(f"exec 3<>/dev/tcp/127.0.0.1/{port}")[0] != 0:
         if process.poll() is not None or time.monotonic() > deadline:
-            sys.exit(f"`{command}` does not serve port {port}:\n{lab.logs()}")
+            sys.exit(f"`{command}` does not serve port {port}:\n{lab.log_tails()}")
         time.sleep(0.05)
     process.terminate()
-    if process.wait(cluster.SECONDS) != 0:
-        sys.exit(f"`{command}` exits with {process.returncode} on SIGTERM:\n{lab.logs()}")
+    if process.wait(TIMEOUT) != 0:
+        sys.exit(f"`{command}` exits with {process.returncode} on SIGTERM:\n{lab.log_tails()}")
 
 
 @functools.cache
-def ask_for_help(binary: Path, *words: str) -> subprocess.CompletedProcess[str]:
+def run_help(binary: Path, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([binary, "help", *words], capture_output=True, text=True, check=False)
 
 
 def wrong_mentions(binary: Path, page: pages.Page) -> list[str]:
-    """Commands within sentences: gwnode has to know them and their options."""
+    """Checks that gwnode knows the commands and options that sentences mention."""
     problems = []
     for line, command in page.mentions:
         words = re.split(r"\s+", command)[1:]
         name = [word for word in words if re.fullmatch(r"[a-z][a-z-]*", word)]
-        # As many words as make a command; the rest are operands.
+        # The first one or two words name the command, and the rest are operands.
         for count in (2, 1):
-            helped = ask_for_help(binary, *name[:count])
+            helped = run_help(binary, *name[:count])
             if helped.returncode == 0 and name:
                 break
         options = [word.partition("=")[0] for word in words if word.startswith("--")]
@@ -162,13 +163,13 @@ CONNECTION = re.compile(r"Connection options:\n(?:.+\n)+\n?")
 
 
 def help_of(binary: Path, command: str = "") -> str:
-    helped = ask_for_help(binary, *command.split())
+    helped = run_help(binary, *command.split())
     helped.check_returncode()
     return helped.stdout
 
 
 def reference(binary: Path, overview: str) -> str:
-    """All that `gwnode help` says of each command; what most have in common only once."""
+    """Returns the help of every command, with the connection options listed only once."""
     shared = CONNECTION.search(help_of(binary, "status"))
     if not shared:
         sys.exit("`gwnode help status` has no connection options")
@@ -181,7 +182,7 @@ def reference(binary: Path, overview: str) -> str:
 
 
 def check_help(binary: Path, path: Path, *, record: bool = False) -> list[str]:
-    """What a page shows of `gwnode help` has to be what that prints."""
+    """Checks that a page quotes `gwnode help` exactly."""
     text = path.read_text()
     overview = help_of(binary)
     right = SHOWN.sub(lambda match: match[1] + overview + match[3], text)
@@ -200,7 +201,7 @@ def sections_of(page: pages.Page) -> dict[str, list[pages.Block]]:
 
 
 def wrong_words(binary: Path, page: pages.Page) -> list[str]:
-    """What is wrong before any command is run."""
+    """Returns the problems that can be found without a cluster."""
     problems = wrong_mentions(binary, page) + check_help(binary, page.path)
     for line, example in page.examples.items():
         if wrong := examples.wrong_example(binary, example):
@@ -209,7 +210,7 @@ def wrong_words(binary: Path, page: pages.Page) -> list[str]:
 
 
 def sections_to_run(name: str, page: pages.Page) -> dict[str, list[str]]:
-    """Their titles and places; what is left out is printed."""
+    """Returns the path and heading of each section by its title, and prints the skipped commands."""
     if reason := ELSEWHERE.get(name):
         print(f"-- {name}: {reason}")
         return {}
@@ -247,7 +248,7 @@ def main(binary: Path, names: list[str]) -> None:
 
 
 def run_inside(binary: Path, section: list[str]) -> str:
-    """What went wrong, or nothing."""
+    """Returns the output of a section that failed, or an empty string."""
     words = [*NAMESPACES, sys.executable, __file__, str(binary), "--section", json.dumps(section)]
     done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     return "" if done.returncode == 0 else done.stdout or f"exit code {done.returncode}"
@@ -256,8 +257,8 @@ def run_inside(binary: Path, section: list[str]) -> str:
 if __name__ == "__main__":
     program, arguments = Path(sys.argv[1]), sys.argv[2:]
     if arguments[:1] == ["--section"]:
-        place, title = json.loads(arguments[1])
-        run_section(program, sections_of(pages.read(Path(place)))[title])
+        page_path, title = json.loads(arguments[1])
+        run_section(program, sections_of(pages.read(Path(page_path)))[title])
     elif arguments == ["--record"]:
         check_help(program, ROOT / "docs/commands.md", record=True)
     else:

@@ -1,4 +1,4 @@
-"""What the tests that start programs need of this machine: ports, and that no process is left."""
+"""Provides free ports to the tests that start programs, and ensures that no process outlives a test."""
 
 import contextlib
 import ctypes
@@ -13,13 +13,13 @@ from pathlib import Path
 os.environ.update(GWNODE_ASSERTIONS="1", GWNODE_ACME_LOOPBACK_ONLY="1")
 
 PR_SET_CHILD_SUBREAPER = 36
-# Below those that the kernel hands out, so that nobody gets one by chance before its server listens.
+# These lie below the ephemeral range, so no outgoing connection takes one before its server listens.
 PORTS = range(20_000, 32_768)
 UNUSED_PORTS = iter(random.sample(PORTS, len(PORTS)))
 
 
 def free_ports(count: int) -> list[int]:
-    """No port is given twice."""
+    """No port is returned twice."""
     return [next(filter(is_free, UNUSED_PORTS)) for _ in range(count)]
 
 
@@ -32,16 +32,16 @@ def is_free(port: int) -> bool:
 
 @contextlib.contextmanager
 def ending_descendants() -> Iterator[None]:
-    """At its end all that this process has started is killed and gone, and all that those have started.
+    """Kills and reaps all descendants of this process on exit.
 
     A node that was upgraded and the helpers of a browser outlive their parents, and write into the test's folder.
     """
     if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)) != 0:
-        raise OSError(ctypes.get_errno(), "orphans can not be adopted")
+        raise OSError(ctypes.get_errno(), "orphans cannot be adopted")
     try:
         yield
     finally:
-        # The children of those that end are the next ones.
+        # This process adopts the children of each killed process, so the next round finds them.
         while pids := children():
             for pid in pids:
                 # A thread of asyncio may wait for it too.

@@ -1,4 +1,5 @@
-// The files of the dashboard, as text. They are embedded in C, which takes no time; as Swift they take half a minute to compile.
+// The dashboard's files as NUL-terminated strings. They are embedded in C, which compiles instantly; as Swift source
+// they take half a minute.
 #pragma once
 
 const unsigned char *_Nonnull dashboard_html(void);

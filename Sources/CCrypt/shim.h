@@ -1,4 +1,4 @@
-/* libcrypt: slow hashes for what people choose as passwords. */
+/* libcrypt provides the deliberately slow hash functions for passwords. */
 #ifndef GWNODE_CCRYPT_SHIM_H
 #define GWNODE_CCRYPT_SHIM_H
 

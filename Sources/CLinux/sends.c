@@ -12,7 +12,7 @@
 struct clinux_sends {
     aio_context_t context;
     uint32_t count;
-    struct iocb *order[CLINUX_SENDS];
+    struct iocb *iocb_pointers[CLINUX_SENDS];
     struct iocb sends[CLINUX_SENDS];
     struct io_event events[CLINUX_SENDS];
     int32_t results[CLINUX_SENDS];
@@ -27,10 +27,10 @@ clinux_sends *clinux_sends_open(void) {
         errno = error;
         return NULL;
     }
-    for (uint32_t place = 0; place < CLINUX_SENDS; place++) {
-        sends->order[place] = &sends->sends[place];
-        sends->sends[place].aio_data = place;
-        sends->sends[place].aio_lio_opcode = IOCB_CMD_PWRITE;
+    for (uint32_t index = 0; index < CLINUX_SENDS; index++) {
+        sends->iocb_pointers[index] = &sends->sends[index];
+        sends->sends[index].aio_data = index;
+        sends->sends[index].aio_lio_opcode = IOCB_CMD_PWRITE;
     }
     return sends;
 }
@@ -47,31 +47,33 @@ void clinux_sends_add(clinux_sends *sends, int socket, const void *bytes, size_t
     send->aio_nbytes = count;
 }
 
-// The one that the kernel does not take over is made by itself, so that its outcome is known, too.
-static void send_alone(clinux_sends *sends, uint32_t place) {
-    const struct iocb *send = &sends->sends[place];
+// Falls back to a plain send for an entry that io_submit rejected or a signal interrupted, so that every entry has a
+// result.
+static void send_directly(clinux_sends *sends, uint32_t index) {
+    const struct iocb *send = &sends->sends[index];
     ssize_t sent = clinux_send((int)send->aio_fildes, (const void *)(uintptr_t)send->aio_buf, send->aio_nbytes, false);
-    sends->results[place] = sent < 0 ? -errno : (int32_t)sent;
+    sends->results[index] = sent < 0 ? -errno : (int32_t)sent;
 }
 
 const int32_t *clinux_sends_carry_out(clinux_sends *sends) {
-    uint32_t taken = 0, pending = 0;
-    while (taken < sends->count) {
-        long more = syscall(SYS_io_submit, sends->context, (long)(sends->count - taken), sends->order + taken);
-        if (more <= 0) {
-            send_alone(sends, taken++);
+    uint32_t submitted = 0, pending = 0;
+    while (submitted < sends->count) {
+        long accepted = syscall(SYS_io_submit, sends->context, (long)(sends->count - submitted),
+                                sends->iocb_pointers + submitted);
+        if (accepted <= 0) {
+            send_directly(sends, submitted++);
             continue;
         }
-        taken += (uint32_t)more;
-        pending += (uint32_t)more;
+        submitted += (uint32_t)accepted;
+        pending += (uint32_t)accepted;
     }
-    // Sockets that never block are done with each at once, so that nothing is waited for here.
+    // Sends on non-blocking sockets complete during io_submit, so this loop never waits.
     while (pending > 0) {
         long count = syscall(SYS_io_getevents, sends->context, (long)pending, (long)pending, sends->events, NULL);
         if (count < 0) continue;
         for (const struct io_event *event = sends->events; event < sends->events + count; event++) {
             sends->results[event->data] = (int32_t)event->res;
-            if (event->res == -EINTR) send_alone(sends, (uint32_t)event->data);
+            if (event->res == -EINTR) send_directly(sends, (uint32_t)event->data);
         }
         pending -= (uint32_t)count;
     }

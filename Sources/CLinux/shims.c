@@ -10,9 +10,10 @@ int clinux_accept(int listener, struct sockaddr *address, socklen_t *length) {
     return accept4(listener, address, length, SOCK_NONBLOCK | SOCK_CLOEXEC);
 }
 
-// By syscall(2), because the library's functions are cancellation points, which costs more than the call itself.
-ssize_t clinux_send(int socket, const void *bytes, size_t count, bool end_follows) {
-    return syscall(SYS_sendto, socket, bytes, count, MSG_NOSIGNAL | (end_follows ? MSG_MORE : 0), NULL, 0);
+// clinux_send and clinux_receive use syscall(2) because the glibc wrappers are thread cancellation points, whose
+// bookkeeping costs more than the call itself.
+ssize_t clinux_send(int socket, const void *bytes, size_t count, bool close_follows) {
+    return syscall(SYS_sendto, socket, bytes, count, MSG_NOSIGNAL | (close_follows ? MSG_MORE : 0), NULL, 0);
 }
 
 ssize_t clinux_receive(int socket, void *bytes, size_t count) {
@@ -38,10 +39,10 @@ int clinux_spawn_in(posix_spawn_file_actions_t *actions, const char *directory) 
 }
 
 int clinux_name_thread(const char *name) {
-    char kept[16];
-    strncpy(kept, name, 15);
-    kept[15] = 0;
-    return pthread_setname_np(pthread_self(), kept);
+    char truncated[16];
+    strncpy(truncated, name, 15);
+    truncated[15] = 0;
+    return pthread_setname_np(pthread_self(), truncated);
 }
 
 int clinux_pin_thread(int processor) {
@@ -113,44 +114,46 @@ uid_t clinux_peer_uid(int socket) {
 
 int clinux_memfd(const char *name) { return memfd_create(name, MFD_CLOEXEC); }
 
-ssize_t clinux_send_passing(int socket, const void *bytes, size_t count, const int *descriptors, size_t passed) {
+ssize_t clinux_send_passing(int socket, const void *bytes, size_t count, const int *descriptors,
+                                size_t descriptor_count) {
     union {
         char bytes[CMSG_SPACE(CLINUX_PASSED * sizeof(int))];
         struct cmsghdr header;
     } control = {0};
-    struct iovec part = {.iov_base = (void *)bytes, .iov_len = count};
-    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
-    if (passed > CLINUX_PASSED) {
+    struct iovec vector = {.iov_base = (void *)bytes, .iov_len = count};
+    struct msghdr message = {.msg_iov = &vector, .msg_iovlen = 1};
+    if (descriptor_count > CLINUX_PASSED) {
         errno = EINVAL;
         return -1;
     }
-    if (passed > 0) {
+    if (descriptor_count > 0) {
         message.msg_control = control.bytes;
-        message.msg_controllen = CMSG_SPACE(passed * sizeof(int));
+        message.msg_controllen = CMSG_SPACE(descriptor_count * sizeof(int));
         struct cmsghdr *header = CMSG_FIRSTHDR(&message);
         header->cmsg_level = SOL_SOCKET;
         header->cmsg_type = SCM_RIGHTS;
-        header->cmsg_len = CMSG_LEN(passed * sizeof(int));
-        memcpy(CMSG_DATA(header), descriptors, passed * sizeof(int));
+        header->cmsg_len = CMSG_LEN(descriptor_count * sizeof(int));
+        memcpy(CMSG_DATA(header), descriptors, descriptor_count * sizeof(int));
     }
     return sendmsg(socket, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-ssize_t clinux_receive_passed(int socket, void *bytes, size_t capacity, int *descriptors, size_t *passed) {
+ssize_t clinux_receive_passed(int socket, void *bytes, size_t capacity, int *descriptors,
+                                   size_t *descriptor_count) {
     union {
         char bytes[CMSG_SPACE(CLINUX_PASSED * sizeof(int))];
         struct cmsghdr header;
     } control;
-    struct iovec part = {.iov_base = bytes, .iov_len = capacity};
+    struct iovec vector = {.iov_base = bytes, .iov_len = capacity};
     struct msghdr message = {
-        .msg_iov = &part, .msg_iovlen = 1, .msg_control = control.bytes, .msg_controllen = sizeof control.bytes};
+        .msg_iov = &vector, .msg_iovlen = 1, .msg_control = control.bytes, .msg_controllen = sizeof control.bytes};
     ssize_t count = recvmsg(socket, &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
-    *passed = 0;
+    *descriptor_count = 0;
     if (count < 0) return count;
     for (struct cmsghdr *header = CMSG_FIRSTHDR(&message); header; header = CMSG_NXTHDR(&message, header)) {
         if (header->cmsg_level != SOL_SOCKET || header->cmsg_type != SCM_RIGHTS) continue;
-        *passed = (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);
-        memcpy(descriptors, CMSG_DATA(header), *passed * sizeof(int));
+        *descriptor_count = (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);
+        memcpy(descriptors, CMSG_DATA(header), *descriptor_count * sizeof(int));
     }
     return count;
 }

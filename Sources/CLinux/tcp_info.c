@@ -1,5 +1,5 @@
-// Apart from shims.c because the kernel's <linux/tcp.h>, which alone has the later fields of tcp_info, cannot be
-// included beside <netinet/tcp.h>.
+// This file is separate from shims.c because only the kernel's <linux/tcp.h> declares the newer fields of tcp_info, and
+// that header conflicts with <netinet/tcp.h>.
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <stdbool.h>
@@ -17,11 +17,11 @@ uint64_t clinux_acknowledged_bytes(int socket) {
 uint64_t clinux_consumed_bytes(int socket) {
     struct tcp_info info = {0};
     socklen_t length = sizeof info;
-    int waiting = 0;
-    // In this order: what arrives in between counts as waiting.
+    int unread = 0;
+    // TCP_INFO must come before FIONREAD, so that bytes arriving between the two calls count as unread.
     if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return UINT64_MAX;
-    if (ioctl(socket, FIONREAD, &waiting) != 0) return UINT64_MAX;
-    return info.tcpi_bytes_received - (uint64_t)waiting;
+    if (ioctl(socket, FIONREAD, &unread) != 0) return UINT64_MAX;
+    return info.tcpi_bytes_received - (uint64_t)unread;
 }
 
 struct clinux_tcp_rest {
@@ -29,17 +29,17 @@ struct clinux_tcp_rest {
     uint8_t options, send_scale, receive_scale;
 };
 
-bool clinux_tcp_is_at_rest(int socket, struct clinux_tcp_rest *rest) {
+bool clinux_tcp_is_at_rest(int socket, struct clinux_tcp_rest *idle_info) {
     struct tcp_info info = {0};
     socklen_t length = sizeof info;
-    int waiting = 0;
+    int unread = 0;
     const uint8_t established = 1;
-    // In this order: what arrives in between counts as waiting.
+    // TCP_INFO must come before FIONREAD, so that bytes arriving between the two calls count as unread.
     if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return false;
-    if (ioctl(socket, FIONREAD, &waiting) != 0) return false;
-    if (info.tcpi_state != established || waiting != 0 || info.tcpi_unacked != 0 || info.tcpi_notsent_bytes != 0)
+    if (ioctl(socket, FIONREAD, &unread) != 0) return false;
+    if (info.tcpi_state != established || unread != 0 || info.tcpi_unacked != 0 || info.tcpi_notsent_bytes != 0)
         return false;
-    *rest = (struct clinux_tcp_rest){
+    *idle_info = (struct clinux_tcp_rest){
         .sent = info.tcpi_bytes_acked,
         .received = info.tcpi_bytes_received,
         .options = info.tcpi_options,

@@ -1,4 +1,4 @@
-/* libnghttp2: the frames and the header compression of HTTP/2, without sockets. */
+/* libnghttp2 provides HTTP/2 framing and HPACK. It does no I/O. */
 #ifndef GWNODE_CNGHTTP2_SHIM_H
 #define GWNODE_CNGHTTP2_SHIM_H
 

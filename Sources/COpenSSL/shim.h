@@ -1,4 +1,4 @@
-/* OpenSSL 3 as Swift can use it: what are macros there are functions here. */
+/* OpenSSL 3 for Swift. Swift cannot import function-like macros, so this header wraps them in functions. */
 #ifndef GWNODE_COPENSSL_SHIM_H
 #define GWNODE_COPENSSL_SHIM_H
 
@@ -28,7 +28,7 @@ static inline int gw_add_to_chain(SSL_CTX *context, X509 *certificate) {
     return (int)SSL_CTX_add1_chain_cert(context, certificate);
 }
 
-/* What is signed by this certificate is believed, whoever has signed it itself. */
+/* Adds the certificate as a trust anchor, even if it is an intermediate rather than a self-signed root. */
 static inline int gw_believe(SSL_CTX *context, X509 *authority) {
     X509_STORE *store = SSL_CTX_get_cert_store(context);
     return X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN) && X509_STORE_add_cert(store, authority);
@@ -40,14 +40,15 @@ static inline int gw_reason(unsigned long error) { return ERR_GET_REASON(error);
 
 static inline int gw_is_ssl_error(unsigned long error) { return ERR_GET_LIB(error) == ERR_LIB_SSL; }
 
-/* A file in PEM has no more of what was looked for. */
+/* Returns 1 if the error only means that the PEM input has no more objects of the requested type. */
 static inline int gw_is_end_of_pem(unsigned long error) {
     return ERR_GET_LIB(error) == ERR_LIB_PEM && ERR_GET_REASON(error) == PEM_R_NO_START_LINE;
 }
 
 static inline EVP_PKEY *gw_new_key(void) { return EVP_EC_gen("P-256"); }
 
-/* What takes the place of these calls in OpenSSL 3 looks the algorithm up and allocates, each time. */
+/* The deprecated SHA256_* calls are used because their OpenSSL 3 replacements fetch the algorithm and allocate on every
+   call. */
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 static inline void gw_sha256(const void *bytes, size_t count, void *digest) {
@@ -58,7 +59,7 @@ static inline void gw_sha256(const void *bytes, size_t count, void *digest) {
 }
 #pragma GCC diagnostic pop
 
-/* Calls back with each URI among the alternative names of the certificate's subject. */
+/* Calls `body` with each URI in the certificate's subjectAltName extension. */
 static inline void gw_for_each_uri(X509 *certificate, void (*body)(const unsigned char *, int, void *), void *context) {
     GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {

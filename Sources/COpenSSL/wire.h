@@ -1,4 +1,5 @@
-/* TLS of many connections on one thread: they share one BIO, which reads and writes memory of that thread. */
+/* TLS for many connections on one thread. The connections share one BIO, which reads from and writes to buffers that
+   the thread owns. */
 #ifndef GWNODE_COPENSSL_WIRE_H
 #define GWNODE_COPENSSL_WIRE_H
 
@@ -12,7 +13,7 @@
 #include <openssl/params.h>
 #include <openssl/ssl.h>
 
-/* Bytes that came and are not read yet, and bytes that are to be sent. */
+/* The buffers of the shared BIO: received ciphertext that OpenSSL has not read yet, and ciphertext to be sent. */
 typedef struct {
     const unsigned char *input;
     size_t input_count;
@@ -21,28 +22,28 @@ typedef struct {
     size_t output_capacity;
 } gw_wire;
 
-static int gw_wire_read(BIO *bio, char *target, size_t wanted, size_t *got) {
-    gw_wire *wire = BIO_get_data(bio);
+static int gw_wire_read(BIO *bio, char *target, size_t capacity, size_t *bytes_read) {
+    gw_wire *state = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
-    if (wire->input_count == 0) {
-        *got = 0;
+    if (state->input_count == 0) {
+        *bytes_read = 0;
         BIO_set_retry_read(bio);
         return 0;
     }
-    *got = wanted < wire->input_count ? wanted : wire->input_count;
-    memcpy(target, wire->input, *got);
-    wire->input += *got;
-    wire->input_count -= *got;
+    *bytes_read = capacity < state->input_count ? capacity : state->input_count;
+    memcpy(target, state->input, *bytes_read);
+    state->input += *bytes_read;
+    state->input_count -= *bytes_read;
     return 1;
 }
 
 static int gw_wire_write(BIO *bio, const char *bytes, size_t count, size_t *written) {
-    gw_wire *wire = BIO_get_data(bio);
+    gw_wire *state = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
     *written = 0;
-    if (count > wire->output_capacity - wire->output_count) return 0;
-    memcpy(wire->output + wire->output_count, bytes, count);
-    wire->output_count += count;
+    if (count > state->output_capacity - state->output_count) return 0;
+    memcpy(state->output + state->output_count, bytes, count);
+    state->output_count += count;
     *written = count;
     return 1;
 }
@@ -53,7 +54,7 @@ static long gw_wire_control(BIO *bio, int command, long number, void *pointer) {
 }
 
 static inline BIO_METHOD *gw_wire_method(void) {
-    BIO_METHOD *method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "gwnode wire");
+    BIO_METHOD *method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "gwnode shared");
     if (!method) return NULL;
     BIO_meth_set_read_ex(method, gw_wire_read);
     BIO_meth_set_write_ex(method, gw_wire_write);
@@ -61,15 +62,15 @@ static inline BIO_METHOD *gw_wire_method(void) {
     return method;
 }
 
-static inline BIO *gw_wire_bio(BIO_METHOD *method, gw_wire *wire) {
+static inline BIO *gw_wire_bio(BIO_METHOD *method, gw_wire *state) {
     BIO *bio = BIO_new(method);
     if (!bio) return NULL;
-    BIO_set_data(bio, wire);
+    BIO_set_data(bio, state);
     BIO_set_init(bio, 1);
     return bio;
 }
 
-/* An SSL object on the shared BIO. */
+/* Creates an SSL object that reads and writes through the shared BIO. */
 static inline SSL *gw_wire_connection(SSL_CTX *context, BIO *bio) {
     SSL *ssl = SSL_new(context);
     if (!ssl) return NULL;
@@ -89,8 +90,8 @@ static inline int gw_set_groups(SSL_CTX *context, const char *groups) {
     return (int)SSL_CTX_set1_groups_list(context, groups);
 }
 
-/* Buffers of idle connections go back to the allocator; sessions are kept by clients, in one ticket each: most have one
-   connection or reuse it. */
+/* Configures a server context. Idle connections release their buffers. There is no server-side session cache: each
+   client gets one session ticket, because most clients open one connection or reuse the ticket. */
 static inline void gw_prepare_server(SSL_CTX *context) {
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
@@ -103,7 +104,7 @@ static inline void gw_give_no_tickets(SSL_CTX *context) {
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
 }
 
-/* Sessions are kept by whoever dials. */
+/* Configures a client context. OpenSSL's session cache is off because the caller stores the sessions. */
 static inline void gw_prepare_client(SSL_CTX *context) {
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
@@ -114,7 +115,8 @@ static inline int gw_set_server_name(SSL *ssl, const char *name) {
     return (int)SSL_set_tlsext_host_name(ssl, name);
 }
 
-/* One of the certificates that a server showed, its own being the first, with a reference; NULL behind the last. */
+/* Returns the certificate at `index` in the chain that the server presented (0 is the leaf), or NULL past the end. The
+   caller owns a reference. */
 static inline X509 *gw_peer_certificate(const SSL *ssl, int index) {
     STACK_OF(X509) *chain = SSL_get_peer_cert_chain(ssl);
     if (index >= sk_X509_num(chain)) return NULL;
@@ -123,8 +125,8 @@ static inline X509 *gw_peer_certificate(const SSL *ssl, int index) {
     return certificate;
 }
 
-/* One of the certificates by which the peer proved itself in this handshake, its own being the first and the one that is
-   believed the last, with a reference; NULL behind that, and when a session was resumed. */
+/* Returns the certificate at `index` in the peer's verified chain, which runs from the leaf to the trust anchor.
+   Returns NULL past the end, or if the session was resumed. The caller owns a reference. */
 static inline X509 *gw_verified_certificate(const SSL *ssl, int index) {
     STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
     if (index >= sk_X509_num(chain)) return NULL;
@@ -133,8 +135,8 @@ static inline X509 *gw_verified_certificate(const SSL *ssl, int index) {
     return certificate;
 }
 
-/* Offers a session unless one of the certificates that the server showed has expired since: resuming does not look at them
-   again. */
+/* Offers a session for resumption, unless a certificate in the server's chain has expired since. A resumed handshake
+   does not verify the chain again. */
 static inline void gw_resume(SSL *ssl, SSL_SESSION *session) {
     if (!SSL_set_session(ssl, session)) return;
     STACK_OF(X509) *chain = SSL_get_peer_cert_chain(ssl);
@@ -145,7 +147,8 @@ static inline void gw_resume(SSL *ssl, SSL_SESSION *session) {
     }
 }
 
-/* A connection that ends without a farewell would make its session unusable for others. */
+/* Frees the SSL object and keeps its session resumable. OpenSSL would otherwise invalidate the session of a connection
+   that ends without close_notify. */
 static inline void gw_free_keeping_session(SSL *ssl) {
     SSL_set_shutdown(ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
     SSL_free(ssl);
@@ -163,41 +166,42 @@ static inline int gw_ticket_cipher(
     return EVP_CipherInit_ex2(cipher, algorithm, key, iv, encrypts, NULL);
 }
 
-/* Both ends of a connection know a secret of this size, and prove that in place of certificates (RFC 8446, section 2.2). */
+/* The size of the pre-shared key with which both peers authenticate instead of certificates (RFC 8446, section 2.2). */
 #define GW_SECRET_BYTES 32
 
-static unsigned gw_copy_secret(SSL *ssl, unsigned char *secret, unsigned capacity) {
-    const void *own = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
-    if (!own || capacity < GW_SECRET_BYTES) return 0;
-    memcpy(secret, own, GW_SECRET_BYTES);
+static unsigned gw_copy_psk(SSL *ssl, unsigned char *secret, unsigned capacity) {
+    const void *key = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
+    if (!key || capacity < GW_SECRET_BYTES) return 0;
+    memcpy(secret, key, GW_SECRET_BYTES);
     return GW_SECRET_BYTES;
 }
 
-static unsigned gw_name_secret(
-    SSL *ssl, const char *hint, char *name, unsigned name_capacity, unsigned char *secret, unsigned capacity) {
+static unsigned gw_psk_client_callback(
+    SSL *ssl, const char *hint, char *identity, unsigned identity_capacity, unsigned char *secret, unsigned capacity) {
     (void)hint;
-    if (name_capacity < 2) return 0;
-    memcpy(name, "n", 2);
-    return gw_copy_secret(ssl, secret, capacity);
+    if (identity_capacity < 2) return 0;
+    memcpy(identity, "n", 2);
+    return gw_copy_psk(ssl, secret, capacity);
 }
 
-static unsigned gw_find_secret(SSL *ssl, const char *name, unsigned char *secret, unsigned capacity) {
-    (void)name;
-    return gw_copy_secret(ssl, secret, capacity);
+static unsigned gw_psk_server_callback(SSL *ssl, const char *identity, unsigned char *secret, unsigned capacity) {
+    (void)identity;
+    return gw_copy_psk(ssl, secret, capacity);
 }
 
-/* The secret has to stay where it is for as long as the context. The cipher is the one that such secrets go with. */
+/* Enables TLS 1.3 with a pre-shared key. `secret` is not copied and must outlive the context. The cipher suite is fixed
+   because OpenSSL uses keys from these callbacks with SHA-256. */
 static inline int gw_share_secret(SSL_CTX *context, void *secret) {
-    SSL_CTX_set_psk_client_callback(context, gw_name_secret);
-    SSL_CTX_set_psk_server_callback(context, gw_find_secret);
+    SSL_CTX_set_psk_client_callback(context, gw_psk_client_callback);
+    SSL_CTX_set_psk_server_callback(context, gw_psk_server_callback);
     return SSL_CTX_set_app_data(context, secret) && SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) &&
         SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256");
 }
 
-/* The longest subject that is passed on. */
+/* The maximum length of a client certificate's subject that can be forwarded. */
 #define GW_SUBJECT_BYTES 1024
 
-/* The subject as RFC 4514 writes it, in ASCII; NULL when memory is short. */
+/* Returns a memory BIO with the certificate's subject in RFC 4514 format, in ASCII, or NULL if allocation fails. */
 static inline BIO *gw_print_subject(X509 *certificate) {
     BIO *text = BIO_new(BIO_s_mem());
     if (!text || X509_NAME_print_ex(text, X509_get_subject_name(certificate), 0, XN_FLAG_RFC2253) >= 0) return text;
@@ -205,9 +209,10 @@ static inline BIO *gw_print_subject(X509 *certificate) {
     return NULL;
 }
 
-/* A certificate is refused whose subject could not be passed on whole: two of them could look alike. */
-static int gw_check_subject(int is_good, X509_STORE_CTX *verification) {
-    if (!is_good || X509_STORE_CTX_get_error_depth(verification) != 0) return is_good;
+/* A verify callback that rejects a leaf certificate whose subject is too long to forward, because two truncated
+   subjects could be identical. */
+static int gw_check_subject(int preverified, X509_STORE_CTX *verification) {
+    if (!preverified || X509_STORE_CTX_get_error_depth(verification) != 0) return preverified;
     BIO *text = gw_print_subject(X509_STORE_CTX_get_current_cert(verification));
     int fits = text && BIO_pending(text) <= GW_SUBJECT_BYTES;
     BIO_free(text);
@@ -219,12 +224,13 @@ static inline void gw_verify_clients(SSL_CTX *context, int mode) {
     SSL_CTX_set_verify(context, mode, gw_check_subject);
 }
 
-/* Certificates of these authorities are asked for. */
+/* Adds the CA to the list of acceptable issuers that the server sends in its CertificateRequest. */
 static inline int gw_name_client_authority(SSL_CTX *context, X509 *authority) {
     return SSL_CTX_add_client_CA(context, authority);
 }
 
-/* Calls back with each DNS name among the alternative names, or with the common name where there are none. */
+/* Calls `body` with each DNS name in the certificate's subjectAltName extension, or with the common name if there are
+   none. */
 static inline void gw_for_each_name(X509 *certificate, void (*body)(const unsigned char *, int, void *), void *context) {
     int found = 0;
     GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
@@ -243,7 +249,8 @@ static inline void gw_for_each_name(X509 *certificate, void (*body)(const unsign
     body(ASN1_STRING_get0_data(text), ASN1_STRING_length(text), context);
 }
 
-/* The number of bytes that the subject has, 0 without a verified certificate. */
+/* Copies the subject of the peer's certificate into `buffer` and returns its length. Returns 0 if there is no verified
+   certificate or the subject does not fit. */
 static inline int gw_peer_subject(const SSL *ssl, char *buffer, int capacity) {
     X509 *certificate = SSL_get0_peer_certificate(ssl);
     if (!certificate || SSL_get_verify_result(ssl) != X509_V_OK) return 0;

@@ -1,5 +1,5 @@
-// Linux interfaces that Swift's Glibc module does not carry. No logic lives here:
-// each inline function only gives a macro or a GNU-only call a name that Swift can import.
+// Linux interfaces that Swift's Glibc module does not expose. The functions are thin wrappers that make macros and
+// GNU-only calls importable into Swift.
 #ifndef CLINUX_H
 #define CLINUX_H
 
@@ -46,72 +46,78 @@
 #include "CLinuxRing.h"
 #include "CLinuxSends.h"
 
-/// accept4 with SOCK_NONBLOCK and SOCK_CLOEXEC; -1 and errno on failure.
+/// Calls accept4(2) with SOCK_NONBLOCK and SOCK_CLOEXEC. Returns -1 and sets errno on failure.
 int clinux_accept(int listener, struct sockaddr *address, socklen_t *length);
-/// send(2) with MSG_NOSIGNAL, and recv(2), which are no points of cancellation. With `end_follows` (MSG_MORE) the last
-/// packet waits for the shutdown or close that comes at once.
-ssize_t clinux_send(int socket, const void *bytes, size_t count, bool end_follows);
+/// Like send(2) with MSG_NOSIGNAL, but not a thread cancellation point. `close_follows` sets MSG_MORE, which holds back
+/// the last segment for the shutdown or close that the caller issues next.
+ssize_t clinux_send(int socket, const void *bytes, size_t count, bool close_follows);
+/// Like recv(2), but not a thread cancellation point.
 ssize_t clinux_receive(int socket, void *bytes, size_t count);
-/// pipe2 with O_CLOEXEC and O_NONBLOCK.
+/// Calls pipe2(2) with O_CLOEXEC and O_NONBLOCK.
 int clinux_pipe(int descriptors[2]);
-/// splice(2) without offsets, SPLICE_F_MOVE | SPLICE_F_NONBLOCK.
+/// Calls splice(2) with SPLICE_F_MOVE and SPLICE_F_NONBLOCK, and without offsets.
 ssize_t clinux_splice(int from, int to, size_t length);
-/// Payload bytes of a TCP connection that its peer has acknowledged (tcpi_bytes_acked less the SYN).
-/// UINT64_MAX if unknown: then all of them must be taken for delivered.
+/// Returns the number of payload bytes that the TCP peer has acknowledged (tcpi_bytes_acked minus the SYN). Returns
+/// UINT64_MAX if the number is unknown; the caller must then assume that all bytes were delivered.
 uint64_t clinux_acknowledged_bytes(int socket);
-/// Payload bytes of a TCP connection that were taken out of the kernel's queue; too few, never too many, if some arrive
-/// meanwhile. UINT64_MAX if unknown.
+/// Returns the number of payload bytes that have been read from a TCP socket, or UINT64_MAX if it is unknown. If data
+/// arrives during the call, the result may be too low, but never too high.
 uint64_t clinux_consumed_bytes(int socket);
-/// memfd_create(2) with MFD_CLOEXEC.
+/// Calls memfd_create(2) with MFD_CLOEXEC.
 int clinux_memfd(const char *name);
-/// sendmsg(2) of one datagram with at most CLINUX_PASSED descriptors (SCM_RIGHTS); never waits.
-ssize_t clinux_send_passing(int socket, const void *bytes, size_t count, const int *descriptors, size_t passed);
-/// recvmsg(2) of one datagram and the descriptors that came with it, of which there is room for CLINUX_PASSED; they are
-/// close-on-exec. Never waits.
-ssize_t clinux_receive_passed(int socket, void *bytes, size_t capacity, int *descriptors, size_t *passed);
+/// Sends one datagram with up to CLINUX_PASSED descriptors (SCM_RIGHTS). Never blocks.
+ssize_t clinux_send_passing(int socket, const void *bytes, size_t count, const int *descriptors,
+                                size_t descriptor_count);
+/// Receives one datagram and the descriptors passed with it, which are set close-on-exec. `descriptors` must have space
+/// for CLINUX_PASSED entries. Never blocks.
+ssize_t clinux_receive_passed(int socket, void *bytes, size_t capacity, int *descriptors,
+                                   size_t *descriptor_count);
 enum { CLINUX_PASSED = 64 };
-/// Whether this process ignores the signal.
+/// Returns true if the disposition of the signal is SIG_IGN.
 bool clinux_ignores(int signal);
-/// fork(2), whose parent ends: the process that returns is a child of init, or -1 and errno. Only for a process with one
-/// thread.
+/// Forks and exits the parent, so that the caller continues as a child of init. Returns 0, or -1 and sets errno. The
+/// process must be single-threaded.
 int clinux_detach(void);
-/// pidfd_send_signal(2).
+/// Calls pidfd_send_signal(2).
 int clinux_pidfd_signal(int pidfd, int number);
-/// Of an established TCP connection, the payload bytes since its beginning that the peer has acknowledged, and those that
-/// came from it, and what the two ends agreed on (tcpi_options).
+/// The state of an idle TCP connection: the total payload bytes that the peer has acknowledged (`sent`) and that were
+/// received from it, and the negotiated options (tcpi_options) and window scales.
 struct clinux_tcp_rest {
     uint64_t sent, received;
     uint8_t options, send_scale, receive_scale;
 };
-/// Whether nothing waits to be read, sent or acknowledged, and then the rest; false also for what is no such connection.
-bool clinux_tcp_is_at_rest(int socket, struct clinux_tcp_rest *rest);
-/// F_SETPIPE_SZ; the capacity that the pipe has now, or -1 and errno.
+/// Returns true and fills in `idle_info` if the socket is an established TCP connection with no unread, unsent or
+/// unacknowledged data.
+bool clinux_tcp_is_at_rest(int socket, struct clinux_tcp_rest *idle_info);
+/// Resizes a pipe with F_SETPIPE_SZ. Returns the new capacity, or -1 and sets errno.
 int clinux_set_pipe_capacity(int pipe, int bytes);
-/// mallopt(3) with M_MMAP_THRESHOLD: allocations of at least so many bytes are given back to the kernel when they are freed.
+/// Sets M_MMAP_THRESHOLD with mallopt(3), so that allocations of at least `bytes` are returned to the kernel when they
+/// are freed.
 void clinux_set_mapped_allocations(int bytes);
-/// fallocate(2) with mode 0.
+/// Calls fallocate(2) with mode 0.
 int clinux_fallocate(int descriptor, off_t offset, off_t length);
-/// Names the calling thread (at most 15 bytes are kept).
+/// Sets the name of the calling thread, truncated to 15 bytes.
 int clinux_name_thread(const char *name);
 /// Pins the calling thread to one processor.
 int clinux_pin_thread(int processor);
-/// Puts the calling thread under SCHED_FIFO at `priority`; 0, or an errno.
+/// Switches the calling thread to SCHED_FIFO at `priority`. Returns 0 or an errno value.
 int clinux_set_fifo(int priority);
-/// Sets the calling thread's nice value; 0, or an errno.
+/// Sets the nice value of the calling thread. Returns 0 or an errno value.
 int clinux_set_thread_nice(int nice);
-/// The process at the other end of a Unix socket (SO_PEERCRED), 0 for one that this one cannot see; -1 if unknown.
+/// Returns the PID of a Unix socket's peer (SO_PEERCRED), 0 if the peer is not visible in this PID namespace, or -1 on
+/// failure.
 pid_t clinux_peer_pid(int socket);
-/// The user at the other end of a Unix socket (SO_PEERCRED); (uid_t)-1 if unknown.
+/// Returns the user ID of a Unix socket's peer (SO_PEERCRED), or (uid_t)-1 on failure.
 uid_t clinux_peer_uid(int socket);
-/// CRC32C (Castagnoli) of `length` bytes, continuing from `seed` (0 to start).
+/// Returns the CRC32C (Castagnoli) of `length` bytes. `seed` is the checksum of the preceding bytes, or 0 at the start.
 uint32_t clinux_crc32c(uint32_t seed, const void *bytes, size_t length);
-/// A descriptor that becomes readable when the process has ended (Linux 5.3); -1 with errno.
+/// Returns a descriptor that becomes readable when the process exits, or -1 and sets errno. Requires Linux 5.3.
 int clinux_pidfd_open(pid_t pid);
-/// posix_spawn_file_actions_addchdir_np(3): where the child begins; 0, or an errno.
+/// Sets the child's working directory with posix_spawn_file_actions_addchdir_np(3). Returns 0 or an errno value.
 int clinux_spawn_in(posix_spawn_file_actions_t *actions, const char *directory);
-/// The argv of the process, which ends with NULL.
+/// Returns the NULL-terminated argv of the process.
 char *const *clinux_arguments(void);
-/// WIFEXITED, WEXITSTATUS and WTERMSIG as functions.
+/// These functions wrap the macros WIFEXITED, WEXITSTATUS and WTERMSIG.
 bool clinux_exited(int status);
 int clinux_exit_status(int status);
 int clinux_term_signal(int status);

@@ -1,5 +1,5 @@
-// Whether GWNODE_ASSERTIONS is set. The flag is in C because every read of a Swift global that is computed at run time
-// calls an accessor, and the request path reads it several times.
+// A flag that is true if GWNODE_ASSERTIONS is set. It is defined in C because every read of a Swift global that is
+// initialized at run time calls an accessor, and the request path reads the flag several times.
 #ifndef CLINUX_ASSERTIONS_H
 #define CLINUX_ASSERTIONS_H
 

@@ -1,4 +1,4 @@
-// io_uring by raw system calls: one ring with one group of provided buffers, used by one thread.
+// A minimal io_uring binding on raw system calls. A ring has one group of provided buffers and is used by one thread.
 #ifndef CLINUX_RING_H
 #define CLINUX_RING_H
 
@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/// What the kernel reports; the layout of struct io_uring_cqe.
+/// A completion queue entry, with the layout of struct io_uring_cqe.
 typedef struct clinux_completion {
     uint64_t data;
     int32_t result;
@@ -18,7 +18,7 @@ typedef struct clinux_ring {
     bool enabled;
     uint32_t entry_mask, completion_mask;
     uint32_t entry_count;
-    /// Entries that were written, of which the kernel has not been told.
+    /// The submission queue entries from `submitted` up to `tail` are prepared but not yet submitted to the kernel.
     uint32_t tail, submitted;
     uint32_t *kernel_tail, *kernel_flags, *completion_head, *completion_tail;
     void *entries;
@@ -27,83 +27,89 @@ typedef struct clinux_ring {
     size_t memory_size, entries_size;
     void *buffer_ring;
     uint8_t *buffers;
-    /// How much of each buffer was taken from it since the kernel got it.
+    /// For each provided buffer, the number of bytes consumed since the buffer was last handed to the kernel.
     uint32_t *buffer_offsets;
     uint32_t buffer_count, buffer_size;
     uint16_t buffer_tail;
 } clinux_ring;
 
-/// So many buffers, a power of two, of so many bytes each.
+/// The size of a group of provided buffers: `count` buffers (a power of two) of `size` bytes each.
 typedef struct clinux_buffers {
     uint32_t count, size;
 } clinux_buffers;
 
-/// Sets up a ring with `entries` and `completions` (powers of two), and with provided buffers: `shared` ones, of which
-/// the kernel gives each receive only as much as it fills (from 6.12 on), else `whole` ones, of which a receive takes
-/// one; at once if `shared` is to be none. 0, or an errno: EINVAL and ENOSYS from kernels before 6.1, EPERM where it is
-/// forbidden. The thread that enters it first owns it.
-int clinux_ring_open(clinux_ring *ring, uint32_t entries, uint32_t completions, clinux_buffers shared,
+/// Creates a ring with the given submission and completion queue sizes (powers of two) and registers its provided
+/// buffers. The first thread that enters the ring becomes its owner.
+///
+/// The ring uses the `incremental` buffers if the kernel supports them (Linux 6.12): a receive consumes only the bytes
+/// that it fills. Otherwise, or if `incremental.count` is 0, it uses the `whole` buffers: a receive consumes an entire
+/// buffer.
+///
+/// Returns 0 or an errno value: EINVAL or ENOSYS before Linux 6.1, EPERM if io_uring is blocked.
+int clinux_ring_open(clinux_ring *ring, uint32_t entries, uint32_t completions, clinux_buffers incremental,
                      clinux_buffers whole);
 void clinux_ring_close(clinux_ring *ring);
 
-/// Whether `count` entries can be written before the next `clinux_ring_enter`.
+/// Returns true if the submission queue can take `count` more entries before the next `clinux_ring_enter`.
 static inline bool clinux_ring_has_room(const clinux_ring *ring, uint32_t count) {
     return ring->tail - ring->submitted + count <= ring->entry_count;
 }
-/// Whether the kernel has all entries.
+/// Returns true if all prepared entries have been submitted to the kernel.
 static inline bool clinux_ring_is_submitted(const clinux_ring *ring) { return ring->tail == ring->submitted; }
 
-// Each of these writes one entry; there must be room.
+// Each of the following functions prepares one submission queue entry. The queue must not be full.
 
-/// Receives again and again into provided buffers, one completion each.
+/// Prepares a multishot receive into provided buffers, which posts one completion per receive.
 void clinux_ring_receive(clinux_ring *ring, int descriptor, uint64_t data);
-/// Sends at once what the kernel takes at once. Completes only if that was not all. With `end_follows` the next entry
-/// closes the descriptor, and is cancelled if that was not all; the last packet waits for it.
-void clinux_ring_send_now(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, bool end_follows,
+/// Prepares a non-blocking send that posts a completion only if it fails or is short. With `close_follows`, the next
+/// entry must close the descriptor: the last segment is held back for that close (MSG_MORE), and the close is cancelled
+/// if the send fails or is short.
+void clinux_ring_send_now(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, bool close_follows,
                           uint64_t data);
-/// Sends as soon as the kernel takes something.
+/// Prepares a send that waits until the socket accepts at least some of the bytes.
 void clinux_ring_send(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, uint64_t data);
-/// Completes once, when one of the poll(2) `events` is there.
+/// Prepares a one-shot poll that completes when one of the poll(2) `events` occurs.
 void clinux_ring_poll(clinux_ring *ring, int descriptor, uint32_t events, uint64_t data);
-/// Cancels the entry that was written with `target`.
+/// Prepares the cancellation of the operation whose user data is `target`.
 void clinux_ring_cancel(clinux_ring *ring, uint64_t target, uint64_t data);
-/// Cancels all that is under way.
+/// Prepares the cancellation of all operations in flight.
 void clinux_ring_cancel_all(clinux_ring *ring, uint64_t data);
 void clinux_ring_close_descriptor(clinux_ring *ring, int descriptor, uint64_t data);
 
-/// Hands the written entries to the kernel and waits for `least` completions, at most `timeout` nanoseconds (-1:
-/// without end). 0, or an errno; running out of time is none.
-int clinux_ring_enter(clinux_ring *ring, uint32_t least, int64_t timeout);
+/// Submits the prepared entries and waits for `min_complete` completions, for at most `timeout` nanoseconds (-1 waits
+/// indefinitely). Returns 0 or an errno value. A timeout is not an error.
+int clinux_ring_enter(clinux_ring *ring, uint32_t min_complete, int64_t timeout);
 
-/// The completions that wait, by position from `head` up to, without, `tail`.
+/// The pending completions occupy the positions from the head up to, but not including, the tail.
 static inline uint32_t clinux_ring_head(const clinux_ring *ring) { return *ring->completion_head; }
 static inline uint32_t clinux_ring_tail(const clinux_ring *ring) {
     return __atomic_load_n(ring->completion_tail, __ATOMIC_ACQUIRE);
 }
-/// Whether the kernel holds completions for which there was no place.
+/// Returns true if the kernel is holding back completions because the completion queue was full.
 static inline bool clinux_ring_has_overflown(const clinux_ring *ring) {
     return __atomic_load_n(ring->kernel_flags, __ATOMIC_RELAXED) & 2;
 }
 static inline clinux_completion *clinux_ring_completion(const clinux_ring *ring, uint32_t position) {
     return &ring->completions[position & ring->completion_mask];
 }
-/// Gives the kernel the places of the completions before `head`.
+/// Marks the completions before `head` as consumed, so that the kernel can reuse their slots.
 static inline void clinux_ring_advance(clinux_ring *ring, uint32_t head) {
     __atomic_store_n(ring->completion_head, head, __ATOMIC_RELEASE);
 }
 
-/// Whether further completions of the same entry follow.
+/// Returns true if the operation will post more completions (IORING_CQE_F_MORE).
 static inline bool clinux_completion_has_more(const clinux_completion *completion) {
     return completion->flags & 2;
 }
-/// Whether the bytes of a receive are in a provided buffer.
+/// Returns true if the completion's data is in a provided buffer (IORING_CQE_F_BUFFER).
 static inline bool clinux_completion_has_buffer(const clinux_completion *completion) { return completion->flags & 1; }
-/// The bytes that a receive brought. They stay valid until `clinux_ring_release`.
+/// Returns the data of a receive completion, which stays valid until `clinux_ring_release`.
 static inline const uint8_t *clinux_ring_received(const clinux_ring *ring, const clinux_completion *completion) {
     uint32_t buffer = completion->flags >> 16;
     return ring->buffers + (size_t)buffer * ring->buffer_size + ring->buffer_offsets[buffer];
 }
-/// Lets go of the bytes that a receive brought: to be called once for each completion that has a buffer, in order.
+/// Releases the data of a receive completion. Call this exactly once for each completion that has a buffer, in
+/// completion order.
 void clinux_ring_release(clinux_ring *ring, const clinux_completion *completion);
 
 #endif

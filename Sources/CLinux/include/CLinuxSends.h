@@ -1,4 +1,5 @@
-// Many sends by one system call, Linux AIO: io_submit(2). Where io_uring is forbidden it mostly is not.
+// Batches many sends into one system call with Linux AIO (io_submit(2)), which is usually still allowed where io_uring
+// is blocked.
 #ifndef CLINUX_SENDS_H
 #define CLINUX_SENDS_H
 
@@ -9,14 +10,15 @@ enum { CLINUX_SENDS = 128 };
 
 typedef struct clinux_sends clinux_sends;
 
-/// Room for CLINUX_SENDS sends to sockets that never block; NULL and an errno where the kernel has none left
-/// (fs.aio-max-nr), or forbids it.
+/// Creates a batch for up to CLINUX_SENDS sends on non-blocking sockets. Returns NULL and sets errno if AIO is blocked
+/// or the system-wide limit (fs.aio-max-nr) is reached.
 clinux_sends *clinux_sends_open(void);
 void clinux_sends_close(clinux_sends *sends);
-/// Adds one, for which there must be room. The bytes have to stay until `clinux_sends_carry_out`.
+/// Appends a send to the batch, which must not be full. The bytes must stay valid until `clinux_sends_carry_out`
+/// returns.
 void clinux_sends_add(clinux_sends *sends, int socket, const void *bytes, size_t count);
-/// Makes them in their order, and forgets them. Returned is for each of them how many bytes the kernel took, or a negated
-/// errno. A broken pipe also raises SIGPIPE in this thread.
+/// Performs the sends in order and empties the batch. Returns one result per send: the number of bytes that the kernel
+/// accepted, or a negated errno value. A broken pipe also raises SIGPIPE in the calling thread.
 const int32_t *clinux_sends_carry_out(clinux_sends *sends);
 
 #endif

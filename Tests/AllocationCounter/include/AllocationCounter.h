@@ -1,16 +1,16 @@
-// Counts the memory allocations of one thread, by standing in front of malloc in the test executable.
+// Counts the heap allocations of one thread by interposing malloc in the test executable.
 #ifndef ALLOCATION_COUNTER_H
 #define ALLOCATION_COUNTER_H
 
 #include <stdint.h>
 
-/// Whether this build counts; sanitizers bring a malloc of their own.
+/// Returns 0 if this build cannot count allocations because a sanitizer provides its own malloc.
 int allocation_counter_works(void);
-/// Counts the allocations of the thread `tid` from now on, beginning with 0; 0 stops.
+/// Resets the count and starts counting the allocations of thread `tid`. A `tid` of 0 stops counting.
 void allocation_counter_watch(int32_t tid);
-/// The same for the thread that calls it.
+/// Resets the count and starts counting the allocations of the calling thread.
 void allocation_counter_watch_self(void);
-/// The allocations since then.
+/// Returns the number of allocations since counting started.
 uint64_t allocation_counter_value(void);
 
 #endif

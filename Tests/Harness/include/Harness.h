@@ -1,8 +1,8 @@
-// Sets the environment of the test executable, and so of every process that a test starts, before any test runs.
+// Sets environment variables in the test executable before any test runs. Processes that tests start inherit them.
 #ifndef HARNESS_H
 #define HARNESS_H
 
-/// The gwnode under test: GWNODE_BINARY, or else the one that was built beside the test executable.
+/// Returns the path of the gwnode under test: GWNODE_BINARY if set, otherwise the binary next to the test executable.
 const char *_Nonnull harness_binary(void);
 
 #endif

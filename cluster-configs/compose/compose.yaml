@@ -1,4 +1,4 @@
-# Three nodes and two sample backends in containers, of the image that packaging/docker/Dockerfile makes:
+# Three nodes and two sample backends in containers, using the image built from packaging/docker/Dockerfile:
 #
 #   docker compose -f cluster-configs/compose/compose.yaml up
 #   curl http://127.0.0.1:8081/        # also 8082, 8083: any node
@@ -6,13 +6,13 @@
 #   docker compose -f cluster-configs/compose/compose.yaml up --scale web=4
 #   docker compose -f cluster-configs/compose/compose.yaml kill gw1
 #
-# Containers of one host need no virtual address: each node is published on a port of its own. All of them call each other
-# by the names of their services.
+# Containers on one host need no virtual address: each node is published on its own port. The containers reach each
+# other by service name.
 x-node: &node
   image: gwnode
   restart: on-failure
   stop_grace_period: 40s
-  # Docker's own filter of system calls forbids io_uring; the nodes then choose epoll by themselves.
+  # Docker's default seccomp profile blocks io_uring, so the nodes fall back to epoll automatically.
   healthcheck:
     test: ["CMD", "curl", "--fail", "--silent", "http://127.0.0.1:8091/readyz"]
     interval: 5s

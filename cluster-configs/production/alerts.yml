@@ -1,5 +1,5 @@
 # Alert rules for Prometheus: `rule_files: [/etc/prometheus/gwnode-alerts.yml]`.
-# They expect that the job which scrapes the nodes is called "gwnode". Critical alerts are for problems that clients notice.
+# The scrape job must be named "gwnode". Critical alerts are for problems that clients notice.
 groups:
   - name: gwnode
     rules:
@@ -52,7 +52,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} is {{ $value }} log entries behind" }
-      # A few failed requests at night do not alert.
+      # The minimum count keeps a few failures during low traffic from firing this alert.
       - alert: GatewayErrors
         expr: >-
           sum by (upstream) (rate(gwnode_upstream_responses_total{class="5xx"}[5m]))
@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: "{{ $labels.upstream }} has no usable backend"
           description: "All of them are down, disabled or draining. Run `gwnode status` for details."
-      # Not for backends that were disabled or drained on purpose.
+      # Backends that were deliberately disabled or drained are excluded.
       - alert: GatewayBackendDown
         expr: >-
           min by (upstream, backend) (gwnode_backend_healthy) == 0
@@ -139,7 +139,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.file }} on {{ $labels.instance }} has expired, and clients refuse it" }
-      # The same list of problems as in `gwnode status`, so also those that no rule above names.
+      # The next two rules cover every outage and degradation that `gwnode status` lists, including those without a rule
+      # above.
       - alert: GatewayOutage
         expr: max(gwnode_problems{severity="outage"}) > 0
         for: 1m

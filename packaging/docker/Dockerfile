@@ -1,4 +1,5 @@
-# gwnode in a container, on Debian 12. `make image` builds it with the Debian package of `make deb`.
+# The gwnode container image, based on Debian 12. `make image` builds it from the Debian package that `make deb`
+# creates.
 FROM debian:12-slim
 
 COPY .build/packages/gwnode_*.deb /tmp/
@@ -11,7 +12,7 @@ RUN apt-get update \
 
 USER gwnode
 VOLUME /var/lib/gwnode
-# A stop finishes running requests, which may take 30 seconds: give it `stop_grace_period: 40s`.
+# A graceful shutdown waits up to 30 seconds for requests in flight, so set `stop_grace_period: 40s`.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/bin/gwnode"]
 CMD ["run", "--config", "/etc/gwnode/node.json5"]

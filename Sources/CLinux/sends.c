@@ -9,25 +9,25 @@
 
 #include "include/CLinux.h"
 
-struct clinux_sends {
+struct clinux_send_batch {
     aio_context_t context;
     uint32_t count;
-    struct iocb *iocb_pointers[CLINUX_SENDS];
-    struct iocb sends[CLINUX_SENDS];
-    struct io_event events[CLINUX_SENDS];
-    int32_t results[CLINUX_SENDS];
+    struct iocb *iocb_pointers[CLINUX_MAX_SENDS];
+    struct iocb sends[CLINUX_MAX_SENDS];
+    struct io_event events[CLINUX_MAX_SENDS];
+    int32_t results[CLINUX_MAX_SENDS];
 };
 
-clinux_sends *clinux_sends_open(void) {
-    clinux_sends *sends = calloc(1, sizeof *sends);
+clinux_send_batch *clinux_send_batch_open(void) {
+    clinux_send_batch *sends = calloc(1, sizeof *sends);
     if (!sends) return NULL;
-    if (syscall(SYS_io_setup, CLINUX_SENDS, &sends->context) < 0) {
+    if (syscall(SYS_io_setup, CLINUX_MAX_SENDS, &sends->context) < 0) {
         int error = errno;
         free(sends);
         errno = error;
         return NULL;
     }
-    for (uint32_t index = 0; index < CLINUX_SENDS; index++) {
+    for (uint32_t index = 0; index < CLINUX_MAX_SENDS; index++) {
         sends->iocb_pointers[index] = &sends->sends[index];
         sends->sends[index].aio_data = index;
         sends->sends[index].aio_lio_opcode = IOCB_CMD_PWRITE;
@@ -35,12 +35,12 @@ clinux_sends *clinux_sends_open(void) {
     return sends;
 }
 
-void clinux_sends_close(clinux_sends *sends) {
+void clinux_send_batch_close(clinux_send_batch *sends) {
     syscall(SYS_io_destroy, sends->context);
     free(sends);
 }
 
-void clinux_sends_add(clinux_sends *sends, int socket, const void *bytes, size_t count) {
+void clinux_send_batch_add(clinux_send_batch *sends, int socket, const void *bytes, size_t count) {
     struct iocb *send = &sends->sends[sends->count++];
     send->aio_fildes = (uint32_t)socket;
     send->aio_buf = (uintptr_t)bytes;
@@ -49,13 +49,13 @@ void clinux_sends_add(clinux_sends *sends, int socket, const void *bytes, size_t
 
 // Falls back to a plain send for an entry that io_submit rejected or a signal interrupted, so that every entry has a
 // result.
-static void send_directly(clinux_sends *sends, uint32_t index) {
+static void send_directly(clinux_send_batch *sends, uint32_t index) {
     const struct iocb *send = &sends->sends[index];
     ssize_t sent = clinux_send((int)send->aio_fildes, (const void *)(uintptr_t)send->aio_buf, send->aio_nbytes, false);
     sends->results[index] = sent < 0 ? -errno : (int32_t)sent;
 }
 
-const int32_t *clinux_sends_carry_out(clinux_sends *sends) {
+const int32_t *clinux_send_batch_submit(clinux_send_batch *sends) {
     uint32_t submitted = 0, pending = 0;
     while (submitted < sends->count) {
         long accepted = syscall(SYS_io_submit, sends->context, (long)(sends->count - submitted),

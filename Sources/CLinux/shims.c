@@ -28,13 +28,13 @@ ssize_t clinux_splice(int from, int to, size_t length) {
 
 int clinux_set_pipe_capacity(int pipe, int bytes) { return fcntl(pipe, F_SETPIPE_SZ, bytes); }
 
-void clinux_set_mapped_allocations(int bytes) { mallopt(M_MMAP_THRESHOLD, bytes); }
+void clinux_set_mmap_threshold(int bytes) { mallopt(M_MMAP_THRESHOLD, bytes); }
 
 int clinux_fallocate(int descriptor, off_t offset, off_t length) {
     return fallocate(descriptor, 0, offset, length);
 }
 
-int clinux_spawn_in(posix_spawn_file_actions_t *actions, const char *directory) {
+int clinux_spawn_chdir(posix_spawn_file_actions_t *actions, const char *directory) {
     return posix_spawn_file_actions_addchdir_np(actions, directory);
 }
 
@@ -114,15 +114,15 @@ uid_t clinux_peer_uid(int socket) {
 
 int clinux_memfd(const char *name) { return memfd_create(name, MFD_CLOEXEC); }
 
-ssize_t clinux_send_passing(int socket, const void *bytes, size_t count, const int *descriptors,
+ssize_t clinux_send_descriptors(int socket, const void *bytes, size_t count, const int *descriptors,
                                 size_t descriptor_count) {
     union {
-        char bytes[CMSG_SPACE(CLINUX_PASSED * sizeof(int))];
+        char bytes[CMSG_SPACE(CLINUX_MAX_DESCRIPTORS * sizeof(int))];
         struct cmsghdr header;
     } control = {0};
     struct iovec vector = {.iov_base = (void *)bytes, .iov_len = count};
     struct msghdr message = {.msg_iov = &vector, .msg_iovlen = 1};
-    if (descriptor_count > CLINUX_PASSED) {
+    if (descriptor_count > CLINUX_MAX_DESCRIPTORS) {
         errno = EINVAL;
         return -1;
     }
@@ -138,10 +138,10 @@ ssize_t clinux_send_passing(int socket, const void *bytes, size_t count, const i
     return sendmsg(socket, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-ssize_t clinux_receive_passed(int socket, void *bytes, size_t capacity, int *descriptors,
+ssize_t clinux_receive_descriptors(int socket, void *bytes, size_t capacity, int *descriptors,
                                    size_t *descriptor_count) {
     union {
-        char bytes[CMSG_SPACE(CLINUX_PASSED * sizeof(int))];
+        char bytes[CMSG_SPACE(CLINUX_MAX_DESCRIPTORS * sizeof(int))];
         struct cmsghdr header;
     } control;
     struct iovec vector = {.iov_base = bytes, .iov_len = capacity};
@@ -158,7 +158,7 @@ ssize_t clinux_receive_passed(int socket, void *bytes, size_t capacity, int *des
     return count;
 }
 
-bool clinux_ignores(int number) {
+bool clinux_is_signal_ignored(int number) {
     struct sigaction action;
     return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
 }

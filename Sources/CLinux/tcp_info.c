@@ -24,12 +24,12 @@ uint64_t clinux_consumed_bytes(int socket) {
     return info.tcpi_bytes_received - (uint64_t)unread;
 }
 
-struct clinux_tcp_rest {
+struct clinux_tcp_idle_info {
     uint64_t sent, received;
     uint8_t options, send_scale, receive_scale;
 };
 
-bool clinux_tcp_is_at_rest(int socket, struct clinux_tcp_rest *idle_info) {
+bool clinux_tcp_is_idle(int socket, struct clinux_tcp_idle_info *idle_info) {
     struct tcp_info info = {0};
     socklen_t length = sizeof info;
     int unread = 0;
@@ -39,7 +39,7 @@ bool clinux_tcp_is_at_rest(int socket, struct clinux_tcp_rest *idle_info) {
     if (ioctl(socket, FIONREAD, &unread) != 0) return false;
     if (info.tcpi_state != established || unread != 0 || info.tcpi_unacked != 0 || info.tcpi_notsent_bytes != 0)
         return false;
-    *idle_info = (struct clinux_tcp_rest){
+    *idle_info = (struct clinux_tcp_idle_info){
         .sent = info.tcpi_bytes_acked,
         .received = info.tcpi_bytes_received,
         .options = info.tcpi_options,

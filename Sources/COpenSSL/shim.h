@@ -18,7 +18,7 @@ static inline int gw_set_minimum_version(SSL_CTX *context, int version) {
     return SSL_CTX_set_min_proto_version(context, version);
 }
 
-static inline void gw_keep_no_sessions(SSL_CTX *context) {
+static inline void gw_disable_resumption(SSL_CTX *context) {
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
@@ -29,14 +29,14 @@ static inline int gw_add_to_chain(SSL_CTX *context, X509 *certificate) {
 }
 
 /* Adds the certificate as a trust anchor, even if it is an intermediate rather than a self-signed root. */
-static inline int gw_believe(SSL_CTX *context, X509 *authority) {
+static inline int gw_add_trust_anchor(SSL_CTX *context, X509 *authority) {
     X509_STORE *store = SSL_CTX_get_cert_store(context);
     return X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN) && X509_STORE_add_cert(store, authority);
 }
 
-static inline long gw_bytes(BIO *bio, const unsigned char **bytes) { return BIO_get_mem_data(bio, (char **)bytes); }
+static inline long gw_bio_contents(BIO *bio, const unsigned char **bytes) { return BIO_get_mem_data(bio, (char **)bytes); }
 
-static inline int gw_reason(unsigned long error) { return ERR_GET_REASON(error); }
+static inline int gw_error_reason(unsigned long error) { return ERR_GET_REASON(error); }
 
 static inline int gw_is_ssl_error(unsigned long error) { return ERR_GET_LIB(error) == ERR_LIB_SSL; }
 
@@ -45,7 +45,7 @@ static inline int gw_is_end_of_pem(unsigned long error) {
     return ERR_GET_LIB(error) == ERR_LIB_PEM && ERR_GET_REASON(error) == PEM_R_NO_START_LINE;
 }
 
-static inline EVP_PKEY *gw_new_key(void) { return EVP_EC_gen("P-256"); }
+static inline EVP_PKEY *gw_generate_key(void) { return EVP_EC_gen("P-256"); }
 
 /* The deprecated SHA256_* calls are used because their OpenSSL 3 replacements fetch the algorithm and allocate on every
    call. */

@@ -20,10 +20,10 @@ typedef struct {
     unsigned char *output;
     size_t output_count;
     size_t output_capacity;
-} gw_wire;
+} gw_bio_buffers;
 
-static int gw_wire_read(BIO *bio, char *target, size_t capacity, size_t *bytes_read) {
-    gw_wire *state = BIO_get_data(bio);
+static int gw_shared_bio_read(BIO *bio, char *target, size_t capacity, size_t *bytes_read) {
+    gw_bio_buffers *state = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
     if (state->input_count == 0) {
         *bytes_read = 0;
@@ -37,8 +37,8 @@ static int gw_wire_read(BIO *bio, char *target, size_t capacity, size_t *bytes_r
     return 1;
 }
 
-static int gw_wire_write(BIO *bio, const char *bytes, size_t count, size_t *written) {
-    gw_wire *state = BIO_get_data(bio);
+static int gw_shared_bio_write(BIO *bio, const char *bytes, size_t count, size_t *written) {
+    gw_bio_buffers *state = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
     *written = 0;
     if (count > state->output_capacity - state->output_count) return 0;
@@ -48,21 +48,21 @@ static int gw_wire_write(BIO *bio, const char *bytes, size_t count, size_t *writ
     return 1;
 }
 
-static long gw_wire_control(BIO *bio, int command, long number, void *pointer) {
+static long gw_shared_bio_control(BIO *bio, int command, long number, void *pointer) {
     (void)bio, (void)number, (void)pointer;
     return command == BIO_CTRL_FLUSH;
 }
 
-static inline BIO_METHOD *gw_wire_method(void) {
+static inline BIO_METHOD *gw_shared_bio_method(void) {
     BIO_METHOD *method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "gwnode shared");
     if (!method) return NULL;
-    BIO_meth_set_read_ex(method, gw_wire_read);
-    BIO_meth_set_write_ex(method, gw_wire_write);
-    BIO_meth_set_ctrl(method, gw_wire_control);
+    BIO_meth_set_read_ex(method, gw_shared_bio_read);
+    BIO_meth_set_write_ex(method, gw_shared_bio_write);
+    BIO_meth_set_ctrl(method, gw_shared_bio_control);
     return method;
 }
 
-static inline BIO *gw_wire_bio(BIO_METHOD *method, gw_wire *state) {
+static inline BIO *gw_shared_bio_new(BIO_METHOD *method, gw_bio_buffers *state) {
     BIO *bio = BIO_new(method);
     if (!bio) return NULL;
     BIO_set_data(bio, state);
@@ -71,7 +71,7 @@ static inline BIO *gw_wire_bio(BIO_METHOD *method, gw_wire *state) {
 }
 
 /* Creates an SSL object that reads and writes through the shared BIO. */
-static inline SSL *gw_wire_connection(SSL_CTX *context, BIO *bio) {
+static inline SSL *gw_ssl_new(SSL_CTX *context, BIO *bio) {
     SSL *ssl = SSL_new(context);
     if (!ssl) return NULL;
     BIO_up_ref(bio);
@@ -79,9 +79,9 @@ static inline SSL *gw_wire_connection(SSL_CTX *context, BIO *bio) {
     return ssl;
 }
 
-typedef int (*gw_name_callback)(SSL *, int *, void *);
+typedef int (*gw_sni_callback)(SSL *, int *, void *);
 
-static inline void gw_on_server_name(SSL_CTX *context, gw_name_callback callback, void *argument) {
+static inline void gw_set_sni_callback(SSL_CTX *context, gw_sni_callback callback, void *argument) {
     SSL_CTX_set_tlsext_servername_callback(context, callback);
     SSL_CTX_set_tlsext_servername_arg(context, argument);
 }
@@ -99,7 +99,7 @@ static inline void gw_prepare_server(SSL_CTX *context) {
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
 }
 
-static inline void gw_give_no_tickets(SSL_CTX *context) {
+static inline void gw_disable_tickets(SSL_CTX *context) {
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
 }
@@ -137,7 +137,7 @@ static inline X509 *gw_verified_certificate(const SSL *ssl, int index) {
 
 /* Offers a session for resumption, unless a certificate in the server's chain has expired since. A resumed handshake
    does not verify the chain again. */
-static inline void gw_resume(SSL *ssl, SSL_SESSION *session) {
+static inline void gw_offer_session(SSL *ssl, SSL_SESSION *session) {
     if (!SSL_set_session(ssl, session)) return;
     STACK_OF(X509) *chain = SSL_get_peer_cert_chain(ssl);
     for (int i = 0; i < sk_X509_num(chain); i++) {
@@ -154,7 +154,7 @@ static inline void gw_free_keeping_session(SSL *ssl) {
     SSL_free(ssl);
 }
 
-static inline int gw_ticket_cipher(
+static inline int gw_init_ticket_cipher(
     EVP_CIPHER_CTX *cipher, EVP_MAC_CTX *mac, const EVP_CIPHER *algorithm, const unsigned char *key,
     const unsigned char *mac_key, size_t mac_key_count, const unsigned char *iv, int encrypts) {
     OSSL_PARAM parameters[] = {
@@ -167,13 +167,13 @@ static inline int gw_ticket_cipher(
 }
 
 /* The size of the pre-shared key with which both peers authenticate instead of certificates (RFC 8446, section 2.2). */
-#define GW_SECRET_BYTES 32
+#define GW_PSK_BYTES 32
 
 static unsigned gw_copy_psk(SSL *ssl, unsigned char *secret, unsigned capacity) {
     const void *key = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
-    if (!key || capacity < GW_SECRET_BYTES) return 0;
-    memcpy(secret, key, GW_SECRET_BYTES);
-    return GW_SECRET_BYTES;
+    if (!key || capacity < GW_PSK_BYTES) return 0;
+    memcpy(secret, key, GW_PSK_BYTES);
+    return GW_PSK_BYTES;
 }
 
 static unsigned gw_psk_client_callback(
@@ -191,7 +191,7 @@ static unsigned gw_psk_server_callback(SSL *ssl, const char *identity, unsigned 
 
 /* Enables TLS 1.3 with a pre-shared key. `secret` is not copied and must outlive the context. The cipher suite is fixed
    because OpenSSL uses keys from these callbacks with SHA-256. */
-static inline int gw_share_secret(SSL_CTX *context, void *secret) {
+static inline int gw_set_psk(SSL_CTX *context, void *secret) {
     SSL_CTX_set_psk_client_callback(context, gw_psk_client_callback);
     SSL_CTX_set_psk_server_callback(context, gw_psk_server_callback);
     return SSL_CTX_set_app_data(context, secret) && SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) &&
@@ -199,7 +199,7 @@ static inline int gw_share_secret(SSL_CTX *context, void *secret) {
 }
 
 /* The maximum length of a client certificate's subject that can be forwarded. */
-#define GW_SUBJECT_BYTES 1024
+#define GW_MAX_SUBJECT_BYTES 1024
 
 /* Returns a memory BIO with the certificate's subject in RFC 4514 format, in ASCII, or NULL if allocation fails. */
 static inline BIO *gw_print_subject(X509 *certificate) {
@@ -214,7 +214,7 @@ static inline BIO *gw_print_subject(X509 *certificate) {
 static int gw_check_subject(int preverified, X509_STORE_CTX *verification) {
     if (!preverified || X509_STORE_CTX_get_error_depth(verification) != 0) return preverified;
     BIO *text = gw_print_subject(X509_STORE_CTX_get_current_cert(verification));
-    int fits = text && BIO_pending(text) <= GW_SUBJECT_BYTES;
+    int fits = text && BIO_pending(text) <= GW_MAX_SUBJECT_BYTES;
     BIO_free(text);
     if (!fits) X509_STORE_CTX_set_error(verification, X509_V_ERR_APPLICATION_VERIFICATION);
     return fits;
@@ -225,13 +225,13 @@ static inline void gw_verify_clients(SSL_CTX *context, int mode) {
 }
 
 /* Adds the CA to the list of acceptable issuers that the server sends in its CertificateRequest. */
-static inline int gw_name_client_authority(SSL_CTX *context, X509 *authority) {
+static inline int gw_add_client_ca(SSL_CTX *context, X509 *authority) {
     return SSL_CTX_add_client_CA(context, authority);
 }
 
 /* Calls `body` with each DNS name in the certificate's subjectAltName extension, or with the common name if there are
    none. */
-static inline void gw_for_each_name(X509 *certificate, void (*body)(const unsigned char *, int, void *), void *context) {
+static inline void gw_for_each_dns_name(X509 *certificate, void (*body)(const unsigned char *, int, void *), void *context) {
     int found = 0;
     GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {

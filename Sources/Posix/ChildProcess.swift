@@ -45,7 +45,7 @@ package final class ChildProcess: Sendable {
             posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
             posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO)
         }
-        if let directory { clinux_spawn_in(&actions, directory) }
+        if let directory { clinux_spawn_chdir(&actions, directory) }
         // The child must not inherit the signals that this process blocks (for signalfd) or ignores: many programs rely
         // on being killed by SIGPIPE.
         var attributes = posix_spawnattr_t()

@@ -6,7 +6,7 @@ package final class DescriptorChannel: Sendable {
     /// The maximum size of one datagram.
     package static let maxBytes = 128 << 10
     /// The maximum number of descriptors that one datagram can pass.
-    package static let maxDescriptors = Int(CLINUX_PASSED)
+    package static let maxDescriptors = Int(CLINUX_MAX_DESCRIPTORS)
 
     package enum ReceiveResult: Sendable {
         /// A datagram and the descriptors passed with it, which the receiver now owns.
@@ -37,7 +37,7 @@ package final class DescriptorChannel: Sendable {
         let deadline = Instant.now() + timeout
         while true {
             let count = retryingOnInterrupt {
-                clinux_send_passing(descriptor.raw, bytes, bytes.count, descriptors, descriptors.count)
+                clinux_send_descriptors(descriptor.raw, bytes, bytes.count, descriptors, descriptors.count)
             }
             if count == bytes.count { return true }
             guard count < 0, errno == EAGAIN, wait(for: POLLOUT, until: deadline) else { return false }
@@ -50,7 +50,7 @@ package final class DescriptorChannel: Sendable {
         var descriptors = [Int32](repeating: -1, count: Self.maxDescriptors)
         var descriptorCount = 0
         let count = retryingOnInterrupt {
-            clinux_receive_passed(descriptor.raw, &bytes, bytes.count, &descriptors, &descriptorCount)
+            clinux_receive_descriptors(descriptor.raw, &bytes, bytes.count, &descriptors, &descriptorCount)
         }
         if count > 0 { return .datagram(Array(bytes[..<count]), Array(descriptors[..<descriptorCount])) }
         return count < 0 && errno == EAGAIN ? .timedOut : .closed

@@ -16,7 +16,7 @@ package enum InheritedProcessState {
         var opened: Int32
         repeat { opened = open("/dev/null", O_RDWR) } while 0...STDERR_FILENO ~= opened
         if opened >= 0 { close(opened) }
-        for number in 1...SIGSYS where !deliberatelyIgnored.contains(number) && clinux_ignores(number) {
+        for number in 1...SIGSYS where !deliberatelyIgnored.contains(number) && clinux_is_signal_ignored(number) {
             _ = signal(number, SIG_DFL)
         }
         var emptySet = sigset_t()

@@ -13,7 +13,7 @@ package final class Certificate {
 
     /// The host names that the certificate covers: the DNS entries of its subjectAltName extension, or its common name
     /// if there are none.
-    package var serverNames: [String] { collectStrings { gw_for_each_name(raw, $0, $1) } }
+    package var serverNames: [String] { collectStrings { gw_for_each_dns_name(raw, $0, $1) } }
 
     private typealias Visitor =
         @convention(c) (UnsafePointer<UInt8>?, Int32, UnsafeMutableRawPointer?) -> Void
@@ -78,7 +78,7 @@ package final class PrivateKey {
 
     /// Generates a new key on the curve P-256.
     package static func generate() throws(TLSError) -> PrivateKey {
-        guard let raw = gw_new_key() else { throw .fromErrorQueue("cannot create a key") }
+        guard let raw = gw_generate_key() else { throw .fromErrorQueue("cannot create a key") }
         return PrivateKey(owning: raw)
     }
 
@@ -102,7 +102,7 @@ private enum MemoryBIO {
         defer { BIO_free(bio) }
         guard write(bio) == 1 else { return [] }
         var start: UnsafePointer<UInt8>?
-        let count = gw_bytes(bio, &start)
+        let count = gw_bio_contents(bio, &start)
         return Array(UnsafeBufferPointer(start: start, count: count))
     }
 

@@ -9,11 +9,11 @@ package final class ClusterTLSContext: @unchecked Sendable {
     package init(chain: [Certificate], key: PrivateKey, authorities: [Certificate]) throws(TLSError) {
         guard let raw = SSL_CTX_new(TLS_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         self.raw = raw
-        gw_keep_no_sessions(raw)
+        gw_disable_resumption(raw)
         SSL_CTX_set_verify(raw, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
         guard gw_set_minimum_version(raw, TLS1_3_VERSION) == 1 else { throw .fromErrorQueue("cannot use TLS 1.3") }
         try CertifiedKey(chain: chain, key: key).install(in: raw)
-        for authority in authorities where gw_believe(raw, authority.raw) != 1 {
+        for authority in authorities where gw_add_trust_anchor(raw, authority.raw) != 1 {
             throw .fromErrorQueue("cannot use the CA certificate")
         }
     }

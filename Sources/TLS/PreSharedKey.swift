@@ -2,7 +2,7 @@ import COpenSSL
 
 /// A random TLS pre-shared key with which both endpoints authenticate instead of with certificates.
 package struct PreSharedKey: Equatable, Sendable {
-    package static let byteCount = Int(GW_SECRET_BYTES)
+    package static let byteCount = Int(GW_PSK_BYTES)
 
     package let bytes: [UInt8]
 
@@ -24,7 +24,7 @@ struct InstalledPreSharedKey: ~Copyable {
     init(_ secret: PreSharedKey, in context: OpaquePointer) throws(TLSError) {
         memory = .allocate(byteCount: PreSharedKey.byteCount, alignment: 1)
         UnsafeMutableRawBufferPointer(start: memory, count: PreSharedKey.byteCount).copyBytes(from: secret.bytes)
-        guard gw_share_secret(context, memory) == 1 else { throw .fromErrorQueue("cannot use a shared secret") }
+        guard gw_set_psk(context, memory) == 1 else { throw .fromErrorQueue("cannot use a shared secret") }
     }
 
     deinit { memory.deallocate() }

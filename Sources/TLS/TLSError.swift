@@ -22,6 +22,6 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     /// from libssl.
     static var lastSSLReason: Int32? {
         let code = ERR_peek_last_error()
-        return code != 0 && gw_is_ssl_error(code) == 1 ? gw_reason(code) : nil
+        return code != 0 && gw_is_ssl_error(code) == 1 ? gw_error_reason(code) : nil
     }
 }

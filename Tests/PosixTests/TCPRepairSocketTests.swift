@@ -85,14 +85,14 @@ struct TCPRepairSocketTests {
         let first = try TCPRepairSocket.sequenceState(of: server)
         try pair.client.send("four")
         try pair.waitForInput(4)
-        var idleState = clinux_tcp_rest()
-        #expect(!clinux_tcp_is_at_rest(server, &idleState), "four bytes wait to be read")
+        var idleState = clinux_tcp_idle_info()
+        #expect(!clinux_tcp_is_idle(server, &idleState), "four bytes wait to be read")
         var bytes = [UInt8](repeating: 0, count: 4)
         #expect(recv(server, &bytes, 4, 0) == 4)
         #expect(send(server, "answer", 6, 0) == 6)
         #expect(try pair.client.receive(6) == "answer")
         let deadline = Instant.now() + .seconds(20)
-        while !clinux_tcp_is_at_rest(server, &idleState), Instant.now() < deadline {}
+        while !clinux_tcp_is_idle(server, &idleState), Instant.now() < deadline {}
         #expect(idleState.sent == 6 && idleState.received == 4)
         let second = try TCPRepairSocket.sequenceState(of: server)
         #expect(second.send == first.send &+ 6 && second.receive == first.receive &+ 4)

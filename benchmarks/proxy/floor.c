@@ -129,16 +129,16 @@ static void demand_loss(int code) {
 
 // What one turn of the epoll loop received, until it is sent together.
 static struct {
-    clinux_sends *sends;
+    clinux_send_batch *sends;
     size_t used;
     int count;
-    size_t lengths[CLINUX_SENDS];
+    size_t lengths[CLINUX_MAX_SENDS];
     char scratch[SCRATCH];
 } turn;
 
 static void send_turn(void) {
     if (turn.count == 0) return;
-    const int32_t *sent = clinux_sends_carry_out(turn.sends);
+    const int32_t *sent = clinux_send_batch_submit(turn.sends);
     for (int i = 0; i < turn.count; i++)
         if (sent[i] != (int32_t)turn.lengths[i]) demand_loss(-sent[i]);
     turn.count = 0;
@@ -148,7 +148,7 @@ static void send_turn(void) {
 static void pass_on(int descriptor) {
     ssize_t count = LONGEST;
     while (count == LONGEST && peers[descriptor] != 0) {
-        if (turn.count == CLINUX_SENDS || turn.used + LONGEST > SCRATCH) send_turn();
+        if (turn.count == CLINUX_MAX_SENDS || turn.used + LONGEST > SCRATCH) send_turn();
         char *bytes = turn.scratch + turn.used;
         count = recv(descriptor, bytes, LONGEST, MSG_DONTWAIT);
         if (count < 0 && errno == EAGAIN) return;
@@ -158,7 +158,7 @@ static void pass_on(int descriptor) {
         }
         size_t length = count;
         const char *message = next(bytes, &length);
-        clinux_sends_add(turn.sends, peers[descriptor], message, length);
+        clinux_send_batch_add(turn.sends, peers[descriptor], message, length);
         turn.lengths[turn.count++] = length;
         turn.used += count;
     }
@@ -189,7 +189,7 @@ static void run_epoll(int listener, int splices) {
     struct epoll_event events[TURN], event = {.events = EPOLLIN, .data.fd = listener};
     int poller = epoll_create1(0);
     demand(epoll_ctl(poller, EPOLL_CTL_ADD, listener, &event) == 0, "epoll_ctl");
-    demand((turn.sends = clinux_sends_open()) != NULL, "io_setup");
+    demand((turn.sends = clinux_send_batch_open()) != NULL, "io_setup");
     signal(SIGPIPE, SIG_IGN);
     for (;;) {
         int count = epoll_wait(poller, events, TURN, -1);
@@ -230,7 +230,7 @@ static void run_ring(int listener) {
                 demand_loss(-completion.result);
                 continue;
             }
-            if (!clinux_ring_has_room(&ring, 3)) break;
+            if (!clinux_ring_has_capacity(&ring, 3)) break;
             if (descriptor == LISTENER) {
                 int client = accept_pair(listener);
                 if (client >= 0) {

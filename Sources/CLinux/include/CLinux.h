@@ -65,16 +65,16 @@ uint64_t clinux_acknowledged_bytes(int socket);
 uint64_t clinux_consumed_bytes(int socket);
 /// Calls memfd_create(2) with MFD_CLOEXEC.
 int clinux_memfd(const char *name);
-/// Sends one datagram with up to CLINUX_PASSED descriptors (SCM_RIGHTS). Never blocks.
-ssize_t clinux_send_passing(int socket, const void *bytes, size_t count, const int *descriptors,
+/// Sends one datagram with up to CLINUX_MAX_DESCRIPTORS descriptors (SCM_RIGHTS). Never blocks.
+ssize_t clinux_send_descriptors(int socket, const void *bytes, size_t count, const int *descriptors,
                                 size_t descriptor_count);
 /// Receives one datagram and the descriptors passed with it, which are set close-on-exec. `descriptors` must have space
-/// for CLINUX_PASSED entries. Never blocks.
-ssize_t clinux_receive_passed(int socket, void *bytes, size_t capacity, int *descriptors,
+/// for CLINUX_MAX_DESCRIPTORS entries. Never blocks.
+ssize_t clinux_receive_descriptors(int socket, void *bytes, size_t capacity, int *descriptors,
                                    size_t *descriptor_count);
-enum { CLINUX_PASSED = 64 };
+enum { CLINUX_MAX_DESCRIPTORS = 64 };
 /// Returns true if the disposition of the signal is SIG_IGN.
-bool clinux_ignores(int signal);
+bool clinux_is_signal_ignored(int signal);
 /// Forks and exits the parent, so that the caller continues as a child of init. Returns 0, or -1 and sets errno. The
 /// process must be single-threaded.
 int clinux_detach(void);
@@ -82,18 +82,18 @@ int clinux_detach(void);
 int clinux_pidfd_signal(int pidfd, int number);
 /// The state of an idle TCP connection: the total payload bytes that the peer has acknowledged (`sent`) and that were
 /// received from it, and the negotiated options (tcpi_options) and window scales.
-struct clinux_tcp_rest {
+struct clinux_tcp_idle_info {
     uint64_t sent, received;
     uint8_t options, send_scale, receive_scale;
 };
 /// Returns true and fills in `idle_info` if the socket is an established TCP connection with no unread, unsent or
 /// unacknowledged data.
-bool clinux_tcp_is_at_rest(int socket, struct clinux_tcp_rest *idle_info);
+bool clinux_tcp_is_idle(int socket, struct clinux_tcp_idle_info *idle_info);
 /// Resizes a pipe with F_SETPIPE_SZ. Returns the new capacity, or -1 and sets errno.
 int clinux_set_pipe_capacity(int pipe, int bytes);
 /// Sets M_MMAP_THRESHOLD with mallopt(3), so that allocations of at least `bytes` are returned to the kernel when they
 /// are freed.
-void clinux_set_mapped_allocations(int bytes);
+void clinux_set_mmap_threshold(int bytes);
 /// Calls fallocate(2) with mode 0.
 int clinux_fallocate(int descriptor, off_t offset, off_t length);
 /// Sets the name of the calling thread, truncated to 15 bytes.
@@ -114,7 +114,7 @@ uint32_t clinux_crc32c(uint32_t seed, const void *bytes, size_t length);
 /// Returns a descriptor that becomes readable when the process exits, or -1 and sets errno. Requires Linux 5.3.
 int clinux_pidfd_open(pid_t pid);
 /// Sets the child's working directory with posix_spawn_file_actions_addchdir_np(3). Returns 0 or an errno value.
-int clinux_spawn_in(posix_spawn_file_actions_t *actions, const char *directory);
+int clinux_spawn_chdir(posix_spawn_file_actions_t *actions, const char *directory);
 /// Returns the NULL-terminated argv of the process.
 char *const *clinux_arguments(void);
 /// These functions wrap the macros WIFEXITED, WEXITSTATUS and WTERMSIG.

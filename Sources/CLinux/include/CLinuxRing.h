@@ -51,7 +51,7 @@ int clinux_ring_open(clinux_ring *ring, uint32_t entries, uint32_t completions, 
 void clinux_ring_close(clinux_ring *ring);
 
 /// Returns true if the submission queue can take `count` more entries before the next `clinux_ring_enter`.
-static inline bool clinux_ring_has_room(const clinux_ring *ring, uint32_t count) {
+static inline bool clinux_ring_has_capacity(const clinux_ring *ring, uint32_t count) {
     return ring->tail - ring->submitted + count <= ring->entry_count;
 }
 /// Returns true if all prepared entries have been submitted to the kernel.
@@ -86,7 +86,7 @@ static inline uint32_t clinux_ring_tail(const clinux_ring *ring) {
     return __atomic_load_n(ring->completion_tail, __ATOMIC_ACQUIRE);
 }
 /// Returns true if the kernel is holding back completions because the completion queue was full.
-static inline bool clinux_ring_has_overflown(const clinux_ring *ring) {
+static inline bool clinux_ring_has_overflowed(const clinux_ring *ring) {
     return __atomic_load_n(ring->kernel_flags, __ATOMIC_RELAXED) & 2;
 }
 static inline clinux_completion *clinux_ring_completion(const clinux_ring *ring, uint32_t position) {

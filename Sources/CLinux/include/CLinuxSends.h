@@ -6,19 +6,19 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { CLINUX_SENDS = 128 };
+enum { CLINUX_MAX_SENDS = 128 };
 
-typedef struct clinux_sends clinux_sends;
+typedef struct clinux_send_batch clinux_send_batch;
 
-/// Creates a batch for up to CLINUX_SENDS sends on non-blocking sockets. Returns NULL and sets errno if AIO is blocked
+/// Creates a batch for up to CLINUX_MAX_SENDS sends on non-blocking sockets. Returns NULL and sets errno if AIO is blocked
 /// or the system-wide limit (fs.aio-max-nr) is reached.
-clinux_sends *clinux_sends_open(void);
-void clinux_sends_close(clinux_sends *sends);
-/// Appends a send to the batch, which must not be full. The bytes must stay valid until `clinux_sends_carry_out`
+clinux_send_batch *clinux_send_batch_open(void);
+void clinux_send_batch_close(clinux_send_batch *sends);
+/// Appends a send to the batch, which must not be full. The bytes must stay valid until `clinux_send_batch_submit`
 /// returns.
-void clinux_sends_add(clinux_sends *sends, int socket, const void *bytes, size_t count);
+void clinux_send_batch_add(clinux_send_batch *sends, int socket, const void *bytes, size_t count);
 /// Performs the sends in order and empties the batch. Returns one result per send: the number of bytes that the kernel
 /// accepted, or a negated errno value. A broken pipe also raises SIGPIPE in the calling thread.
-const int32_t *clinux_sends_carry_out(clinux_sends *sends);
+const int32_t *clinux_send_batch_submit(clinux_send_batch *sends);
 
 #endif

@@ -56,7 +56,7 @@ package final class TLSClientContext: @unchecked Sendable {
         var expiries: [CertificateExpiry] = []
         if let authority = settings.authority {
             let authorities = try PEMFile.certificates(authority)
-            for certificate in authorities where gw_believe(raw, certificate.raw) != 1 {
+            for certificate in authorities where gw_add_trust_anchor(raw, certificate.raw) != 1 {
                 throw .fromErrorQueue("\(authority): cannot use this file")
             }
             expiries.append(CertificateExpiry(file: authority, latestOf: authorities))
@@ -74,7 +74,7 @@ package final class TLSClientContext: @unchecked Sendable {
     /// Creates an `SSL` object in client mode. `address` is the server's numeric IP address without a port. Returns nil
     /// if OpenSSL runs out of memory.
     func makeConnection(address: String, bio: OpaquePointer) -> OpaquePointer? {
-        guard let ssl = gw_wire_connection(raw, bio) else { return nil }
+        guard let ssl = gw_ssl_new(raw, bio) else { return nil }
         SSL_set_connect_state(ssl)
         let isNamed =
             if let name {

@@ -13,7 +13,7 @@ extension InboundTLSFailure {
             if verifyResult == Int(X509_V_OK) { return "it sent no certificate" }
             // `gw_check_subject` sets this result when the subject is too long.
             if verifyResult == Int(X509_V_ERR_APPLICATION_VERIFICATION) {
-                return "the subject of its certificate is longer than \(GW_SUBJECT_BYTES) bytes"
+                return "the subject of its certificate is longer than \(GW_MAX_SUBJECT_BYTES) bytes"
             }
             return "its certificate is refused: \(String(cString: X509_verify_cert_error_string(verifyResult)))"
         case .malformed:

@@ -4,7 +4,7 @@ import COpenSSL
 extension SSLHandle {
     /// Returns nil if OpenSSL runs out of memory.
     init?(_ role: BufferedTLSConnection.Role, of context: ClusterTLSContext, on bio: SharedBIO) {
-        guard let ssl = gw_wire_connection(context.raw, bio.raw) else { return nil }
+        guard let ssl = gw_ssl_new(context.raw, bio.raw) else { return nil }
         switch role {
         case .client: SSL_set_connect_state(ssl)
         case .server: SSL_set_accept_state(ssl)

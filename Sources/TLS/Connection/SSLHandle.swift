@@ -23,7 +23,7 @@ package struct SSLHandle: BitwiseCopyable {
 
     /// Creates the server side of a connection. Returns nil if OpenSSL runs out of memory.
     package init?(serving server: TLSServerContext, on bio: SharedBIO) {
-        guard let ssl = gw_wire_connection(server.initialContext, bio.raw) else { return nil }
+        guard let ssl = gw_ssl_new(server.initialContext, bio.raw) else { return nil }
         self.ssl = ssl
         SSL_set_accept_state(ssl)
     }
@@ -100,7 +100,7 @@ package struct SSLHandle: BitwiseCopyable {
     }
 
     /// Offers a session for resumption, unless one of its certificates has expired. Call this before the handshake.
-    package func resume(_ session: TLSClientSession) { gw_resume(ssl, session.raw) }
+    package func resume(_ session: TLSClientSession) { gw_offer_session(ssl, session.raw) }
 
     package var isResumed: Bool { SSL_session_reused(ssl) == 1 }
 
@@ -108,7 +108,7 @@ package struct SSLHandle: BitwiseCopyable {
     package var applicationProtocol: ApplicationProtocol? { .negotiated(by: ssl) }
 
     /// The maximum length of a client certificate's subject. Certificates with a longer one fail verification.
-    package static var maxSubjectBytes: Int { Int(GW_SUBJECT_BYTES) }
+    package static var maxSubjectBytes: Int { Int(GW_MAX_SUBJECT_BYTES) }
 
     /// Writes the subject of the peer's verified certificate as an ASCII string (RFC 4514) and returns its length,
     /// which is 0 without such a certificate.

@@ -2,11 +2,11 @@ import COpenSSL
 
 /// A memory BIO that all TLS connections of one thread use in turn, so that an idle connection holds no buffer.
 package final class SharedBIO {
-    private let state: UnsafeMutablePointer<gw_wire>
+    private let state: UnsafeMutablePointer<gw_bio_buffers>
     let raw: OpaquePointer
 
     // The BIO method is never freed; it lives as long as the process.
-    private nonisolated(unsafe) static let method = gw_wire_method()
+    private nonisolated(unsafe) static let method = gw_shared_bio_method()
 
     /// Creates a BIO that buffers up to `capacity` bytes between calls of `clearOutput`. Writing more breaks the
     /// connection.
@@ -14,8 +14,8 @@ package final class SharedBIO {
         state = .allocate(capacity: 1)
         let output = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
         state.initialize(
-            to: gw_wire(input: nil, input_count: 0, output: output, output_count: 0, output_capacity: capacity))
-        guard let method = Self.method, let raw = gw_wire_bio(method, state) else {
+            to: gw_bio_buffers(input: nil, input_count: 0, output: output, output_count: 0, output_capacity: capacity))
+        guard let method = Self.method, let raw = gw_shared_bio_new(method, state) else {
             output.deallocate()
             state.deallocate()
             throw .fromErrorQueue("cannot set up TLS")

@@ -14,7 +14,7 @@ package final class ClientCABundle: @unchecked Sendable {
 
     func install(in context: OpaquePointer) throws(TLSError) {
         for certificate in certificates {
-            guard gw_believe(context, certificate.raw) == 1, gw_name_client_authority(context, certificate.raw) == 1
+            guard gw_add_trust_anchor(context, certificate.raw) == 1, gw_add_client_ca(context, certificate.raw) == 1
             else {
                 throw .fromErrorQueue("cannot use the client CA certificate")
             }

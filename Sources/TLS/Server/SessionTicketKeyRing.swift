@@ -32,7 +32,7 @@ package struct SessionTicketKey: Equatable, Sendable {
     ) -> Bool {
         cipherKey.withUnsafeBufferPointer { cipherKey in
             authenticationKey.withUnsafeBufferPointer { key in
-                gw_ticket_cipher(
+                gw_init_ticket_cipher(
                     cipher, mac, algorithm, cipherKey.baseAddress, key.baseAddress, key.count, iv, encrypts ? 1 : 0)
                     == 1
             }

@@ -61,12 +61,12 @@ package final class TLSServerContext: @unchecked Sendable {
         supportsHTTP2 = settings.supportsHTTP2
         let userData = Unmanaged.passUnretained(self).toOpaque()
         for context in contexts {
-            gw_on_server_name(context, Self.selectCertificate, userData)
+            gw_set_sni_callback(context, Self.selectCertificate, userData)
             SSL_CTX_set_alpn_select_cb(context, Self.selectProtocol, userData)
-            if settings.issuesTickets { ticketKeys.attach(to: context) } else { gw_give_no_tickets(context) }
+            if settings.issuesTickets { ticketKeys.attach(to: context) } else { gw_disable_tickets(context) }
         }
         guard let challengeContext = self.challenge else { return }
-        gw_on_server_name(challengeContext, { _, _, _ in SSL_TLSEXT_ERR_OK }, nil)
+        gw_set_sni_callback(challengeContext, { _, _, _ in SSL_TLSEXT_ERR_OK }, nil)
         SSL_CTX_set_alpn_select_cb(challengeContext, ACMEChallengeCertificate.selectProtocol, nil)
         SSL_CTX_set_client_hello_cb(initialContext, Self.onClientHello, userData)
     }
@@ -75,7 +75,7 @@ package final class TLSServerContext: @unchecked Sendable {
     package init(_ secret: PreSharedKey) throws(TLSError) {
         guard let context = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_server(context)
-        gw_give_no_tickets(context)
+        gw_disable_tickets(context)
         do throws(TLSError) { self.secret = try InstalledPreSharedKey(secret, in: context) } catch {
             SSL_CTX_free(context)
             throw error
@@ -154,7 +154,7 @@ package final class TLSServerContext: @unchecked Sendable {
         return SSL_CLIENT_HELLO_SUCCESS
     }
 
-    private static let selectCertificate: gw_name_callback = { ssl, alert, argument in
+    private static let selectCertificate: gw_sni_callback = { ssl, alert, argument in
         guard let ssl, let argument else { return SSL_TLSEXT_ERR_NOACK }
         let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
         let name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name)

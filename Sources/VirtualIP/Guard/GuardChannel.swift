@@ -19,11 +19,11 @@ package final class GuardChannel: Sendable {
 
     package var raw: Int32 { descriptor.raw }
 
-    /// Sends a datagram without blocking, and passes up to `CLINUX_PASSED` descriptors with SCM_RIGHTS. Returns false
+    /// Sends a datagram without blocking, and passes up to `CLINUX_MAX_DESCRIPTORS` descriptors with SCM_RIGHTS. Returns false
     /// if the peer is gone or its buffer is full.
     package func send(_ bytes: [UInt8], passing descriptors: [Int32] = []) -> Bool {
         retryingOnInterrupt {
-            clinux_send_passing(descriptor.raw, bytes, bytes.count, descriptors, descriptors.count)
+            clinux_send_descriptors(descriptor.raw, bytes, bytes.count, descriptors, descriptors.count)
         } == bytes.count
     }
 
@@ -36,10 +36,10 @@ package final class GuardChannel: Sendable {
 
     package func receive() -> ReceiveResult {
         withUnsafeTemporaryAllocation(byteCount: GuardCommand.Limit.maxBytes, alignment: 8) { buffer in
-            var passed = [Int32](repeating: -1, count: Int(CLINUX_PASSED))
+            var passed = [Int32](repeating: -1, count: Int(CLINUX_MAX_DESCRIPTORS))
             var passedCount = 0
             let count = retryingOnInterrupt {
-                clinux_receive_passed(descriptor.raw, buffer.baseAddress!, buffer.count, &passed, &passedCount)
+                clinux_receive_descriptors(descriptor.raw, buffer.baseAddress!, buffer.count, &passed, &passedCount)
             }
             if count > 0 { return .datagram(Array(buffer[..<count]), Array(passed[..<passedCount])) }
             return count < 0 && errno == EAGAIN ? .wouldBlock : .closed

@@ -76,7 +76,7 @@ enum RunCommand {
     static func prepare(_ path: String) throws(StartupError) -> (NodeConfiguration, SeedConfiguration?) {
         // Fix the mmap threshold. Otherwise glibc raises it after the first large block is freed, and then retains the
         // memory of a load peak.
-        clinux_set_mapped_allocations(256 << 10)
+        clinux_set_mmap_threshold(256 << 10)
         let configuration = try read(path)
         Log.setFormat(configuration.logFormat)
         Log.setLevel(configuration.logLevel)

@@ -67,9 +67,9 @@ extension EpollEngine {
             let entry = batch[position]
             let channel = channels + Int(entry.index)
             if !channel.pointee.flags.isDisjoint(with: [.closesWhenSent, .tainted]) { continue }
-            clinux_sends_add(aioContext, channel.pointee.descriptor, entry.bytes.baseAddress!, entry.bytes.count)
+            clinux_send_batch_add(aioContext, channel.pointee.descriptor, entry.bytes.baseAddress!, entry.bytes.count)
         }
-        return clinux_sends_carry_out(aioContext)
+        return clinux_send_batch_submit(aioContext)
     }
 
     /// Handles the result of one batched send: buffers what the kernel did not accept, records an error, or closes the

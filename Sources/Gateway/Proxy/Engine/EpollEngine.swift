@@ -35,14 +35,14 @@ package struct EpollEngine: ~Copyable, Engine {
         // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
         channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(
             to: SocketChannel.self, capacity: capacity)
-        aioContext = memory.usesAIO ? clinux_sends_open() : nil
+        aioContext = memory.usesAIO ? clinux_send_batch_open() : nil
         listeners = ListenerTable()
         buffers = EngineBuffers(memory)
         batch = SendBatch(firstBackendSlot: UInt32(clients))
     }
 
     deinit {
-        if let aioContext { clinux_sends_close(aioContext) }
+        if let aioContext { clinux_send_batch_close(aioContext) }
         for index in 0..<capacity where channels[index].flags.contains(.open) {
             _ = Glibc.close(channels[index].descriptor)
             channels[index].outbox.base?.deallocate()

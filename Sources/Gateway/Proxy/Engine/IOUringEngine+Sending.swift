@@ -27,7 +27,7 @@ extension IOUringEngine {
         if batch.isWritten || batch.count == 0 { return }
         if batch.reusedCount > 0 {
             taintReusedWithPendingInput()
-            batch.taintReusedWithInput(channels, taintAll: clinux_ring_has_overflown(ring))
+            batch.taintReusedWithInput(channels, taintAll: clinux_ring_has_overflowed(ring))
         }
         for position in 0..<batch.count {
             let entry = batch[position]

@@ -87,7 +87,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     package var isDrained: Bool {
-        completionHead == clinux_ring_tail(ring) && !clinux_ring_has_overflown(ring)
+        completionHead == clinux_ring_tail(ring) && !clinux_ring_has_overflowed(ring)
     }
 
     package mutating func trim() { buffers.pool.trim() }
@@ -264,7 +264,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// each entry of the batch.
     @inline(__always)
     mutating func reserveEntries(_ count: UInt32) {
-        if !clinux_ring_has_room(ring, count + (1 + IOUringEngine.maxEntriesPerClose) * UInt32(batch.count)) {
+        if !clinux_ring_has_capacity(ring, count + (1 + IOUringEngine.maxEntriesPerClose) * UInt32(batch.count)) {
             submit()
         }
     }

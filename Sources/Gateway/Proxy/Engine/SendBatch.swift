@@ -9,7 +9,7 @@ struct SendBatch: ~Copyable {
     /// The largest send that is batched. Longer ones are made immediately, without a copy.
     static let maxSendBytes = 16 << 10
     /// The maximum number of sends in one batch, so that the first sends of a turn do not wait for all the others.
-    static let maximumCount = Int(CLINUX_SENDS)
+    static let maximumCount = Int(CLINUX_MAX_SENDS)
     private static let capacity = 256 << 10
 
     struct Entry: BitwiseCopyable {

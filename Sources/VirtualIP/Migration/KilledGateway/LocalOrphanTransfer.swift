@@ -84,7 +84,7 @@ final class LocalOrphanServer: Sendable {
 
     /// Passes the descriptors to the requesting gateway with SCM_RIGHTS. Returns false if it does not accept them.
     func sendDescriptors(_ descriptors: [Int32]) -> Bool {
-        descriptors.chunks(of: Int(CLINUX_PASSED)).allSatisfy { send(LocalOrphanTransfer.response, passing: Array($0)) }
+        descriptors.chunks(of: Int(CLINUX_MAX_DESCRIPTORS)).allSatisfy { send(LocalOrphanTransfer.response, passing: Array($0)) }
     }
 
     func sendEnded(flows ended: [ConnectionRecord.Flow]) -> Bool {

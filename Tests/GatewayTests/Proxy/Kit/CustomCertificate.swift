@@ -10,7 +10,7 @@ final class CustomCertificate {
     /// - Parameter issuer: Nil for a self-signed certificate.
     init(_ subject: [(field: String, value: String)], issuer: CustomCertificate? = nil, isAuthority: Bool = false) {
         certificate = X509_new()
-        key = gw_new_key()
+        key = gw_generate_key()
         X509_set_version(certificate, Int(X509_VERSION_3))
         ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), .random(in: 1...UInt64.max))
         X509_gmtime_adj(X509_getm_notBefore(certificate), -3600)
@@ -47,7 +47,7 @@ final class CustomCertificate {
         defer { BIO_free(bio) }
         _ = write(bio)
         var start: UnsafePointer<UInt8>?
-        let count = gw_bytes(bio, &start)
+        let count = gw_bio_contents(bio, &start)
         return Array(UnsafeBufferPointer(start: start, count: count))
     }
 }

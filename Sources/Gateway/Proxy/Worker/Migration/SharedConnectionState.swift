@@ -26,11 +26,11 @@ struct SharedConnectionState {
     var round: UInt32 = 0
 
     /// Reads the baseline from the socket. Fails if the connection does not stay idle during the call.
-    init?(of descriptor: Int32, _ idleInfo: clinux_tcp_rest) {
+    init?(of descriptor: Int32, _ idleInfo: clinux_tcp_idle_info) {
         guard let position = try? TCPRepairSocket.sequenceState(of: descriptor) else { return nil }
         // The sequence numbers match the byte counters only if nothing was transferred between the two reads.
-        var after = clinux_tcp_rest()
-        guard clinux_tcp_is_at_rest(descriptor, &after), after.sent == idleInfo.sent,
+        var after = clinux_tcp_idle_info()
+        guard clinux_tcp_is_idle(descriptor, &after), after.sent == idleInfo.sent,
             after.received == idleInfo.received
         else {
             return nil
@@ -44,7 +44,7 @@ struct SharedConnectionState {
 
     init() {}
 
-    func record(_ idleInfo: clinux_tcp_rest, recordID: UInt32, local: SocketAddress, peer: SocketAddress)
+    func record(_ idleInfo: clinux_tcp_idle_info, recordID: UInt32, local: SocketAddress, peer: SocketAddress)
         -> ConnectionRecord
     {
         func has(_ option: Int32) -> Bool { Int32(idleInfo.options) & option != 0 }

@@ -101,8 +101,8 @@ extension Worker where E: ~Copyable {
         }
         if let local = sharedAddress(slot) {
             let descriptor = engine.descriptor(slot)
-            var idleInfo = clinux_tcp_rest()
-            guard clinux_tcp_is_at_rest(descriptor, &idleInfo) else { return false }
+            var idleInfo = clinux_tcp_idle_info()
+            guard clinux_tcp_is_idle(descriptor, &idleInfo) else { return false }
             if !client.pointee.sharedState.hasBaseline {
                 guard let baseline = SharedConnectionState(of: descriptor, idleInfo) else { return false }
                 client.pointee.sharedState = baseline

@@ -39,3 +39,9 @@ package struct WallTime: Comparable, Sendable, CustomStringConvertible {
         return parts
     }
 }
+
+extension WallTime {
+    package static func + (time: WallTime, span: Nanoseconds) -> WallTime {
+        WallTime(millisecondsSince1970: time.millisecondsSince1970 &+ Int64(span.count / 1_000_000))
+    }
+}

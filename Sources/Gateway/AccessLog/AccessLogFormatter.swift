@@ -2,7 +2,6 @@ import Glibc
 import Posix
 
 enum AccessLogFormatter {
-    static let maxLineBytes = 4096
 
     /// Formats one log line into `buffer`, which must hold `maxLineBytes`, and returns the bytes of the line.
     static func write(

@@ -1,4 +1,6 @@
 package struct AccessLogOptions: Equatable, Sendable {
+    package static let maxLineBytes = 4096
+
     package enum Destination: Equatable, Sendable {
         /// A file that is opened for appending and can be reopened on request, for log rotation.
         case file(path: String)
@@ -12,7 +14,7 @@ package struct AccessLogOptions: Equatable, Sendable {
     package var queueBytes: Int
 
     package init(destination: Destination, content: AccessLogContent, queueBytes: Int = 1 << 20) {
-        precondition(queueBytes >= AccessLogFormatter.maxLineBytes && queueBytes & (queueBytes - 1) == 0)
+        precondition(queueBytes >= AccessLogOptions.maxLineBytes && queueBytes & (queueBytes - 1) == 0)
         self.destination = destination
         self.content = content
         self.queueBytes = queueBytes

@@ -11,7 +11,7 @@ struct AccessLogger: ~Copyable {
     private let queue: AccessLogQueue?
     private var freeEntries: [UnsafeMutablePointer<AccessLogEntry>] = []
     private let buffer = UnsafeMutableRawBufferPointer.allocate(
-        byteCount: AccessLogFormatter.maxLineBytes, alignment: 64)
+        byteCount: AccessLogOptions.maxLineBytes, alignment: 64)
     private var timestamp: AccessLogTimestamp
     private var timestampExpiry = Instant.zero
 

@@ -7,7 +7,7 @@ extension Schema where Value == ACMESettings {
                 + "which has higher rate limits."
         ).example("\"https://acme-staging-v02.api.letsencrypt.org/directory\""),
         .optional(
-            "names", .array(of: .certificateName.distinct(), count: 1...ManagedCertificates.Limit.names), default: [],
+            "names", .array(of: .certificateName.distinct(), count: 1...GatewayLimits.managedNames), default: [],
             "Host names to get certificates for, one certificate each. Default: the hosts of the listener's routes, "
                 + "except wildcards and names that are not public."
         ).example("[\"shop.example.org\"]"),

@@ -64,7 +64,7 @@ extension GatewayConfiguration {
                 managed.append(ACMEManagedName(name: name, directory: directory, settings: settings))
             }
         }
-        return Array(managed.prefix(ManagedCertificates.Limit.names))
+        return Array(managed.prefix(GatewayLimits.managedNames))
     }
 
     /// Returns the host names for which a listener gets ACME certificates.

@@ -7,8 +7,6 @@ package enum BackendEdit: Sendable {
     case put(BackendKey, weight: Int?)
     case remove(BackendKey)
 
-    package static let weightRange = 1...1000
-
     package enum EditError: Error, Equatable, Sendable {
         case unknownUpstream(String, known: [String])
         case unknownBackend(BackendKey, known: [String])

@@ -1,27 +1,5 @@
 import Posix
 
-/// One element of an upstream's `backends`: an IP address or a DNS name.
-enum BackendEntry: Sendable {
-    case address(Backend)
-    case name(BackendDNSName)
-}
-
-extension Upstream {
-    static func names(in entries: [BackendEntry]) -> [BackendDNSName] {
-        entries.compactMap { entry in
-            guard case .name(let name) = entry else { return nil }
-            return name
-        }
-    }
-
-    static func addresses(in entries: [BackendEntry]) -> [Backend] {
-        entries.compactMap { entry in
-            guard case .address(let backend) = entry else { return nil }
-            return backend
-        }
-    }
-}
-
 extension Schema where Value == BackendEntry {
     static let backend = entry(.optional("weight", .weight, default: 1, weightDocumentation))
 
@@ -117,5 +95,5 @@ extension SchemaField where Value == Bool {
 }
 
 extension Schema where Value == Int {
-    fileprivate static var weight: Schema { integer(BackendEdit.weightRange) }
+    fileprivate static var weight: Schema { integer(GatewayLimits.backendWeights) }
 }

@@ -60,13 +60,13 @@ extension GatewayConfiguration {
         message: "there are more than \(Limit.upstreams) upstreams, including the backends that routes name by address",
         hint: "put similar backends into one upstream"
     ).rule(
-        at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.names.count } <= ResolvedBackends.Limit.names },
-        message: "there are more than \(ResolvedBackends.Limit.names) DNS names",
+        at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.names.count } <= GatewayLimits.dnsNames },
+        message: "there are more than \(GatewayLimits.dnsNames) DNS names",
         hint: "use one name for similar backends"
     ).rule(
         since: .third, at: "upstreams",
-        { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= ClusterCommand.Limit.backends },
-        message: "there are more than \(ClusterCommand.Limit.backends) backends, which a cluster cannot store",
+        { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= GatewayLimits.backends },
+        message: "there are more than \(GatewayLimits.backends) backends, which a cluster cannot store",
         hint: "let routes share upstreams"
     ).rule(
         at: "routes", \.neverMirrorsWithProxyProtocol, message: "a route mirrors to an upstream with proxyProtocol",

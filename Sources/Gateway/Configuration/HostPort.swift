@@ -35,3 +35,17 @@ extension HostPort {
         self.init(host: text[..<colon].lowercased(), port: port)
     }
 }
+
+/// Returns true if the text is a host name: one or more labels of letters, digits and inner hyphens (RFC 1123 section
+/// 2.1), plus underscores, which occur in practice. The last label must not be numeric, because that would be an IPv4
+/// address (RFC 3986 section 3.2.2).
+func isHostName(_ text: Substring) -> Bool {
+    let labels = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+    guard 1...253 ~= text.utf8.count, let last = labels.last, !last.allSatisfy({ 0x30...0x39 ~= $0 }) else {
+        return false
+    }
+    return labels.allSatisfy { label in
+        1...63 ~= label.count && label.first != UInt8(ascii: "-") && label.last != UInt8(ascii: "-")
+            && label.allSatisfy { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
+    }
+}

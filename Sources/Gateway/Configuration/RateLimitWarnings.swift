@@ -14,7 +14,7 @@ extension GatewayConfiguration {
     private func reasonForStripping(of name: String, by behavior: RouteBehavior) -> String? {
         func isAmong(_ names: [String]) -> Bool { names.contains { $0.lowercased() == name.lowercased() } }
         let edits = behavior.requestHeaders
-        let identity = behavior.auth.isEmpty ? [] : AccessRules.consumerHeaders
+        let identity = behavior.auth.isEmpty ? [] : AuthMethod.consumerHeaders
         if isAmong((edits.set + edits.add).map(\.name) + identity + behavior.ownIdentityHeaders(of: authProviders)) {
             return nil
         }

@@ -29,7 +29,7 @@ extension Schema where Value == RetryPolicy {
             RetryPolicy(
                 statuses: statuses, grpcStatuses: grpcStatuses, tryTimeout: tryTimeout, backoff: backoff,
                 maximumBackoff: maximumBackoff,
-                budget: RetryBudget.Settings(percent: percent, minimumPerSecond: minimum), hedgeDelay: hedgeDelay,
+                budget: RetryBudgetSettings(percent: percent, minimumPerSecond: minimum), hedgeDelay: hedgeDelay,
                 waitForBackend: waitForBackend)
         }
     ).rule(

@@ -147,3 +147,25 @@ package struct UpstreamTimeouts: Equatable, Sendable {
     package static let standard = UpstreamTimeouts(
         connect: .milliseconds(1500), response: .seconds(60), idle: .seconds(60))
 }
+
+/// One element of an upstream's `backends`: an IP address or a DNS name.
+enum BackendEntry: Sendable {
+    case address(Backend)
+    case name(BackendDNSName)
+}
+
+extension Upstream {
+    static func names(in entries: [BackendEntry]) -> [BackendDNSName] {
+        entries.compactMap { entry in
+            guard case .name(let name) = entry else { return nil }
+            return name
+        }
+    }
+
+    static func addresses(in entries: [BackendEntry]) -> [Backend] {
+        entries.compactMap { entry in
+            guard case .address(let backend) = entry else { return nil }
+            return backend
+        }
+    }
+}

@@ -125,11 +125,11 @@ package struct DNSLookup: Equatable, Sendable {
     private var serviceOutcome: Outcome {
         let first = services[0].priority
         let maxWeight = Int(services.map(\.weight).max() ?? 0)
-        let scale = max(maxWeight, BackendEdit.weightRange.upperBound)
+        let scale = max(maxWeight, GatewayLimits.backendWeights.upperBound)
         var endpoints: [DNSEndpoint] = []
         var seen: Set<SocketAddress> = []
         for service in services where endpoints.count < DNSEndpoint.Limit.endpoints {
-            let weight = max(1, Int(service.weight) * BackendEdit.weightRange.upperBound / scale)
+            let weight = max(1, Int(service.weight) * GatewayLimits.backendWeights.upperBound / scale)
             for ip in searches.first(where: { $0.name == service.target })?.addresses ?? [] {
                 let address = SocketAddress(ip: ip, port: service.port)
                 guard seen.insert(address).inserted else { continue }

@@ -2,6 +2,9 @@ import Posix
 
 /// A DNS name that resolves to backends, with the kind of lookup to perform.
 package enum DNSName: Hashable, Sendable, Comparable, CustomStringConvertible {
+    /// The port on which name servers listen unless the configuration names another.
+    package static let serverPort: UInt16 = 53
+
     /// A host name, which resolves to all of its IP addresses.
     case host(String)
     /// A service name such as `_http._tcp.app.internal`, whose SRV records supply servers, ports and weights.

@@ -13,8 +13,6 @@ package struct ResolvConf: Sendable {
         package static let bytes = 64 << 10
     }
 
-    package static let port: UInt16 = 53
-
     package init(_ servers: [SocketAddress]) { self.servers = servers }
 
     package init(parsing file: [UInt8]) {
@@ -25,7 +23,7 @@ package struct ResolvConf: Sendable {
                 guard servers.count < Limit.servers,
                     let address = line.tokens.dropFirst().first.flatMap({ IPAddress($0) })
                 else { continue }
-                servers.append(SocketAddress(ip: address, port: Self.port))
+                servers.append(SocketAddress(ip: address, port: DNSName.serverPort))
             // The last `search` or `domain` line wins.
             case "search", "domain":
                 search = line.tokens.dropFirst().prefix(Limit.search).map { token in
@@ -36,7 +34,7 @@ package struct ResolvConf: Sendable {
             }
         }
         search.removeAll { DNSQuestion($0, .ipv4) == nil }
-        if servers.isEmpty { servers = [SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: Self.port)] }
+        if servers.isEmpty { servers = [SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: DNSName.serverPort)] }
     }
 }
 

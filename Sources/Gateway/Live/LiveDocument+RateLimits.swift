@@ -38,7 +38,7 @@ extension StatusSources {
             }
             return (left.limit, left.subject) < (right.limit, right.subject)
         }
-        return Array(sorted.prefix(BusyKeySketch.Limit.keys))
+        return Array(sorted.prefix(BusyRateLimitKey.Limit.keys))
     }
 
     private func busyKeys(of id: NodeID) -> [BusyRateLimitKey] {
@@ -49,10 +49,10 @@ extension StatusSources {
 
 extension BusyRateLimitKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        limit = try reader.readString("limit", limit: BusyKeySketch.Limit.textBytes)
+        limit = try reader.readString("limit", limit: BusyRateLimitKey.Limit.textBytes)
         // Each invalid UTF-8 byte in the key has become a three-byte replacement character, so allow three times the
         // length.
-        subject = try reader.readString("limited key", limit: 3 * BusyKeySketch.Limit.textBytes)
+        subject = try reader.readString("limited key", limit: 3 * BusyRateLimitKey.Limit.textBytes)
         requests = try reader.read()
         refused = try reader.read()
     }

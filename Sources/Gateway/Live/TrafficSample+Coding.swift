@@ -44,7 +44,7 @@ extension TrafficSample: BinaryCodable {
 
 extension TrafficSample.Upstream {
     fileprivate init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readString("upstream", limit: ClusterCommand.Limit.nameBytes)
+        name = try reader.readString("upstream", limit: GatewayLimits.nameBytes)
         requests = try reader.read()
         errors = try reader.read()
         retries = try reader.read()

@@ -5,26 +5,6 @@ import TLS
 
 /// The values of all metrics of one node at one moment. The `GET /metrics` page is rendered from them.
 package struct NodeMetrics: Sendable {
-    package struct BackendStats: Sendable {
-        package var requests: Int
-        package var failures: Int
-        package var activeRequests: Int
-        package var isAvoided: Bool
-        package var ejections: Int
-        package var failureKinds: [PassiveFailure.Kind: UInt64]
-
-        package init(
-            requests: Int, failures: Int, activeRequests: Int, isAvoided: Bool, ejections: Int = 0,
-            failureKinds: [PassiveFailure.Kind: UInt64] = [:]
-        ) {
-            self.requests = requests
-            self.failures = failures
-            self.activeRequests = activeRequests
-            self.isAvoided = isAvoided
-            self.ejections = ejections
-            self.failureKinds = failureKinds
-        }
-    }
 
     package var name: String
     package var version: String
@@ -290,19 +270,5 @@ package struct NodeMetrics: Sendable {
         page.family(
             "process_start_time_seconds", .gauge, "Start time of the process, in seconds since the Unix epoch.",
             [.init(Double(process.startedAt.millisecondsSince1970) / 1000)])
-    }
-}
-
-extension NodeMetrics.BackendStats {
-    package init(_ runtime: BackendRuntime, at now: Instant) {
-        self.init(
-            requests: runtime.counters.pointee.requests.load(ordering: .relaxed),
-            failures: runtime.counters.pointee.failures.load(ordering: .relaxed),
-            activeRequests: runtime.counters.pointee.activeRequests.load(ordering: .relaxed),
-            isAvoided: runtime.counters.pointee.isAvoided(at: now),
-            ejections: runtime.counters.pointee.ejections.load(ordering: .relaxed),
-            failureKinds: Dictionary(
-                uniqueKeysWithValues: PassiveFailure.Kind.allCases.map { ($0, runtime.counters.pointee.count(of: $0)) })
-        )
     }
 }

@@ -11,10 +11,3 @@ package struct NodeCapabilities: Equatable, Sendable {
         self.hasSkippedChanges = hasSkippedChanges
     }
 }
-
-extension ReportExtension {
-    package var capabilities: NodeCapabilities {
-        NodeCapabilities(
-            newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges)
-    }
-}

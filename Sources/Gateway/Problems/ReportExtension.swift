@@ -109,7 +109,7 @@ package struct ReportExtension: Equatable, Sendable {
             case .hasSkippedChanges: hasSkippedChanges = try attribute.readBool("has skipped changes")
             case .dnsReports: dnsReports = try attribute.readList("names", limit: DNSNameReport.Limit.maxReportedNames)
             case .routes: routes = try RouteTrafficSample(from: &attribute)
-            case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyKeySketch.Limit.keys)
+            case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyRateLimitKey.Limit.keys)
             case .encryptionKeyID: encryptionKeyID = try attribute.read()
             case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
             case .cacheSecret:
@@ -117,5 +117,12 @@ package struct ReportExtension: Equatable, Sendable {
             case nil: break
             }
         }
+    }
+}
+
+extension ReportExtension {
+    package var capabilities: NodeCapabilities {
+        NodeCapabilities(
+            newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges)
     }
 }

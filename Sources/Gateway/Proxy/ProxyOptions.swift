@@ -152,3 +152,14 @@ package struct ProxyTimings: Sendable {
         peerFirstResponse = max(peerFirstResponse, timing.leaseDuration / 2)
     }
 }
+
+extension ProxyLimits {
+    /// Derives the proxy's limits from the node's. Backend connections are divided evenly, because each worker has its
+    /// own pool.
+    package init(_ limits: NodeLimits, workers: Int) {
+        self.init(
+            clients: limits.connections,
+            backendConnections: (limits.backendConnections + workers - 1) / workers,
+            idlePerBackend: ProxyLimits.standard.idlePerBackend, backlog: Int32(limits.backlog))
+    }
+}

@@ -7,17 +7,6 @@ import Posix
 /// would evade a concurrency limit. The sliding `window` is approximated by two halves, with an error of up to half its
 /// length.
 package struct RetryBudget: Sendable {
-    package struct Settings: Equatable, Sendable {
-        /// The allowed retries as a percentage of requests, from 0 to 100.
-        package var percent: Int
-        /// The number of retries per second that are allowed regardless of `percent`, from 0 to 1000.
-        package var minimumPerSecond: Int
-
-        package init(percent: Int = 20, minimumPerSecond: Int = 10) {
-            self.percent = percent
-            self.minimumPerSecond = minimumPerSecond
-        }
-    }
 
     package static let window = Nanoseconds.seconds(10)
     private static let halfWindow = window / 2
@@ -34,7 +23,7 @@ package struct RetryBudget: Sendable {
     /// Takes one retry from the budget. Returns false if the budget is exhausted.
     ///
     /// - Parameter requests: The upstream's cumulative request count.
-    package mutating func tryWithdraw(_ settings: Settings, requests: Int, at now: Instant) -> Bool {
+    package mutating func tryWithdraw(_ settings: RetryBudgetSettings, requests: Int, at now: Instant) -> Bool {
         advance(requests, to: now)
         let recent = previousRequests + max(0, requests - requestsAtHalfStart)
         let minimum = settings.minimumPerSecond * Int(RetryBudget.window.seconds)

@@ -14,7 +14,7 @@ package struct RetryPolicy: Equatable, Sendable {
     /// The maximum delay before the second retry. It doubles with each further retry, up to `maximumBackoff`.
     package var backoff: Nanoseconds
     package var maximumBackoff: Nanoseconds
-    package var budget: RetryBudget.Settings
+    package var budget: RetryBudgetSettings
     /// The time after which a GET or HEAD is also sent to a second backend. Nil or zero disables hedging.
     package var hedgeDelay: Nanoseconds?
     /// How long a request waits when no backend is reachable. With zero, it fails immediately.
@@ -24,7 +24,7 @@ package struct RetryPolicy: Equatable, Sendable {
         statuses: ServerErrorStatusSet = [502, 503, 504], grpcStatuses: GRPCStatusSet = GRPCStatusSet(),
         tryTimeout: Nanoseconds? = nil,
         backoff: Nanoseconds = .milliseconds(25), maximumBackoff: Nanoseconds = .milliseconds(250),
-        budget: RetryBudget.Settings = RetryBudget.Settings(), hedgeDelay: Nanoseconds? = nil,
+        budget: RetryBudgetSettings = RetryBudgetSettings(), hedgeDelay: Nanoseconds? = nil,
         waitForBackend: Nanoseconds = .seconds(1)
     ) {
         self.statuses = statuses
@@ -53,5 +53,18 @@ package struct RetryPolicy: Equatable, Sendable {
     /// cause of the failure needs a moment to clear.
     package func backoffDelayForSameBackend(before retry: Int, random: inout RandomSource) -> Nanoseconds {
         .milliseconds(10) + backoffDelay(before: retry + 1, random: &random)
+    }
+}
+
+/// The settings of the budget that caps an upstream's retries, so that they cannot multiply an overload.
+package struct RetryBudgetSettings: Equatable, Sendable {
+    /// The allowed retries as a percentage of requests, from 0 to 100.
+    package var percent: Int
+    /// The number of retries per second that are allowed regardless of `percent`, from 0 to 1000.
+    package var minimumPerSecond: Int
+
+    package init(percent: Int = 20, minimumPerSecond: Int = 10) {
+        self.percent = percent
+        self.minimumPerSecond = minimumPerSecond
     }
 }

@@ -22,13 +22,3 @@ package struct UpstreamQueueStatus: Equatable, Sendable {
         return "no backend is reachable"
     }
 }
-
-extension RuntimeRegistry {
-    /// Returns the status of the upstream's queue, or nil if the queue is empty.
-    package func queue(of upstream: Upstream) -> UpstreamQueueStatus? {
-        guard let gate = gate(of: upstream.name), gate.pointee.queueLength > 0 else { return nil }
-        return UpstreamQueueStatus(
-            upstream: upstream.name, waiting: gate.pointee.queueLength,
-            isUpstreamFull: !gate.pointee.hasCapacity(upstream.limits))
-    }
-}

@@ -70,22 +70,6 @@ package final class BackendRuntime: Sendable {
     }
 }
 
-/// The reason why a node steers new requests away from a backend that health checks report as healthy.
-package enum BackendAvoidance: Equatable, Sendable, CustomStringConvertible {
-    /// A recent request could not reach the backend.
-    case suspected(PassiveFailure)
-    /// Outlier detection has ejected the backend for failing requests.
-    case ejected(EjectionCause, remaining: Nanoseconds)
-
-    package var description: String {
-        switch self {
-        case .suspected(let failure): "avoided for a moment: \(failure)"
-        case .ejected(let cause, let remaining):
-            "ejected: \(cause), back in \(Int(remaining.seconds.rounded(.up))) s"
-        }
-    }
-}
-
 /// An unretained reference to a backend's counters. The owner of the `BackendRuntime` keeps them alive.
 package struct BackendCountersReference: @unchecked Sendable {
     fileprivate let pointer: UnsafeMutablePointer<BackendCounters>
@@ -93,5 +77,19 @@ package struct BackendCountersReference: @unchecked Sendable {
     @inline(__always)
     package var pointee: BackendCounters {
         _read { yield pointer.pointee }
+    }
+}
+
+extension BackendStats {
+    package init(_ runtime: BackendRuntime, at now: Instant) {
+        self.init(
+            requests: runtime.counters.pointee.requests.load(ordering: .relaxed),
+            failures: runtime.counters.pointee.failures.load(ordering: .relaxed),
+            activeRequests: runtime.counters.pointee.activeRequests.load(ordering: .relaxed),
+            isAvoided: runtime.counters.pointee.isAvoided(at: now),
+            ejections: runtime.counters.pointee.ejections.load(ordering: .relaxed),
+            failureKinds: Dictionary(
+                uniqueKeysWithValues: PassiveFailure.Kind.allCases.map { ($0, runtime.counters.pointee.count(of: $0)) })
+        )
     }
 }

@@ -115,3 +115,13 @@ package struct RuntimeRegistry: ~Copyable {
         for (name, entry) in issuers where entry.generation < oldestAdopted { issuers[name] = nil }
     }
 }
+
+extension RuntimeRegistry {
+    /// Returns the status of the upstream's queue, or nil if the queue is empty.
+    package func queue(of upstream: Upstream) -> UpstreamQueueStatus? {
+        guard let gate = gate(of: upstream.name), gate.pointee.queueLength > 0 else { return nil }
+        return UpstreamQueueStatus(
+            upstream: upstream.name, waiting: gate.pointee.queueLength,
+            isUpstreamFull: !gate.pointee.hasCapacity(upstream.limits))
+    }
+}

@@ -67,7 +67,7 @@ final class UpstreamRuntime: @unchecked Sendable {
     /// Takes one retry from the retry budget. Returns false if the budget is exhausted.
     ///
     /// - Parameter active: The number of requests in flight at the upstream.
-    func acquireRetry(_ settings: RetryBudget.Settings, active: Int, at now: Instant) -> Bool {
+    func acquireRetry(_ settings: RetryBudgetSettings, active: Int, at now: Instant) -> Bool {
         let finished = (0..<workers).reduce(0) { $0 + UpstreamCounters(counters, worker: $1).finishedRequests }
         let isAllowed = retryBudget.withLock { $0.tryWithdraw(settings, requests: finished + active, at: now) }
         if !isAllowed { retriesRefused.add(1, ordering: .relaxed) }

@@ -34,7 +34,7 @@ package struct CachePurgeChange: Equatable, Sendable {
 
     package init(_ purge: CachePurge, author: String, at: WallTime) {
         self.purge = purge
-        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.at = at
     }
 }

@@ -43,12 +43,9 @@ package enum ClusterCommand: Equatable, Sendable {
         package static let sourceBytes = JSON5Parser.Limit.bytes
         /// The maximum size of a configuration text at feature level 1.
         package static let legacySourceBytes = 1 << 20
-        package static let backends = 100_000
-        package static let nameBytes = 256
         /// The maximum size of the operator's description of a configuration change.
         package static let messageBytes = 1024
         package static let addressBytes = 512
-        package static let reasonBytes = 256
         package static let secretBytes = 128
         package static let healthChanges = 10_000
         package static let nodes = 64
@@ -69,7 +66,7 @@ package struct ConfigurationChange: Equatable, Sendable {
     /// The revision that this change must replace, or nil to replace any. `Revision.none` requires that there is no
     /// configuration yet.
     package var expectedRevision: Revision?
-    /// The client that requested the change, for the history. Truncated to `ClusterCommand.Limit.nameBytes`.
+    /// The client that requested the change, for the history. Truncated to `GatewayLimits.nameBytes`.
     package var author: String
     /// The operator's description of the change, for the history. Truncated to `ClusterCommand.Limit.messageBytes`.
     package var message: String
@@ -84,7 +81,7 @@ package struct ConfigurationChange: Equatable, Sendable {
         self.virtualAddresses = virtualAddresses
         self.spreadsAddresses = spreadsAddresses
         self.expectedRevision = expectedRevision
-        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.message = message.truncated(toBytes: ClusterCommand.Limit.messageBytes)
         self.at = at
     }
@@ -120,7 +117,7 @@ package struct BackendModeChange: Equatable, Sendable {
     package init(backend: BackendKey, mode: BackendMode, author: String, at: WallTime) {
         self.backend = backend
         self.mode = mode
-        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.at = at
     }
 }

@@ -54,12 +54,12 @@ package enum HealthStatus: String, Hashable, Sendable, CaseIterable {
 /// A backend's health status and the reason for it, such as `connect refused` or `status 503`.
 package struct HealthVerdict: Equatable, Sendable {
     package var status: HealthStatus
-    /// The human-readable reason, truncated to `ClusterCommand.Limit.reasonBytes`.
+    /// The human-readable reason, truncated to `GatewayLimits.reasonBytes`.
     package var reason: String
 
     package init(_ status: HealthStatus, reason: String) {
         self.status = status
-        self.reason = reason.truncated(toBytes: ClusterCommand.Limit.reasonBytes)
+        self.reason = reason.truncated(toBytes: GatewayLimits.reasonBytes)
     }
 
     package static let unknown = HealthVerdict(.unknown, reason: "not checked")
@@ -68,5 +68,5 @@ package struct HealthVerdict: Equatable, Sendable {
 extension String {
     /// This upstream name, truncated to the length that the replicated state can store. A route that gives its backend
     /// as `host:port` creates an upstream of that name, which can be three bytes too long.
-    var storedUpstreamName: String { truncated(toBytes: ClusterCommand.Limit.nameBytes) }
+    var storedUpstreamName: String { truncated(toBytes: GatewayLimits.nameBytes) }
 }

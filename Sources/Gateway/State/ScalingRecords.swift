@@ -23,12 +23,12 @@ package struct ScalingRecord: Equatable, Sendable {
 
 package struct ScalingHookResult: Equatable, Sendable {
     package var hasSucceeded: Bool
-    /// The human-readable result, truncated to `ClusterCommand.Limit.reasonBytes`.
+    /// The human-readable result, truncated to `GatewayLimits.reasonBytes`.
     package var text: String
 
     package init(hasSucceeded: Bool, text: String) {
         self.hasSucceeded = hasSucceeded
-        self.text = text.truncated(toBytes: ClusterCommand.Limit.reasonBytes)
+        self.text = text.truncated(toBytes: GatewayLimits.reasonBytes)
     }
 }
 

@@ -43,8 +43,8 @@ extension Invocation {
     }
 
     private static func weight(_ text: String) throws(UsageError) -> Int {
-        guard let weight = Int(text), BackendEdit.weightRange.contains(weight) else {
-            let (first, last) = (BackendEdit.weightRange.lowerBound, BackendEdit.weightRange.upperBound)
+        guard let weight = Int(text), GatewayLimits.backendWeights.contains(weight) else {
+            let (first, last) = (GatewayLimits.backendWeights.lowerBound, GatewayLimits.backendWeights.upperBound)
             throw UsageError("the weight \(printable(text)) is not a number from \(first) to \(last)")
         }
         return weight

@@ -12,7 +12,7 @@ struct RequestGenerator {
     }
 
     private static let byteLimits = [
-        Consumers.Limit.nameBytes, KeyValueStore.Limit.nameBytes, ClusterCommand.Limit.nameBytes,
+        Consumers.Limit.nameBytes, KeyValueStore.Limit.nameBytes, GatewayLimits.nameBytes,
         ClusterCommand.Limit.addressBytes,
         CachePurge.Limit.pathBytes, IssuerKeys.Limit.urlBytes,
     ]

@@ -101,7 +101,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
                     retries: 0,
                     retry: RetryPolicy(
                         statuses: [503], tryTimeout: .seconds(1), backoff: .milliseconds(5),
-                        maximumBackoff: .seconds(1), budget: RetryBudget.Settings(percent: 10, minimumPerSecond: 3)),
+                        maximumBackoff: .seconds(1), budget: RetryBudgetSettings(percent: 10, minimumPerSecond: 3)),
                     ejection: EjectionPolicy(
                         consecutiveFailures: 7, excessPercent: 20, minimumRequests: 50, interval: .seconds(5),
                         time: .seconds(1), maximumTime: .seconds(60), maximumPercent: 30),

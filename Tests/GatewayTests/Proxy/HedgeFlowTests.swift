@@ -21,7 +21,7 @@ import Testing
     }
 
     private func gateway(
-        _ backends: [TestBackend], budget: RetryBudget.Settings = RetryBudget.Settings(),
+        _ backends: [TestBackend], budget: RetryBudgetSettings = RetryBudgetSettings(),
         limits: LoadLimits = .standard,
         algorithm: BalancingAlgorithm = .roundRobin
     ) throws -> TestGateway {
@@ -91,7 +91,7 @@ import Testing
     @Test func doesNotHedgeWithoutRetryBudget() throws {
         let slow = try blockingBackend(Self.ok("late"))
         let healthy = try TestBackend(named: "well")
-        let gateway = try gateway([slow, healthy], budget: RetryBudget.Settings(percent: 0, minimumPerSecond: 0))
+        let gateway = try gateway([slow, healthy], budget: RetryBudgetSettings(percent: 0, minimumPerSecond: 0))
         let client = try gateway.connect()
         try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.stats.retriesRefused == 1 })

@@ -89,7 +89,7 @@ import Testing
     @Test func retryStormStaysWithinTheBudget() throws {
         let backends = try (0..<3).map { _ in try TestBackend { _ in Self.unavailableResponse } }
         let gateway = try gateway(
-            backends, retry: RetryPolicy(budget: RetryBudget.Settings(percent: 20, minimumPerSecond: 0)))
+            backends, retry: RetryPolicy(budget: RetryBudgetSettings(percent: 20, minimumPerSecond: 0)))
         let client = try gateway.connect()
         for _ in 0..<500 { #expect(try client.get().status == 503) }
         let arrived = backends.reduce(0) { $0 + $1.requests.count }

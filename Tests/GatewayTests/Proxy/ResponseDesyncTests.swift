@@ -34,7 +34,7 @@ import Testing
             backends.map(\.address),
             timeouts: UpstreamTimeouts(connect: .seconds(5), response: .seconds(5), idle: .seconds(5)))
         configuration.upstreams[0].retry = RetryPolicy(
-            backoff: .zero, budget: RetryBudget.Settings(percent: 100, minimumPerSecond: 1000),
+            backoff: .zero, budget: RetryBudgetSettings(percent: 100, minimumPerSecond: 1000),
             hedgeDelay: .milliseconds(4))
         configuration.upstreams[0].ejection = EjectionPolicy(consecutiveFailures: 0, excessPercent: 0)
         let options = ProxyOptions(

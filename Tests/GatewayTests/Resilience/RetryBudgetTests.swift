@@ -7,21 +7,21 @@ import Testing
 
     @Test func lowTrafficGetsMinimumRetries() {
         var budget = RetryBudget(at: .zero)
-        let settings = RetryBudget.Settings(percent: 20, minimumPerSecond: 1)
+        let settings = RetryBudgetSettings(percent: 20, minimumPerSecond: 1)
         let granted = (0..<50).count { budget.tryWithdraw(settings, requests: $0 + 1, at: instant(1_000)) }
         #expect(granted == 10, "one a second of the window")
     }
 
     @Test func emptyBudgetGrantsNothing() {
         var budget = RetryBudget(at: .zero)
-        let settings = RetryBudget.Settings(percent: 0, minimumPerSecond: 0)
+        let settings = RetryBudgetSettings(percent: 0, minimumPerSecond: 0)
         let isGranted = budget.tryWithdraw(settings, requests: 1_000_000, at: instant(1))
         #expect(!isGranted)
     }
 
     @Test func newRequestsReplenishBudget() {
         var budget = RetryBudget(at: .zero)
-        let settings = RetryBudget.Settings(percent: 10, minimumPerSecond: 0)
+        let settings = RetryBudgetSettings(percent: 10, minimumPerSecond: 0)
         func granted(requests: Int, at milliseconds: Int) -> Int {
             (0..<100).count { _ in budget.tryWithdraw(settings, requests: requests, at: instant(milliseconds)) }
         }
@@ -37,7 +37,7 @@ import Testing
 
     @Test func requestsSinceLastRetryAreSpreadEvenly() {
         var budget = RetryBudget(at: .zero)
-        let settings = RetryBudget.Settings(percent: 10, minimumPerSecond: 0)
+        let settings = RetryBudgetSettings(percent: 10, minimumPerSecond: 0)
         // 36,000 requests per hour are 50 per five seconds.
         let granted = (0..<100).count { _ in budget.tryWithdraw(settings, requests: 36_000, at: instant(3_600_000)) }
         #expect(granted == 5)
@@ -47,7 +47,7 @@ import Testing
     @Test(arguments: (1...20).map { UInt64($0) * 7_919 })
     func retryStormStaysWithinBudget(seed: UInt64) {
         var random = RandomSource(seed: seed)
-        let settings = RetryBudget.Settings(percent: Int(random.below(30)), minimumPerSecond: 0)
+        let settings = RetryBudgetSettings(percent: Int(random.below(30)), minimumPerSecond: 0)
         var budget = RetryBudget(at: .zero)
         var (requests, retries, milliseconds) = (0, 0, 0)
         for _ in 0..<20_000 {

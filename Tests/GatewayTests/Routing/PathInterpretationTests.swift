@@ -42,7 +42,7 @@ import Testing
         "/x/..;/admin", "/x%2F..%2Fadmin", "/x/%2e%2e%3B/admin", "/x%5C..%5Cadmin", "/x\\..\\admin", "/.;/admin",
     ])
     func parserRejectsDisguisedDotSegments(target: String) {
-        #expect(throws: SyntheticRequest.ParseError.self) {
+        #expect(throws: RequestToExplainError.self) {
             try SyntheticRequest(method: "GET", url: "http://a\(target)")
         }
     }

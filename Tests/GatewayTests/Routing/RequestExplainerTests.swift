@@ -118,11 +118,11 @@ import Testing
     }
 
     @Test func rejectsInvalidRequests() {
-        #expect(throws: SyntheticRequest.ParseError.invalidURL("api.org/v1")) { try explain("api.org/v1") }
-        #expect(throws: SyntheticRequest.ParseError.invalidRequest(.whitespaceBeforeColon)) {
+        #expect(throws: RequestToExplainError.invalidURL("api.org/v1")) { try explain("api.org/v1") }
+        #expect(throws: RequestToExplainError.invalidRequest(.whitespaceBeforeColon)) {
             try explain("http://a/", headers: ["a b: c"])
         }
-        #expect(throws: SyntheticRequest.ParseError.self) {
+        #expect(throws: RequestToExplainError.self) {
             try explain("http://a/", headers: ["A: b\r\n\r\nGET / HTTP/1.1"])
         }
     }

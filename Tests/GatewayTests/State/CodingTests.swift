@@ -84,7 +84,7 @@ private func decodingError(in bytes: [UInt8]) -> BinaryDecodingError? {
         let long = "a" + String(repeating: piece, count: 1000)
         let verdict = HealthVerdict(.down, reason: long)
         #expect(long.hasPrefix(verdict.reason))
-        #expect(ClusterCommand.Limit.reasonBytes - 3...ClusterCommand.Limit.reasonBytes ~= verdict.reason.utf8.count)
+        #expect(GatewayLimits.reasonBytes - 3...GatewayLimits.reasonBytes ~= verdict.reason.utf8.count)
         let command = ClusterCommand.setBackendMode(
             BackendModeChange(backend: backend, mode: .draining, author: long, at: timestamp))
         #expect(try ClusterCommand(decoding: command.encoded()) == command)

@@ -78,11 +78,11 @@ import Testing
     @Test func aSnapshotHoldsTheLargestConfigurationAndARegistration() throws {
         var machine = ReplicatedStateMachine()
         _ = try machine.apply(
-            Self.configuration(backends: Self.backends(ClusterCommand.Limit.backends)).encoded(), at: position(1))
+            Self.configuration(backends: Self.backends(GatewayLimits.backends)).encoded(), at: position(1))
         _ = try machine.apply(Self.registration(weight: 1).encoded(), at: position(2))
         let restored = try ReplicatedStateMachine(snapshot: machine.state.encoded(), through: machine.index)
         #expect(machine.lastDurableChange == LogIndex(2))
-        #expect(restored.state.cluster.backends.count == ClusterCommand.Limit.backends + 1)
+        #expect(restored.state.cluster.backends.count == GatewayLimits.backends + 1)
     }
 
     @Test func commandsWithLongestDNSNameRoundTrip() throws {

@@ -15,6 +15,8 @@ package struct AdminServices: Sendable {
     /// Validates the text of a configuration and returns one line per problem. The result is empty if the text is
     /// valid.
     package var validate: @Sendable (_ source: String, _ name: String) -> [String]
+    /// Describes how the workers would handle a request.
+    package var explain: Explain
     package var apply: @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void
     package var setMode: @Sendable (BackendKey, BackendMode, _ author: String, @escaping Completion<Void>) -> Void
     /// Proposes a member change. Completes when the request is committed, not when the leader has carried it out.
@@ -65,6 +67,10 @@ package struct AdminServices: Sendable {
         }
     }
 
+    package typealias Explain =
+        @Sendable (RequestToExplain, GatewayConfiguration, Consumers, _ usableBackends: (String) -> [String])
+        -> Result<ExplanationDocument, RequestToExplainError>
+
     package typealias Completion<Value> = @Sendable (Result<Value, AdminError>) -> Void
 
     package enum Consistency: Equatable, Sendable {
@@ -82,6 +88,7 @@ package struct AdminServices: Sendable {
         live: @escaping @Sendable () -> LiveClusterView,
         readState: @escaping @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void,
         validate: @escaping @Sendable (_ source: String, _ name: String) -> [String],
+        explain: @escaping Explain,
         apply: @escaping @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void,
         setMode: @escaping @Sendable (BackendKey, BackendMode, String, @escaping Completion<Void>) -> Void,
         changeMember: @escaping @Sendable (MemberChange, @escaping Completion<Void>) -> Void,
@@ -100,6 +107,7 @@ package struct AdminServices: Sendable {
         self.live = live
         self.readState = readState
         self.validate = validate
+        self.explain = explain
         self.apply = apply
         self.setMode = setMode
         self.changeMember = changeMember

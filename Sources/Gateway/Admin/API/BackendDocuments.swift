@@ -15,8 +15,8 @@ package struct BackendWeightDocument: Codable, Sendable, SchemaAnnotated {
     static var properties: [String: [String: JSONValue]] {
         [
             "weight": [
-                "minimum": .integer(BackendEdit.weightRange.lowerBound),
-                "maximum": .integer(BackendEdit.weightRange.upperBound),
+                "minimum": .integer(GatewayLimits.backendWeights.lowerBound),
+                "maximum": .integer(GatewayLimits.backendWeights.upperBound),
             ]
         ]
     }

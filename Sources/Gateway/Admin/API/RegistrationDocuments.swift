@@ -15,7 +15,7 @@ package struct RegistrationDocument: Codable, Sendable, SchemaAnnotated {
     }
 
     static var properties: [String: [String: JSONValue]] {
-        let (ttlRange, weights) = (Registrations.ttlRange, BackendEdit.weightRange)
+        let (ttlRange, weights) = (Registrations.ttlRange, GatewayLimits.backendWeights)
         return [
             "address": [
                 "description": "The backend's address, such as 10.0.0.1:8080 or [fd00::1]:8080.",

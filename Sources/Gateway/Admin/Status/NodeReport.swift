@@ -172,7 +172,7 @@ package struct NodeReport: Equatable, Sendable {
         }
         queues = try reader.readList("queues", limit: Limit.queues) { reader throws(BinaryDecodingError) in
             UpstreamQueueStatus(
-                upstream: try reader.readString("upstream", limit: ClusterCommand.Limit.nameBytes),
+                upstream: try reader.readString("upstream", limit: GatewayLimits.nameBytes),
                 waiting: Int(try reader.read(UInt32.self)), isUpstreamFull: try reader.read(UInt8.self) == 1)
         }
         renewals = try reader.readList("renewals", limit: Registrations.Limit.count) {
@@ -197,7 +197,7 @@ extension BinaryWriter {
 
 extension BinaryReader {
     fileprivate mutating func readReportedBackend() throws(BinaryDecodingError) -> BackendKey {
-        let upstream = try readString("upstream", limit: ClusterCommand.Limit.nameBytes)
+        let upstream = try readString("upstream", limit: GatewayLimits.nameBytes)
         let ip = IPAddress(high: try read(), low: try read())
         return BackendKey(upstream: upstream, address: SocketAddress(ip: ip, port: try read()))
     }

@@ -1,5 +1,8 @@
 /// A way for clients to authenticate, as listed in a route's `auth`.
 package enum AuthMethod: Hashable, Sendable, CustomStringConvertible {
+    /// The header fields that tell a backend who the authenticated consumer is.
+    package static let consumerHeaders = ["X-Consumer-Name", "X-Consumer-Groups"]
+
     /// The client presents a consumer's API key in one of the default headers.
     case key
     /// The client presents a consumer's name and password (HTTP Basic authentication).

@@ -133,7 +133,7 @@ extension RouteSettings {
 
     private static var auth: SchemaField<[AuthMethod]> {
         .optional(
-            "auth", .array(of: .authMethod.distinct(), count: 0...AccessRules.maxAuthMethods), default: [],
+            "auth", .array(of: .authMethod.distinct(), count: 0...GatewayLimits.authMethodsPerRoute), default: [],
             "Accepted authentication methods: \"key\" (API key), \"basic\" (name and password) or the name of an "
                 + "auth provider. Clients that pass none of them get 401. Default: no authentication."
         ).since(.second).example("[\"key\"]")
@@ -178,7 +178,7 @@ extension RouteSettings {
             "rateLimits",
             .array(
                 of: .name.distinct().reference(to: "rateLimits[].name", "rate limit"),
-                count: 0...RateLimitRules.maxRulesPerRoute),
+                count: 0...GatewayLimits.rateLimitsPerRoute),
             default: [], "Names of the rate limits to apply. Requests that exceed any of them get 429."
         ).since(.second).example("[\"per-client\"]")
     }

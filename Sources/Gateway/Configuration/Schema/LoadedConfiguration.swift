@@ -16,15 +16,3 @@ package struct LoadedConfiguration<Value: Sendable>: Sendable {
     /// The feature level that the configuration requires, or nil if every released gwnode version can read it.
     package var levelRequirement: FeatureLevelRequirement?
 }
-
-/// A feature in use, and the minimum feature level that nodes need in order to support it.
-package struct FeatureLevelRequirement: Equatable, Sendable {
-    package var level: FeatureLevel
-    /// The feature's name as an operator knows it, such as a key of the gateway file.
-    package var feature: String
-
-    package init(level: FeatureLevel, feature: String) {
-        self.level = level
-        self.feature = feature
-    }
-}

@@ -33,7 +33,7 @@ extension Schema where Value == SocketAddress {
     static var nameServer: Schema {
         let expected = "an address such as \"192.0.2.53\" or \"127.0.0.1:5353\""
         return text(expected) { text throws(SchemaValueError) in
-            if let ip = IPAddress(text) { return SocketAddress(ip: ip, port: ResolvConf.port) }
+            if let ip = IPAddress(text) { return SocketAddress(ip: ip, port: DNSName.serverPort) }
             if let address = SocketAddress(text), address.port > 0 { return address }
             throw SchemaValueError(message: "\(quoted(text)) is not an IP address", hint: "use \(expected)")
         }
@@ -63,20 +63,6 @@ extension Schema where Value == HostPattern {
             if let address = IPAddress(lower) { return .exact(address.isIPv4 ? "\(address)" : "[\(address)]") }
             throw SchemaValueError(message: "\(quoted(text)) is not a host name", hint: "use \(expected)")
         }
-    }
-}
-
-/// Returns true if the text is a host name: one or more labels of letters, digits and inner hyphens (RFC 1123 section
-/// 2.1), plus underscores, which occur in practice. The last label must not be numeric, because that would be an IPv4
-/// address (RFC 3986 section 3.2.2).
-func isHostName(_ text: Substring) -> Bool {
-    let labels = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-    guard 1...253 ~= text.utf8.count, let last = labels.last, !last.allSatisfy({ 0x30...0x39 ~= $0 }) else {
-        return false
-    }
-    return labels.allSatisfy { label in
-        1...63 ~= label.count && label.first != UInt8(ascii: "-") && label.last != UInt8(ascii: "-")
-            && label.allSatisfy { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
     }
 }
 

@@ -152,10 +152,6 @@ extension Schema where Value == Nanoseconds {
     }
 }
 
-private let durationUnits: [(name: String, length: Nanoseconds)] = [
-    ("h", .seconds(3600)), ("m", .seconds(60)), ("s", .seconds(1)), ("ms", .milliseconds(1)),
-]
-
 /// Parses digits followed by a time unit. Returns nil for any other text and on overflow.
 private func parseDuration(_ text: String) -> Nanoseconds? {
     let digits = text.prefix { $0.isASCII && $0.isNumber }
@@ -163,10 +159,4 @@ private func parseDuration(_ text: String) -> Nanoseconds? {
     guard let unit = durationUnits.first(where: { $0.name == suffix }), let count = UInt64(digits) else { return nil }
     let (product, overflow) = count.multipliedReportingOverflow(by: unit.length.count)
     return overflow ? nil : Nanoseconds(product)
-}
-
-/// Formats the duration in the largest unit that divides it evenly.
-func durationText(_ duration: Nanoseconds) -> String {
-    let unit = durationUnits.first { duration.count % $0.length.count == 0 } ?? durationUnits[durationUnits.count - 1]
-    return "\(duration.count / unit.length.count)\(unit.name)"
 }

@@ -3,8 +3,6 @@ import Synchronization
 
 /// The authentication and authorization rules of a route: which credentials it accepts and which consumers may use it.
 struct AccessRules {
-    static let maxAuthMethods = 8
-    static let consumerHeaders = ["X-Consumer-Name", "X-Consumer-Groups"]
     private static let maxKeyLength = 512
     /// At most this many candidate API keys in one request are looked up.
     private static let maxKeysPerRequest = 4
@@ -53,7 +51,7 @@ struct AccessRules {
         }
         self.forwardAuth = forwardAuth
         identityFields = FieldNameSet(
-            Self.consumerHeaders + routeProviders.flatMap(\.identityHeaders)
+            AuthMethod.consumerHeaders + routeProviders.flatMap(\.identityHeaders)
                 + behavior.foreignIdentityHeaders(of: providers),
             in: arena)
         customKeyFields = arena.copy(headers.map { arena.copy($0) })

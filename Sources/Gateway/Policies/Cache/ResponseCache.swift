@@ -4,7 +4,6 @@ import Synchronization
 /// A node's HTTP response cache (RFC 9111). Its memory is bounded, and all workers share it.
 package final class ResponseCache: @unchecked Sendable {
     private static let shardCount = 64
-    package static let defaultMemoryLimit = 256 << 20
 
     private let shards: UnsafeMutablePointer<Mutex<CacheShard>>
     /// The total size of all shards, as of each shard's last change.
@@ -21,7 +20,7 @@ package final class ResponseCache: @unchecked Sendable {
     /// - Parameters:
     ///   - memoryLimit: The size of the cache in bytes.
     ///   - seed: The secret seed for hashing cache keys.
-    package init(memoryLimit: Int = ResponseCache.defaultMemoryLimit, seed: UInt64 = .random(in: 0 ... .max)) {
+    package init(memoryLimit: Int = NodeLimits.defaultCacheBytes, seed: UInt64 = .random(in: 0 ... .max)) {
         self.memoryLimit = memoryLimit
         self.seed = seed
         shards = .allocate(capacity: Self.shardCount)

@@ -20,14 +20,6 @@ package final class BusyKeyTracker: Sendable {
     package func report(at now: Instant) -> [BusyRateLimitKey] { sketch.withLock { $0.report(at: now) } }
 }
 
-/// The requests and refusals of one rate limit key in roughly the last minute.
-package struct BusyRateLimitKey: Equatable, Sendable {
-    package var limit: String
-    package var subject: String
-    package var requests: UInt32
-    package var refused: UInt32
-}
-
 /// Finds the busiest rate limit keys in fixed memory with the Space-Saving algorithm (Metwally, Agrawal and El Abbadi,
 /// 2005). A new key replaces the lightest entry and inherits its weight, so that busy keys rise to the top.
 package struct BusyKeySketch: Sendable {
@@ -37,11 +29,6 @@ package struct BusyKeySketch: Sendable {
         var requests: Float = 0
         var refused: Float = 0
         var textBytes = 0
-    }
-
-    package enum Limit {
-        package static let keys = 16
-        package static let textBytes = 256
     }
 
     private static let capacity = 128
@@ -58,7 +45,7 @@ package struct BusyKeySketch: Sendable {
     /// - Parameter subject: The limit's name, a line feed, and a description of the key, such as the client's address.
     package mutating func record(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
         if texts.isEmpty {
-            texts = [UInt8](repeating: 0, count: Self.capacity * Limit.textBytes)
+            texts = [UInt8](repeating: 0, count: Self.capacity * BusyRateLimitKey.Limit.textBytes)
             entries.reserveCapacity(Self.capacity)
         }
         var slot = entries.firstIndex { $0.key == key }
@@ -71,8 +58,8 @@ package struct BusyKeySketch: Sendable {
                 slot = entries.indices.min { entries[$0].weight < entries[$1].weight }
                 entry.weight = entries[slot!].weight
             }
-            entry.textBytes = min(subject.count, Limit.textBytes)
-            let start = slot! * Limit.textBytes
+            entry.textBytes = min(subject.count, BusyRateLimitKey.Limit.textBytes)
+            let start = slot! * BusyRateLimitKey.Limit.textBytes
             for index in 0..<entry.textBytes { texts[start + index] = subject[index] }
             entries[slot!] = entry
         }
@@ -87,10 +74,10 @@ package struct BusyKeySketch: Sendable {
         let busiest = entries.enumerated().sorted {
             ($1.element.refused, $1.element.requests) < ($0.element.refused, $0.element.requests)
         }
-        return busiest.prefix(Limit.keys).compactMap { slot, entry in
+        return busiest.prefix(BusyRateLimitKey.Limit.keys).compactMap { slot, entry in
             // Admitted requests are only sampled, so a small count without refusals is noise.
             guard entry.refused >= 0.5 || entry.requests >= Self.minReportedRequests else { return nil }
-            let start = slot * Limit.textBytes
+            let start = slot * BusyRateLimitKey.Limit.textBytes
             let text = String(decoding: texts[start..<start + entry.textBytes], as: UTF8.self)
             guard let end = text.firstIndex(of: "\n") else { return nil }
             return BusyRateLimitKey(

@@ -3,7 +3,6 @@ import Synchronization
 
 /// The compiled rate limits of a route.
 struct RateLimitRules {
-    static let maxRulesPerRoute = 8
 
     /// The route's rules, with those keyed by client address first.
     let rules: UnsafeBufferPointer<RateLimitRule>

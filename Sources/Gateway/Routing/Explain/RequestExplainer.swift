@@ -252,7 +252,7 @@ extension ExplanationDocument {
     package init(
         of request: RequestToExplain, in configuration: GatewayConfiguration, consumers: Consumers = Consumers(),
         usableBackends: (String) -> [String]
-    ) throws(SyntheticRequest.ParseError) {
+    ) throws(RequestToExplainError) {
         let sample = try SyntheticRequest(method: request.method, url: request.url, headers: request.headers)
         self =
             RequestExplainer(
@@ -260,5 +260,14 @@ extension ExplanationDocument {
                 usableBackends: usableBackends
             )
             .document
+    }
+
+    @Sendable package static func explain(
+        _ request: RequestToExplain, in configuration: GatewayConfiguration, consumers: Consumers,
+        usableBackends: (String) -> [String]
+    ) -> Result<ExplanationDocument, RequestToExplainError> {
+        Result { () throws(RequestToExplainError) in
+            try ExplanationDocument(of: request, in: configuration, consumers: consumers, usableBackends: usableBackends)
+        }
     }
 }

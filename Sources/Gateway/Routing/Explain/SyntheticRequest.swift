@@ -1,10 +1,5 @@
 /// A parsed HTTP request that is built from a method, URL and headers instead of being received from a client.
 package final class SyntheticRequest {
-    /// The reason why the input does not form a valid request.
-    package enum ParseError: Error, Equatable {
-        case invalidURL(String)
-        case invalidRequest(HTTPError)
-    }
 
     let source: UnsafeMutableRawBufferPointer
     let fields = FieldTable()
@@ -16,7 +11,7 @@ package final class SyntheticRequest {
     /// - Parameters:
     ///   - url: An absolute URL, such as `https://example.org/api?x=1`.
     ///   - headers: Complete header lines, such as `X-Beta: 1`.
-    package init(method: String, url: String, headers: [String] = []) throws(ParseError) {
+    package init(method: String, url: String, headers: [String] = []) throws(RequestToExplainError) {
         guard let scheme = ["http://", "https://"].first(where: { url.lowercased().hasPrefix($0) }) else {
             throw .invalidURL(url)
         }

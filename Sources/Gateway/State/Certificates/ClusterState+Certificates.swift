@@ -20,9 +20,9 @@ extension ClusterState {
             certificates.accounts[directory] = account
         case .order(let order): certificates.order = order
         case .issued(let name, let certificate):
-            if certificates.entries[name] == nil, certificates.entries.count == ManagedCertificates.Limit.names {
+            if certificates.entries[name] == nil, certificates.entries.count == GatewayLimits.managedNames {
                 certificates = before
-                return .refused(.tooMany(what: "ACME certificates", limit: ManagedCertificates.Limit.names))
+                return .refused(.tooMany(what: "ACME certificates", limit: GatewayLimits.managedNames))
             }
             if certificates.entries[name] == certificate { return .unchanged }
             certificates.entries[name] = certificate
@@ -31,13 +31,13 @@ extension ClusterState {
             journal.append(.certificateIssued(name), at: change.at)
         case .failed(let name, let failure, let endsOrder):
             if certificates.failures[name] == failure { return .unchanged }
-            if certificates.failures[name] == nil, certificates.failures.count == ManagedCertificates.Limit.names {
+            if certificates.failures[name] == nil, certificates.failures.count == GatewayLimits.managedNames {
                 certificates = before
-                return .refused(.tooMany(what: "failed ACME certificates", limit: ManagedCertificates.Limit.names))
+                return .refused(.tooMany(what: "failed ACME certificates", limit: GatewayLimits.managedNames))
             }
             certificates.failures[name] = failure
             if endsOrder { endOrder(of: name) }
-            let reason = failure.reason.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+            let reason = failure.reason.truncated(toBytes: GatewayLimits.nameBytes)
             journal.append(.certificateFailed(name, reason: reason), at: change.at)
         case .remove(let names):
             for name in names {

@@ -20,7 +20,6 @@ package struct ManagedCertificates: Equatable, Sendable {
 
     package enum Limit {
         package static let accounts = 16
-        package static let names = 500
         package static let urlBytes = 2_048
         /// The maximum size of a certificate together with its intermediates.
         package static let chainBytes = 32 << 10

@@ -31,7 +31,7 @@ extension CachePurge: BinaryCodable {
 extension CachePurgeChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         purge = try reader.read()
-        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         at = try reader.read()
     }
 

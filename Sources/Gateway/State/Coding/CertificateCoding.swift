@@ -3,7 +3,7 @@ import TLS
 
 extension BinaryReader {
     fileprivate mutating func readName() throws(BinaryDecodingError) -> String {
-        try readString("name", limit: ClusterCommand.Limit.nameBytes)
+        try readString("name", limit: GatewayLimits.nameBytes)
     }
 
     /// Reads an ACME URL, or another string that has the same length limit.
@@ -115,7 +115,7 @@ extension CertificateChange: BinaryCodable {
                 name: try reader.readName(), try reader.read(), endsOrder: try reader.readBool("order end flag"))
         case 5:
             change = .remove(
-                try reader.readList("names", limit: ManagedCertificates.Limit.names) {
+                try reader.readList("names", limit: GatewayLimits.managedNames) {
                     reader throws(BinaryDecodingError) in
                     try reader.readName()
                 })
@@ -159,10 +159,10 @@ extension ManagedCertificates: BinaryCodable {
             accounts[entry.name] = entry.value
         }
         order = try reader.readOptional("order")
-        for entry in try reader.readList(of: NamedValue<ManagedCertificate>.self, "certificates", limit: Limit.names) {
+        for entry in try reader.readList(of: NamedValue<ManagedCertificate>.self, "certificates", limit: GatewayLimits.managedNames) {
             entries[entry.name] = entry.value
         }
-        for entry in try reader.readList(of: NamedValue<CertificateFailureRecord>.self, "failures", limit: Limit.names)
+        for entry in try reader.readList(of: NamedValue<CertificateFailureRecord>.self, "failures", limit: GatewayLimits.managedNames)
         {
             failures[entry.name] = entry.value
         }

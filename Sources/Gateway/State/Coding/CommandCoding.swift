@@ -123,7 +123,7 @@ extension ClusterCommand {
         case .changeIssuerKeys: self = .changeIssuerKeys(try reader.read())
         case .raiseLevel:
             self = .raiseLevel(
-                try reader.readLevel(), author: try reader.readString("author", limit: Limit.nameBytes),
+                try reader.readLevel(), author: try reader.readString("author", limit: GatewayLimits.nameBytes),
                 at: try reader.read())
         }
         try reader.finish()
@@ -186,12 +186,12 @@ extension BinaryReader {
 extension ConfigurationChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         source = try reader.readString("configuration", limit: ClusterCommand.Limit.sourceBytes)
-        backends = try reader.readList("backends", limit: ClusterCommand.Limit.backends)
+        backends = try reader.readList("backends", limit: GatewayLimits.backends)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
         spreadsAddresses = try reader.readBool("spread")
         expectedRevision = try reader.readOptional("expected revision")
-        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         message = try reader.readChangeMessage()
         at = try reader.read()
     }
@@ -219,7 +219,7 @@ extension BackendModeChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         backend = try reader.read()
         mode = try reader.readEnum("mode")
-        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         at = try reader.read()
     }
 

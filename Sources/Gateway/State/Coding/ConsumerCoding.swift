@@ -14,7 +14,7 @@ extension ConsumerChange: BinaryCodable {
         case 6: change = .removePassword
         case _: throw .invalid(label: "consumer change", offset: offset)
         }
-        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         at = try reader.read()
     }
 

@@ -16,7 +16,7 @@ extension JournalEntry: BinaryCodable {
 extension JournalEvent: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
-        let textLimit = ClusterCommand.Limit.nameBytes
+        let textLimit = GatewayLimits.nameBytes
         switch try reader.read(UInt8.self) {
         case 1: self = .leaderElected(try reader.read(), term: try reader.read())
         case 2: self = .virtualAddressesTaken(by: try reader.read(), term: try reader.read())

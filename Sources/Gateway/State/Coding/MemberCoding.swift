@@ -4,7 +4,7 @@ import Raft
 extension MemberChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         request = try reader.read()
-        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         at = try reader.read()
     }
 
@@ -53,7 +53,7 @@ extension MemberChange.Request: BinaryCodable {
 extension LeadershipTransferRequest: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         target = try reader.readOptional("target")
-        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         at = try reader.read()
     }
 

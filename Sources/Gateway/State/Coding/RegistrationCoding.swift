@@ -2,8 +2,8 @@ import Posix
 
 extension RegistrationKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
-        id = try reader.readString("registration", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
+        id = try reader.readString("registration", limit: GatewayLimits.nameBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -18,7 +18,7 @@ extension Registration: BinaryCodable {
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
         timeToLiveSeconds = Int(try reader.read(UInt16.self))
-        guard BackendEdit.weightRange.contains(weight), Registrations.ttlRange.contains(timeToLiveSeconds) else {
+        guard GatewayLimits.backendWeights.contains(weight), Registrations.ttlRange.contains(timeToLiveSeconds) else {
             throw .invalid(label: "registration", offset: offset)
         }
     }

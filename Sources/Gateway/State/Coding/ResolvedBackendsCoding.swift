@@ -2,7 +2,7 @@ import Posix
 
 extension BackendDNSNameKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
         name = try reader.readString("backend DNS name", limit: ClusterCommand.Limit.addressBytes)
     }
 
@@ -17,7 +17,7 @@ extension DNSEndpoint: BinaryCodable {
         address = try reader.read()
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
-        guard BackendEdit.weightRange.contains(weight) else { throw .invalid(label: "weight", offset: offset) }
+        guard GatewayLimits.backendWeights.contains(weight) else { throw .invalid(label: "weight", offset: offset) }
         isBackup = try reader.readBool("backup")
     }
 
@@ -42,7 +42,7 @@ extension ResolvedBackendsChange.Entry: BinaryCodable {
 
 extension ResolvedBackendsChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        names = try reader.readList("names", limit: 2 * ResolvedBackends.Limit.names)
+        names = try reader.readList("names", limit: 2 * GatewayLimits.dnsNames)
         at = try reader.read()
     }
 
@@ -54,7 +54,7 @@ extension ResolvedBackendsChange: BinaryCodable {
 
 extension ResolvedBackends: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let names = try reader.readList(of: ResolvedBackendsChange.Entry.self, "names", limit: 2 * Limit.names)
+        let names = try reader.readList(of: ResolvedBackendsChange.Entry.self, "names", limit: 2 * GatewayLimits.dnsNames)
         for entry in names { entries[entry.key] = entry.endpoints }
     }
 

@@ -9,7 +9,7 @@ extension ScalingHookResult: BinaryCodable {
         case 1: hasSucceeded = true
         case _: throw .invalid(label: "hook result", offset: offset)
         }
-        text = try reader.readString("hook result", limit: ClusterCommand.Limit.reasonBytes)
+        text = try reader.readString("hook result", limit: GatewayLimits.reasonBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -20,7 +20,7 @@ extension ScalingHookResult: BinaryCodable {
 
 extension ScalingDecision: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
         desired = try reader.readDesired()
         replaces = try reader.read()
         term = try reader.read()
@@ -38,7 +38,7 @@ extension ScalingDecision: BinaryCodable {
 
 extension ScalingAcknowledgement: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
         number = try reader.read()
         result = try reader.read()
         at = try reader.read()
@@ -76,7 +76,7 @@ extension ScalingRecords: BinaryCodable {
         }
 
         package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-            upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
+            upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
             record = ScalingRecord(
                 desired: try reader.readDesired(), number: try reader.read(), term: try reader.read(),
                 at: try reader.read(), hook: try reader.readOptional("hook result"))

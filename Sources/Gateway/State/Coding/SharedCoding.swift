@@ -18,7 +18,7 @@ extension Revision: BinaryCodable {
 
 extension BackendKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readString("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
         address = try reader.read()
     }
 
@@ -31,7 +31,7 @@ extension BackendKey: BinaryCodable {
 extension HealthVerdict: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         status = try reader.readEnum("health status")
-        reason = try reader.readString("reason", limit: ClusterCommand.Limit.reasonBytes)
+        reason = try reader.readString("reason", limit: GatewayLimits.reasonBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -67,10 +67,10 @@ extension VirtualAddressRecord: BinaryCodable {
 extension MemberRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         id = try reader.read()
-        name = try reader.readString("node name", limit: ClusterCommand.Limit.nameBytes)
+        name = try reader.readString("node name", limit: GatewayLimits.nameBytes)
         raft = try reader.readString("raft address", limit: ClusterCommand.Limit.addressBytes)
         admin = try reader.readString("admin address", limit: ClusterCommand.Limit.addressBytes)
-        version = try reader.readString("version", limit: ClusterCommand.Limit.nameBytes)
+        version = try reader.readString("version", limit: GatewayLimits.nameBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {

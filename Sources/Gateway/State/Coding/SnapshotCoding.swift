@@ -142,7 +142,7 @@ extension ConfigurationRecord: BinaryCodable {
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
         spreadsAddresses = try reader.readBool("spread")
-        author = try reader.readString("author", limit: ClusterCommand.Limit.nameBytes)
+        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         message = try reader.readChangeMessage()
         at = try reader.read()
     }

@@ -81,7 +81,7 @@ package struct ConsumerChange: Equatable, Sendable {
     package init(name: String, _ change: Change, author: String, at: WallTime) {
         self.name = name
         self.change = change
-        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.at = at
     }
 }

@@ -27,7 +27,6 @@ package struct ResolvedBackends: Equatable, Sendable {
     package internal(set) var entries: [BackendDNSNameKey: [DNSEndpoint]] = [:]
 
     package enum Limit {
-        package static let names = 1_000
         /// The maximum number of endpoints over all names. The leader does not propose more.
         package static let endpoints = 20_000
     }

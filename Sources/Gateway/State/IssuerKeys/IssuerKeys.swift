@@ -24,7 +24,7 @@ package struct IssuerKeys: Equatable, Sendable {
     /// The minimum time between two log entries that only confirm an issuer's unchanged keys.
     private static let refreshInterval = Nanoseconds.seconds(3600)
 
-    package internal(set) var entries: [String: Entry] = [:]
+    package var entries: [String: Entry] = [:]
 
     package init() {}
 
@@ -60,23 +60,5 @@ package struct IssuerKeysChange: Equatable, Sendable {
         self.url = url
         self.keys = keys
         self.at = at
-    }
-}
-
-extension ClusterState {
-    mutating func apply(_ change: IssuerKeysChange) -> CommandOutcome {
-        let entry = change.keys.map { IssuerKeys.Entry($0, at: change.at) }
-        if issuerKeys.entries[change.url] == entry { return .unchanged }
-        if issuerKeys.entries[change.url] == nil, issuerKeys.entries.count == IssuerKeys.Limit.issuers {
-            return .refused(.tooMany(what: "token issuers", limit: IssuerKeys.Limit.issuers))
-        }
-        issuerKeys.entries[change.url] = entry
-        return .applied
-    }
-}
-
-extension WallTime {
-    static func + (time: WallTime, span: Nanoseconds) -> WallTime {
-        WallTime(millisecondsSince1970: time.millisecondsSince1970 &+ Int64(span.count / 1_000_000))
     }
 }

@@ -27,13 +27,13 @@ package struct MemberChange: Equatable, Sendable {
     }
 
     package var request: Request
-    /// The client that requested the change, for the journal. Truncated to `ClusterCommand.Limit.nameBytes`.
+    /// The client that requested the change, for the journal. Truncated to `GatewayLimits.nameBytes`.
     package var author: String
     package var at: WallTime
 
     package init(_ request: Request, author: String, at: WallTime) {
         self.request = request
-        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.at = at
     }
 }
@@ -46,7 +46,7 @@ package struct LeadershipTransferRequest: Equatable, Sendable {
 
     package init(to target: NodeID?, author: String, at: WallTime) {
         self.target = target
-        self.author = author.truncated(toBytes: ClusterCommand.Limit.nameBytes)
+        self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.at = at
     }
 }

@@ -102,12 +102,12 @@ final class DataPlaneState: Sendable {
         }
     }
 
-    func backendCounts(at now: Instant) -> [BackendKey: NodeMetrics.BackendStats] {
+    func backendCounts(at now: Instant) -> [BackendKey: BackendStats] {
         state.withLock { state in
-            var counts: [BackendKey: NodeMetrics.BackendStats] = [:]
+            var counts: [BackendKey: BackendStats] = [:]
             for key in state.configuration?.backendKeys ?? [] {
                 guard let runtime = state.registry.runtime(key) else { continue }
-                counts[key] = NodeMetrics.BackendStats(runtime, at: now)
+                counts[key] = BackendStats(runtime, at: now)
             }
             return counts
         }

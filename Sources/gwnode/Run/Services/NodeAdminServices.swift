@@ -60,7 +60,7 @@ struct NodeAdminServices: Sendable {
         AdminServices(
             status: status, node: describe, notReadyReason: notReadyReason, metrics: metrics, live: live,
             readState: readState,
-            validate: { source, name in problems(in: source, name: name) }, apply: apply, setMode: setMode,
+            validate: { source, name in problems(in: source, name: name) }, explain: ExplanationDocument.explain, apply: apply, setMode: setMode,
             changeMember: changeMember, transferLeadership: moveLeadership, upgrade: upgrades.requestUpgrade,
             keys: keyServices,
             registrations: registrationServices, changeConsumer: changeConsumer, purgeCache: purgeCache,

@@ -64,6 +64,7 @@ final class FakeNode: Sendable {
             live: { self.view.withLock { $0 } },
             readState: { _, completion in completion(.success(self.storage.withLock { $0.state })) },
             validate: { source, name in source.contains("bad") ? ["\(name):1:1: x: bad; good"] : [] },
+            explain: ExplanationDocument.explain,
             apply: { upload, completion in self.apply(upload, completion) },
             setMode: { key, mode, _, completion in
                 guard key == Self.backend else { return completion(.failure(.refused(.unknownBackend(key)))) }

@@ -56,7 +56,7 @@ import VirtualIP
         var report = report
         for port in UInt16(1)...1000 {
             let address = SocketAddress(ip: IPAddress(v4: 1), port: port)
-            let name = String(repeating: "x", count: ClusterCommand.Limit.nameBytes)
+            let name = String(repeating: "x", count: GatewayLimits.nameBytes)
             report.activeRequests[BackendKey(upstream: name, address: address)] = Int(port)
             report.ejected.append(BackendKey(upstream: name, address: address))
             report.queues.append(UpstreamQueueStatus(upstream: name, waiting: Int(port), isUpstreamFull: false))

@@ -12,10 +12,10 @@ extension AdminAction {
         let backend = try path.backend()
         if request.body.isEmpty { return .put(backend, weight: nil) }
         let document = try decodeBody(BackendWeightDocument.self, in: request, example: "{\"weight\": 1}, or nothing")
-        guard document.weight.map(BackendEdit.weightRange.contains) ?? true else {
+        guard document.weight.map(GatewayLimits.backendWeights.contains) ?? true else {
             throw rejection(
                 400, "weight is out of range",
-                "use \(BackendEdit.weightRange.lowerBound) to \(BackendEdit.weightRange.upperBound)")
+                "use \(GatewayLimits.backendWeights.lowerBound) to \(GatewayLimits.backendWeights.upperBound)")
         }
         return .put(backend, weight: document.weight)
     }

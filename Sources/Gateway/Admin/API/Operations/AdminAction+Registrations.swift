@@ -8,7 +8,7 @@ extension AdminAction {
         guard let address = SocketAddress(document.address), address.port > 0, !address.ip.isUnspecified,
             !address.ip.isMulticast
         else { throw rejection(400, "invalid backend address", "write it like 10.0.0.1:8080 or [fd00::1]:8080") }
-        let (ttlRange, weights) = (Registrations.ttlRange, BackendEdit.weightRange)
+        let (ttlRange, weights) = (Registrations.ttlRange, GatewayLimits.backendWeights)
         guard ttlRange.contains(document.ttlSeconds) else {
             throw rejection(400, "ttlSeconds is out of range", "use \(ttlRange.lowerBound) to \(ttlRange.upperBound)")
         }

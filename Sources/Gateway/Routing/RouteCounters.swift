@@ -1,35 +1,6 @@
 import Posix
 import Synchronization
 
-/// The request statistics of one route, since the route was added or the node started.
-package struct RouteStats: Sendable {
-    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, whether local or from a backend.
-    package var responses: [UInt64] = [0, 0, 0, 0, 0]
-    /// The number of requests that ended without a response, usually because the client disconnected.
-    package var abandoned: UInt64 = 0
-    /// The sum of the times from request head to last response byte, excluding tunnels. `durationBuckets` is the
-    /// histogram of those times.
-    package var totalDuration = Nanoseconds.zero
-    package var durationBuckets = [UInt64](repeating: 0, count: RouteStats.bucketBounds.count + 1)
-
-    package init() {}
-
-    /// The upper bounds of the duration histogram's buckets. There are few, because a gateway may have ten thousand
-    /// routes.
-    package static let bucketBounds: [Nanoseconds] = (0..<8).map { .milliseconds(1 << (2 * UInt64($0))) }
-
-    package var requestCount: UInt64 { responses.reduce(abandoned, &+) }
-
-    fileprivate mutating func add(_ counters: RouteCounters) {
-        for index in responses.indices { responses[index] &+= counters[index] }
-        abandoned &+= counters[RouteCounters.offsetOfAbandoned]
-        totalDuration = totalDuration + Nanoseconds(counters[RouteCounters.offsetOfDuration])
-        for index in durationBuckets.indices {
-            durationBuckets[index] &+= counters[RouteCounters.offsetOfDurations + index]
-        }
-    }
-}
-
 /// One worker's counters for one route: two CPU cache lines that only this worker writes and any thread may read.
 struct RouteCounters {
     fileprivate static let count = 16
@@ -91,5 +62,16 @@ final class RouteRuntime: @unchecked Sendable {
         var total = RouteStats()
         for worker in 0..<workers { total.add(RouteCounters(counters, worker: worker)) }
         return total
+    }
+}
+
+extension RouteStats {
+    fileprivate mutating func add(_ counters: RouteCounters) {
+        for index in responses.indices { responses[index] &+= counters[index] }
+        abandoned &+= counters[RouteCounters.offsetOfAbandoned]
+        totalDuration = totalDuration + Nanoseconds(counters[RouteCounters.offsetOfDuration])
+        for index in durationBuckets.indices {
+            durationBuckets[index] &+= counters[RouteCounters.offsetOfDurations + index]
+        }
     }
 }

@@ -1,58 +1,6 @@
 import Posix
 import Synchronization
 
-/// The request statistics of one upstream, since the upstream was added or the node started.
-package struct UpstreamStats: Equatable, Sendable {
-    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, whether local or from a backend.
-    package var responses: [UInt64] = [0, 0, 0, 0, 0]
-    /// The number of attempts that were made after a request's first attempt.
-    package var retries: UInt64 = 0
-    /// The number of requests that were not retried because the retry budget was exhausted.
-    package var retriesRefused: UInt64 = 0
-    /// The number of requests that were also sent to a second backend. `hedgesWon` counts those where the second
-    /// backend's response was used.
-    package var hedges: UInt64 = 0
-    package var hedgesWon: UInt64 = 0
-    /// The number of requests that are currently waiting in the upstream's queue. `refused` counts those that found the
-    /// queue full.
-    package var queued = 0
-    package var refused: UInt64 = 0
-    package var queueTimeouts: UInt64 = 0
-    /// The number of requests that ended without a response, usually because the client disconnected.
-    package var abandoned: UInt64 = 0
-    /// The number of bytes received from clients, including heads and framing. Bytes are counted when their request
-    /// ends.
-    package var bytesReceived: UInt64 = 0
-    package var bytesSent: UInt64 = 0
-    /// The times from request head to last response byte, including requests that waited for a backend in vain. Tunnels
-    /// are excluded, as are immediate local responses, which say nothing about the backends.
-    package var durations = LatencyHistogram()
-    /// The number of requests that got no complete response from a backend, indexed by the raw value of the
-    /// `FailureReason`.
-    package var failures = [UInt64](repeating: 0, count: FailureReason.allCases.count)
-
-    package init() {}
-
-    /// The total number of final responses of any status.
-    package var responseCount: UInt64 { responses.reduce(0, &+) }
-
-    package mutating func add(_ other: UpstreamStats) {
-        for index in responses.indices { responses[index] &+= other.responses[index] }
-        retries &+= other.retries
-        retriesRefused &+= other.retriesRefused
-        hedges &+= other.hedges
-        hedgesWon &+= other.hedgesWon
-        queued += other.queued
-        refused &+= other.refused
-        queueTimeouts &+= other.queueTimeouts
-        abandoned &+= other.abandoned
-        bytesReceived &+= other.bytesReceived
-        bytesSent &+= other.bytesSent
-        durations.add(other.durations)
-        for index in failures.indices { failures[index] &+= other.failures[index] }
-    }
-}
-
 /// One worker's counters for one upstream. Only that worker writes them, and any thread may read them.
 struct UpstreamCounters {
     /// The number of counters per worker, rounded up to whole CPU cache lines to avoid false sharing.

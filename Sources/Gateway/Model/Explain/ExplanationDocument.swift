@@ -43,3 +43,9 @@ package struct ExplanationDocument: Codable, Sendable {
     /// The lines of the request head that a backend would receive.
     package var head: [String]?
 }
+
+/// The reason why a `RequestToExplain` does not form a valid request.
+package enum RequestToExplainError: Error, Equatable {
+    case invalidURL(String)
+    case invalidRequest(HTTPError)
+}

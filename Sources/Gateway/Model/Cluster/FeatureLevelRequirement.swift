@@ -1,0 +1,13 @@
+import Posix
+
+/// A feature in use, and the minimum feature level that nodes need in order to support it.
+package struct FeatureLevelRequirement: Equatable, Sendable {
+    package var level: FeatureLevel
+    /// The feature's name as an operator knows it, such as a key of the gateway file.
+    package var feature: String
+
+    package init(level: FeatureLevel, feature: String) {
+        self.level = level
+        self.feature = feature
+    }
+}

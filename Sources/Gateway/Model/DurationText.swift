@@ -1,0 +1,11 @@
+import Posix
+
+package let durationUnits: [(name: String, length: Nanoseconds)] = [
+    ("h", .seconds(3600)), ("m", .seconds(60)), ("s", .seconds(1)), ("ms", .milliseconds(1)),
+]
+
+/// Formats the duration in the largest unit that divides it evenly.
+package func durationText(_ duration: Nanoseconds) -> String {
+    let unit = durationUnits.first { duration.count % $0.length.count == 0 } ?? durationUnits[durationUnits.count - 1]
+    return "\(duration.count / unit.length.count)\(unit.name)"
+}

@@ -1,0 +1,15 @@
+/// Limits that both the configuration and the code that stores or enforces it depend on.
+package enum GatewayLimits {
+    package static let backends = 100_000
+    package static let backendWeights = 1...1000
+    /// The maximum number of DNS names among the backends of all upstreams.
+    package static let dnsNames = 1_000
+    /// The maximum number of host names with ACME certificates.
+    package static let managedNames = 500
+    package static let authMethodsPerRoute = 8
+    package static let rateLimitsPerRoute = 8
+    /// The maximum length of the name of an upstream, a consumer or a member.
+    package static let nameBytes = 256
+    /// The maximum length of the reason in a health verdict.
+    package static let reasonBytes = 256
+}

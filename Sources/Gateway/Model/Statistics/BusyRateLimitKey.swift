@@ -1,0 +1,12 @@
+/// The requests and refusals of one rate limit key in roughly the last minute.
+package struct BusyRateLimitKey: Equatable, Sendable {
+    package enum Limit {
+        package static let keys = 16
+        package static let textBytes = 256
+    }
+
+    package var limit: String
+    package var subject: String
+    package var requests: UInt32
+    package var refused: UInt32
+}

@@ -1,0 +1,31 @@
+import Glibc
+import Posix
+
+extension EngineKind {
+    /// Returns the engine that this process will use, never `auto`. Throws if `ioUring` was requested but is
+    /// unavailable.
+    package func resolved() throws(SystemError) -> EngineKind {
+        switch self {
+        case .epoll: return .epoll
+        case .ioUring:
+            if let error = IOUringEngine.setupError() { throw error }
+            return .ioUring
+        case .auto:
+            if let fromEnvironment = EngineKind.fromEnvironment, fromEnvironment != .auto {
+                return try fromEnvironment.resolved()
+            }
+            guard let error = IOUringEngine.setupError() else { return .ioUring }
+            Log.info("proxy: io_uring is unavailable, falling back to epoll: \(error)")
+            return .epoll
+        }
+    }
+
+    private static var fromEnvironment: EngineKind? {
+        guard let text = getenv(environmentVariable).map({ String(cString: $0) }) else { return nil }
+        guard let kind = EngineKind(rawValue: text) else {
+            Log.warning("\(environmentVariable)=\(text) is not a valid engine; use auto, io_uring or epoll")
+            return nil
+        }
+        return kind
+    }
+}

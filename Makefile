@@ -88,11 +88,11 @@ HEADS_ONLY = (Access|LocalResponse|Header|Rewrite|Split|Sticky|Example)FlowTests
 test-units:
 	nice Tests/apart $(TEST) --skip "ClusterTests|NetworkTests"
 	GWNODE_ENGINE=epoll nice Tests/apart $(TEST) --skip "$(HEADS_ONLY)" \
-		--filter "GatewayTests.*(Flow|Departure|Failover|Tunnel|Chaos|WorkerPool|ClientPolicy|Allocation)Tests"
+		--filter "^ProxyTests.*(Flow|Departure|Failover|Tunnel|Chaos|WorkerPool|ClientPolicy|Allocation)Tests"
 	GWNODE_WHOLE_BUFFERS=1 nice Tests/apart $(TEST) --skip "$(HEADS_ONLY)" \
-		--filter "GatewayTests.*(Engine|Flow|Tunnel)Tests"
+		--filter "^ProxyTests.*(Engine|Flow|Tunnel)Tests"
 	GWNODE_TEST_TLS=1 nice Tests/apart $(TEST) --skip "$(HEADS_ONLY)|requestsComeThroughOrAreRefused" \
-		--filter "GatewayTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests"
+		--filter "^ProxyTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests"
 
 test-faults:
 	Tests/NetworkTests/random-faults $(PRODUCT)

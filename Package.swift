@@ -8,10 +8,9 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("MemberImportVisibility"),
 ]
 
-/// Tests are compiled without the optimiser and in batches, what they test with it and as a whole: that halves the time until
-/// they run. Batches are large, for each reads all files of its module, and no module of tests is written, which nobody imports.
-/// An expectation knows its line without debug information, which costs a file for each macro. SwiftPM needs an index to link
-/// the tests, but none of what they import.
+/// Tests are compiled without optimisation and in batches, which halves the time until they run. Batches are large because each
+/// one parses all files of its module. Nothing imports a test module, so none is emitted separately, and `#expect` knows its line
+/// without debug information. SwiftPM needs an index of the tests to link them, but not of what they import.
 let test =
     strict + [
         .unsafeFlags(
@@ -22,12 +21,15 @@ let test =
             ], .when(configuration: .release))
     ]
 
-/// Small modules are compiled beside larger ones, so that a second batch would only do some of the work twice.
+/// A small module is compiled alongside larger ones, so a second batch would only repeat work.
 let smallTest = test + [.unsafeFlags(["-driver-batch-count", "1"], .when(configuration: .release))]
 
-/// The product carries the runtimes of Swift and C++ in itself, so that one file can be copied to a gateway machine. Only how
-/// it is linked differs from the tests, so that both share what is compiled. Nothing is loaded that would look for symbols of
-/// ours. Relocations stay unpacked: loaders before glibc 2.36 can not read packed ones.
+/// The helpers that the gateway's tests share. They are imported with `@testable`, so they need no access modifiers.
+let testKit = strict + [.unsafeFlags(["-Onone", "-enable-testing"], .when(configuration: .release))]
+
+/// The product links the Swift and C++ runtimes statically, so that one file can be copied to a gateway machine. Only linking
+/// differs from the tests, so both share all compiled code. No plugin needs our symbols, so none are exported. Relocations are
+/// not packed, because loaders before glibc 2.36 cannot read packed ones.
 let selfContained: [LinkerSetting] = [
     .unsafeFlags(
         [
@@ -35,6 +37,31 @@ let selfContained: [LinkerSetting] = [
             "-L", "\(Context.packageDirectory)/packaging/linker", "-use-ld=lld", "-Xlinker", "--no-export-dynamic",
         ], .when(configuration: .release))
 ]
+
+/// A module below `Sources/Gateway`.
+///
+/// - Parameter links: System libraries to link statically, because users' machines may lack the shared ones.
+@MainActor func gateway(_ name: String, uses dependencies: [Target.Dependency], links libraries: [String] = [])
+    -> Target
+{
+    .target(
+        name: name, dependencies: dependencies, path: "Sources/Gateway/\(name)", swiftSettings: strict,
+        linkerSettings: libraries.map { .linkedLibrary(":lib\($0).a") })
+}
+
+let gatewayModules: [Target.Dependency] = ["HTTP", "Model", "Proxy", "Configuration", "State", "Control", "Admin"]
+
+let gatewayTestSupport: [Target.Dependency] = [
+    "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "NameServer", "Ports", "Posix", "Raft",
+    "TLS",
+    "VirtualIP", "Waiting",
+]
+
+@MainActor func gatewayTests(_ name: String, settings: [SwiftSetting] = smallTest) -> Target {
+    .testTarget(
+        name: "\(name)Tests", dependencies: gatewayModules + gatewayTestSupport + ["GatewayTestKit"],
+        path: "Tests/GatewayTests/\(name)", swiftSettings: settings)
+}
 
 let package = Package(
     name: "gwnode",
@@ -46,7 +73,7 @@ let package = Package(
         .target(name: "CLinux"),
         .target(name: "Posix", dependencies: ["CLinux"], swiftSettings: strict),
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CNGHTTP2", providers: [.apt(["libnghttp2-dev"])]),
+        .systemLibrary(name: "CNGHTTP2", path: "Tests/CNGHTTP2", providers: [.apt(["libnghttp2-dev"])]),
         .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
         .systemLibrary(
             name: "CCompression", providers: [.apt(["zlib1g-dev", "libbrotli-dev", "libzstd-dev"])]),
@@ -54,20 +81,25 @@ let package = Package(
         .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: strict),
         .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: strict),
         .target(name: "VirtualIP", dependencies: ["Raft", "Posix", "CLinux"], swiftSettings: strict),
-        .target(
-            name: "Gateway",
-            dependencies: [
-                "VirtualIP", "Raft", "TLS", "Posix", "CLinux", "CCompression", "CCrypt", "COpenSSL", "Dashboard",
-            ],
-            swiftSettings: strict,
-            // By their files' names, as the linker would rather take the shared ones, which machines of users lack.
-            linkerSettings: [
-                .linkedLibrary(":libcrypt.a"), .linkedLibrary(":libz.a"), .linkedLibrary(":libzstd.a"),
-                .linkedLibrary(":libbrotlienc.a"), .linkedLibrary(":libbrotlidec.a"),
-                .linkedLibrary(":libbrotlicommon.a"),
+        gateway("HTTP", uses: ["COpenSSL", "Posix", "TLS"]),
+        gateway(
+            "Model", uses: ["HTTP", "CCrypt", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIP"], links: ["crypt"]),
+        gateway(
+            "Proxy", uses: ["HTTP", "Model", "CCompression", "CLinux", "Posix", "Raft", "TLS", "VirtualIP"],
+            links: ["z", "zstd", "brotlienc", "brotlidec", "brotlicommon"]),
+        gateway("Configuration", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIP"]),
+        gateway("State", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIP"]),
+        gateway(
+            "Control", uses: ["HTTP", "Model", "State", "CLinux", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIP"]),
+        gateway(
+            "Admin",
+            uses: [
+                "HTTP", "Model", "Configuration", "State", "Control", "CLinux", "Dashboard", "Posix", "Raft", "TLS",
+                "VirtualIP",
             ]),
         .target(
-            name: "gwnode", dependencies: ["CLinux", "Gateway", "VirtualIP", "Raft", "TLS", "Posix"], exclude: ["Main"],
+            name: "gwnode", dependencies: gatewayModules + ["CLinux", "VirtualIP", "Raft", "TLS", "Posix"],
+            exclude: ["Main"],
             swiftSettings: strict),
         .executableTarget(
             name: "gwnode-main", dependencies: ["gwnode", "Posix"], path: "Sources/gwnode/Main",
@@ -103,28 +135,30 @@ let package = Package(
             dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP", "Waiting"],
             swiftSettings: smallTest),
         .testTarget(
-            name: "GatewayTests",
-            dependencies: [
-                "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "Gateway", "Namespaces",
-                "NameServer", "Raft", "TLS", "Ports", "Posix", "VirtualIP", "Waiting",
-            ],
-            swiftSettings: test,
+            name: "GatewayTestKit", dependencies: gatewayModules + gatewayTestSupport, path: "Tests/GatewayTests/Kit",
+            swiftSettings: testKit,
             linkerSettings: [
                 .linkedLibrary(":libnghttp2.a"), .unsafeFlags(["-use-ld=lld"], .when(configuration: .release)),
             ]),
+        gatewayTests("HTTP"),
+        gatewayTests("Proxy", settings: test),
+        gatewayTests("Configuration"),
+        gatewayTests("State"),
+        gatewayTests("Control"),
+        gatewayTests("Admin"),
         .testTarget(
             name: "gwnodeTests",
-            dependencies: ["CLinux", "gwnode", "Gateway", "VirtualIP", "Raft", "TLS", "Ports", "Posix"],
+            dependencies: gatewayModules + ["CLinux", "gwnode", "VirtualIP", "Raft", "TLS", "Ports", "Posix"],
             swiftSettings: smallTest),
         .testTarget(
             name: "ClusterTests",
-            dependencies: [
-                "CLinux", "Gateway", "Harness", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting", "gwnode",
+            dependencies: gatewayModules + [
+                "CLinux", "Harness", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting", "gwnode",
             ],
             swiftSettings: smallTest),
         .testTarget(
             name: "NetworkTests",
-            dependencies: ["CLinux", "Gateway", "Harness", "Namespaces", "Ports", "Posix", "VirtualIP", "Waiting"],
+            dependencies: ["CLinux", "Model", "Harness", "Namespaces", "Ports", "Posix", "VirtualIP", "Waiting"],
             exclude: ["random-faults"], swiftSettings: smallTest),
     ]
 )

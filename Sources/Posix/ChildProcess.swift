@@ -20,7 +20,7 @@ package final class ChildProcess: Sendable {
     }
 
     package let pid: pid_t
-    private let termination = Mutex<Termination?>(nil)
+    private let termination = Lock<Termination?>(nil)
 
     /// Spawns the program at `path` in a new process group. It inherits this process's environment, overridden by
     /// `environment`.

@@ -36,14 +36,14 @@ package enum Log {
     }
 
     private static let capacity = 4096
-    private static let queue = Mutex(Queue())
+    private static let queue = Lock(Queue())
     /// This lock is held while a batch is written, so that lines are neither interleaved nor reordered.
-    private static let outputLock = Mutex(())
+    private static let outputLock = Lock(())
     private static let flushTimeout = Nanoseconds.seconds(1)
     /// The `Instant`, in nanoseconds, at which writes stop waiting for a slow reader.
     private static let flushDeadline = Atomic<UInt64>(.max)
     private static let minimumLevel = Atomic<Int>(Level.info.rawValue)
-    private static let format = Mutex(LogFormat.text)
+    private static let format = Lock(LogFormat.text)
     private static let wake = Result { () throws(SystemError) in try Mailbox<Void>(capacity: 1) }
 
     /// Sets the minimum level to log. Nil disables logging, which simulated nodes use.

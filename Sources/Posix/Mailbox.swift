@@ -10,7 +10,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
         var isSignalled = false
     }
 
-    private let queue = Mutex(Queue())
+    private let queue = Lock(Queue())
     private let wake: WakeEvent
     private let capacity: Int
 

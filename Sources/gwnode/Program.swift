@@ -1,4 +1,4 @@
-import Gateway
+import Configuration
 import Glibc
 import Posix
 import VirtualIP

@@ -1,6 +1,7 @@
-import Gateway
+import Admin
 import Posix
 import Raft
+import State
 import Testing
 import Waiting
 

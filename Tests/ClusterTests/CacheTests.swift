@@ -11,7 +11,7 @@ import Waiting
 /// /page/plain, which have no Cache-Control.
 private final class PageBackend: Sendable {
     private let acceptor: Acceptor
-    private let state = Mutex((requests: [String: Int](), isHeld: false))
+    private let state = Lock((requests: [String: Int](), isHeld: false))
 
     init() throws {
         acceptor = try Acceptor()

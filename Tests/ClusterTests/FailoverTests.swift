@@ -1,5 +1,5 @@
-import Gateway
 import Glibc
+import Model
 import Posix
 import Testing
 import Waiting

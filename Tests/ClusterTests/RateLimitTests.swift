@@ -15,9 +15,9 @@ private final class RateLimitProbe: Sendable {
         var lastRefused = Instant.zero
     }
 
-    private let counts = Mutex(Counts())
+    private let counts = Lock(Counts())
     private let isStopping = Atomic(false)
-    private let thread = Mutex<Posix.Thread?>(nil)
+    private let thread = Lock<Posix.Thread?>(nil)
 
     init(_ address: SocketAddress) throws {
         let thread = try Posix.Thread(name: "limited") { [self] in

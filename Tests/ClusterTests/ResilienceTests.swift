@@ -96,7 +96,7 @@ extension TestCluster {
 }
 
 private final class ResultCollector: Sendable {
-    private let list = Mutex<[String]>([])
+    private let list = Lock<[String]>([])
 
     var all: [String] { list.withLock { $0 } }
 

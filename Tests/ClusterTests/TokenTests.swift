@@ -1,7 +1,8 @@
 import FoundationEssentials
-import Gateway
 import Glibc
+import Model
 import Posix
+import State
 import Synchronization
 import Testing
 import Waiting
@@ -9,8 +10,8 @@ import Waiting
 /// A client that sends requests with JWTs in a loop. It expects valid tokens to be accepted and forged ones to be
 /// refused.
 private final class TokenProbe: Sendable {
-    private let state = Mutex((good: 0, forged: 0, wrong: [String](), isStopping: false))
-    private let thread = Mutex<Posix.Thread?>(nil)
+    private let state = Lock((good: 0, forged: 0, wrong: [String](), isStopping: false))
+    private let thread = Lock<Posix.Thread?>(nil)
 
     init(_ address: SocketAddress, _ issuer: TestKeyServer) throws {
         let thread = try Posix.Thread(name: "tokens") { [self] in

@@ -1,7 +1,7 @@
 import CLinux
 import FoundationEssentials
-import Gateway
 import Glibc
+import Model
 import Posix
 import TLS
 import Testing

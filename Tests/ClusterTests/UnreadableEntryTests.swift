@@ -1,7 +1,7 @@
-import Gateway
 import Glibc
 import Posix
 import Raft
+import State
 import Testing
 
 extension ClusterTests {

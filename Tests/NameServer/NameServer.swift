@@ -7,14 +7,14 @@ import Synchronization
 /// A DNS server on loopback, for UDP and TCP, whose zone a test can change.
 package final class NameServer: Sendable {
     package let address: SocketAddress
-    private let zone: Mutex<Zone>
-    private let queries = Mutex(0)
+    private let zone: Lock<Zone>
+    private let queries = Lock(0)
     private let wake: WakeEvent
-    private let thread = Mutex<Thread?>(nil)
+    private let thread = Lock<Thread?>(nil)
 
     package init(_ zone: Zone = Zone(), at address: SocketAddress = freeAddress()) throws {
         self.address = address
-        self.zone = Mutex(zone)
+        self.zone = Lock(zone)
         wake = try WakeEvent()
         let stream = try Socket.listen(on: address).take()
         let datagrams = socket(AF_INET, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)

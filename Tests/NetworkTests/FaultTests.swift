@@ -1,6 +1,6 @@
 import FoundationEssentials
-import Gateway
 import Glibc
+import Model
 import Namespaces
 import Posix
 import Testing

@@ -1,5 +1,5 @@
-import Gateway
 import Glibc
+import Model
 import Namespaces
 import Posix
 import Testing

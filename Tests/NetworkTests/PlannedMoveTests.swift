@@ -1,5 +1,5 @@
-import Gateway
 import Glibc
+import Model
 import Namespaces
 import Posix
 import Synchronization
@@ -94,7 +94,7 @@ private final class RequestLoop: Sendable {
     private let isStopping = Atomic(false)
     private let succeeded = Atomic(0)
     private let failed = Atomic(0)
-    private let threads = Mutex<[Posix.Thread]>([])
+    private let threads = Lock<[Posix.Thread]>([])
 
     /// - Parameter makeClient: Called once per thread. Returns a closure that sends one request and returns whether it
     ///   succeeded.

@@ -5,7 +5,7 @@ import Synchronization
 /// The ports not yet handed out, all below the kernel's ephemeral range. The kernel could give a stopped server's
 /// ephemeral port to another socket, and a test that expects a refused connection would then reach another test's
 /// server.
-private let unusedPorts = Mutex((10_240..<32_768 as Range<UInt16>).shuffled())
+private let unusedPorts = Lock((10_240..<32_768 as Range<UInt16>).shuffled())
 
 /// Returns a port that is not in use. This process never gets the same port twice, so a server can stop and restart on
 /// it.

@@ -21,11 +21,11 @@ package final class MemoryDisk: Disk {
         case random(RandomSource)
     }
 
-    private let state: Mutex<DiskState>
+    private let state: Lock<DiskState>
 
-    package init() { state = Mutex(DiskState()) }
+    package init() { state = Lock(DiskState()) }
 
-    private init(_ copied: DiskState) { state = Mutex(copied) }
+    private init(_ copied: DiskState) { state = Lock(copied) }
 
     // MARK: Faults
 

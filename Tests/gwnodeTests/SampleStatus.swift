@@ -1,5 +1,5 @@
+import Admin
 import FoundationEssentials
-import Gateway
 
 /// Sample status documents, decoded from the JSON that a node sends.
 enum SampleStatus {

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Percent-encodes and decodes a single URL component (RFC 3986, section 2.1).

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension Schema where Value == ACMESettings {
     static let acmeSettings = object(
         .optional("email", .emailAddress, "Contact address for notices from the CA. Default: none."),

@@ -1,3 +1,5 @@
+import Model
+
 /// The values of the access log's `to` key.
 private enum AccessLogDestinationKind: String, CaseIterable {
     case off

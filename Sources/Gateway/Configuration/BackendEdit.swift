@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// An edit to one backend in the source text of a gateway file. The edit preserves every other byte that the operator

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Replaces `${NAME}` in a configuration file with the value of that environment variable before the file is parsed.

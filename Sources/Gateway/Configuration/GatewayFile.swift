@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// The schema of the gateway file: its keys with their ranges, defaults and documentation.

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// The values of a health check's `type` key.

@@ -1,3 +1,5 @@
+import Model
+
 extension NodeLimits {
     /// The number of file descriptors reserved for the admin API, Raft, requests from other nodes, files, listeners and
     /// threads. Clients never get these.

@@ -1,3 +1,5 @@
+import Model
+
 extension Schema where Value == NodeLimits {
     static let nodeLimits = object(
         .optional(

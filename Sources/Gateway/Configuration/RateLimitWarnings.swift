@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension GatewayConfiguration {
     /// Warnings about rate limits that count by a header that a route strips. On such a route, the limit counts by
     /// client address instead.

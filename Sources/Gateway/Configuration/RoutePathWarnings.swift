@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 /// Detects route paths written in the pattern syntax of other gateways. gwnode matches such a path literally, so it
 /// matches almost no request. A new path of this kind is reported when it is applied, and one that is already in use is
 /// served unchanged.

@@ -1,3 +1,5 @@
+import Model
+
 /// Expands a top-level `acme` key into the usual HTTP and HTTPS listeners before the schema reads the gateway file.
 enum StandardListeners {
     static func resolve(_ file: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {

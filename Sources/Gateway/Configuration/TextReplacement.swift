@@ -1,3 +1,5 @@
+import Model
+
 /// A replacement of one range in the source text of a gateway file. The rest of the text stays as the operator wrote
 /// it.
 struct TextReplacement {

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Synchronization
 import TLS
 import VirtualIP

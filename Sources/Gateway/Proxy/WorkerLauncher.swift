@@ -37,7 +37,7 @@ struct WorkerLauncher: Sendable {
 
 /// Lets the creator of a worker thread wait until the worker has initialized or failed.
 final class WorkerStartupResult: Sendable {
-    private let error = Mutex<SystemError?>(nil)
+    private let error = Lock<SystemError?>(nil)
     private let completed: WakeEvent
 
     init() throws(SystemError) { completed = try WakeEvent() }

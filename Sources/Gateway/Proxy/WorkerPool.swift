@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Model
 import Posix
 import Synchronization
 import VirtualIP
@@ -36,7 +37,7 @@ package final class WorkerPool: Sendable {
     private let sharing: ConnectionRecordPublisher?
     private let passwords: PasswordChecker
     package let tokenKeys: JWKSFetcher
-    let state = Mutex(State())
+    let state = Lock(State())
 
     /// Starts the worker threads, and returns once all of them have initialized.
     package init(_ options: ProxyOptions, table: RoutingTable) throws(SystemError) {

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// The recent cluster-wide cache purges. Each node applies those that it has not seen yet to its own cache.

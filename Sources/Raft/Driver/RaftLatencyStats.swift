@@ -5,7 +5,7 @@ import Synchronization
 package final class RaftLatencyStats: Sendable {
     /// The time that each log batch takes to be written and synced. The disk thread records it.
     package let syncs = SharedHistogram()
-    private let byPeer = Mutex<[NodeID: SharedHistogram]>([:])
+    private let byPeer = Lock<[NodeID: SharedHistogram]>([:])
 
     init() {}
 

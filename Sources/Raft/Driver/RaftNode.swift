@@ -40,15 +40,15 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     private let limits: RaftLimits
     private let requests: Mailbox<Request>
     private let isClosed = Atomic(false)
-    private let pendingResources: Mutex<RaftNodeResources?>
-    private let publishedStatus: Mutex<RaftStatus?>
+    private let pendingResources: Lock<RaftNodeResources?>
+    private let publishedStatus: Lock<RaftStatus?>
     package let latencies = RaftLatencyStats()
-    private let thread = Mutex<Thread?>(nil)
+    private let thread = Lock<Thread?>(nil)
     /// The descriptors of the data directory lock and the listener, valid while the node runs. A replacement process
     /// can take over with duplicates of them.
     package let descriptors: (lock: Int32, listener: Int32)
     /// The result of `suspend`, which the consensus thread sets as it exits.
-    private let suspension = Mutex<(isSuspended: Bool, continuation: RaftResumeState?)>((false, nil))
+    private let suspension = Lock<(isSuspended: Bool, continuation: RaftResumeState?)>((false, nil))
 
     /// Locks and reads the data directory, and opens the peer listener. No thread runs until `start` is called.
     package init(_ options: RaftNodeOptions) throws(RaftNodeError) {
@@ -57,9 +57,9 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         identity = resources.storage.identity
         limits = options.limits
         descriptors = (resources.lock.raw, resources.listener.raw)
-        publishedStatus = Mutex(nil)
+        publishedStatus = Lock(nil)
         do throws(SystemError) { requests = try Mailbox(capacity: Self.requestCapacity) } catch { throw .system(error) }
-        pendingResources = Mutex(resources)
+        pendingResources = Lock(resources)
     }
 
     /// Starts the consensus thread, which creates and owns the host. `onExit` is called on that thread once the node

@@ -16,7 +16,7 @@ package struct RaftNodeOptions: Sendable {
     /// The node's certificate files. If set, peer connections use TLS, and peers need a certificate from the same CA.
     package var certificate: NodeCertificateFiles?
     /// The function that resolves the host names of peers.
-    package var lookUp = PeerNameResolver.system
+    package var lookUp = HostResolver.system
     package var timing = RaftTiming.lan
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()

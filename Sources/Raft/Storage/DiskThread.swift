@@ -47,7 +47,7 @@ package final class DiskThread<D: Disk>: Sendable {
     /// The maximum number of queued jobs. A disk that falls this far behind is treated as failed.
     private static var jobCapacity: Int { 1 << 16 }
 
-    private let storage: Mutex<NodeStorage<D>>
+    private let storage: Lock<NodeStorage<D>>
     private let snapshots: SnapshotStore<D>
     private let jobs: Mailbox<Job>
     private let snapshotJobs: Mailbox<SnapshotJob>
@@ -55,7 +55,7 @@ package final class DiskThread<D: Disk>: Sendable {
     private let syncTimes: SharedHistogram
     /// Whether a job has failed on either thread, which stops both from writing.
     private let hasFailed = Atomic(false)
-    private let threads: Mutex<(writer: Thread?, saver: Thread?)>
+    private let threads: Lock<(writer: Thread?, saver: Thread?)>
 
     /// - Parameter syncTimes: Records how long each batch takes to become durable.
     /// - Parameter deliver: Receives the completions. It is called on the disk threads.
@@ -64,12 +64,12 @@ package final class DiskThread<D: Disk>: Sendable {
         deliver: @escaping @Sendable (Completion) -> Void
     ) throws(SystemError) {
         snapshots = storage.snapshots
-        self.storage = Mutex(storage)
+        self.storage = Lock(storage)
         self.deliver = deliver
         self.syncTimes = syncTimes
         jobs = try Mailbox(capacity: Self.jobCapacity)
         snapshotJobs = try Mailbox(capacity: Self.jobCapacity)
-        threads = Mutex((nil, nil))
+        threads = Lock((nil, nil))
     }
 
     package func start() throws(SystemError) {

@@ -21,9 +21,9 @@ package final class FileSystem: Disk {
     private static let fillBytes = 256 << 10
 
     /// The file that `prepare` started most recently. At most one is prepared at a time.
-    private let prepared = Mutex<PreallocatedFile?>(nil)
+    private let prepared = Lock<PreallocatedFile?>(nil)
     /// The path of the spare file, or nil if it has not been set up or has been used.
-    private let sparePath = Mutex<String?>(nil)
+    private let sparePath = Lock<String?>(nil)
 
     package init() {}
 

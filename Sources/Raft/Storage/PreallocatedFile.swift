@@ -7,15 +7,15 @@ import Synchronization
 final class PreallocatedFile: Sendable {
     let path: String
     let bytes: Int
-    private let file = Mutex<FileSystem.File?>(nil)
+    private let file = Lock<FileSystem.File?>(nil)
     private let isFinished = Atomic(false)
-    private let thread: Mutex<Posix.Thread?>
+    private let thread: Lock<Posix.Thread?>
 
     /// Starts creating the file. Returns nil if no thread can be started, in which case the file is created on demand.
     init?(_ path: String, reserving bytes: Int) {
         self.path = path
         self.bytes = bytes
-        thread = Mutex(nil)
+        thread = Lock(nil)
         guard
             let started = try? Posix.Thread(
                 name: "prepare",

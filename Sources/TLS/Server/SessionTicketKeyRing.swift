@@ -42,7 +42,7 @@ package struct SessionTicketKey: Equatable, Sendable {
 
 /// A node's session ticket keys, shared by all threads. The newest key encrypts; all keys decrypt.
 package final class SessionTicketKeyRing: Sendable {
-    private let keys: Mutex<[SessionTicketKey]>
+    private let keys: Lock<[SessionTicketKey]>
     /// Returns the current time in seconds since the Unix epoch.
     let now: @Sendable () -> Int
 
@@ -52,7 +52,7 @@ package final class SessionTicketKeyRing: Sendable {
 
     /// Starts with a random process-local key, which is used until the cluster's replicated keys are known.
     package init(now: @escaping @Sendable () -> Int = { time(nil) }) {
-        keys = Mutex([.random()])
+        keys = Lock([.random()])
         self.now = now
     }
 

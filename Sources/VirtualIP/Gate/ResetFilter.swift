@@ -10,7 +10,7 @@ package final class ResetFilter: Sendable {
     /// The netfilter socket, which is valid for the filter's lifetime. If another process holds a duplicate, this
     /// process exits without waiting for the kernel's slow close.
     let socket: Int32
-    private let table: Mutex<NftablesTable>
+    private let table: Lock<NftablesTable>
 
     /// Sets up the table and rules, reusing those of an earlier process. Throws if nf_tables is unavailable or not
     /// permitted.
@@ -24,7 +24,7 @@ package final class ResetFilter: Sendable {
             batch.addResetDropRules()
         }
         socket = table.socket
-        self.table = Mutex(table)
+        self.table = Lock(table)
     }
 
     /// Drops RSTs from `addresses` until `timeout` elapses, replacing any earlier addresses.

@@ -60,8 +60,8 @@ final class GuardSupervisor: Sendable {
     let descriptorStore: DescriptorStore?
     let onChange: @Sendable () -> Void
     let onProblemsChanged: @Sendable ([AddressProblem]) -> Void
-    let state = Mutex(State())
-    private let thread = Mutex<Posix.Thread?>(nil)
+    let state = Lock(State())
+    private let thread = Lock<Posix.Thread?>(nil)
     /// Stops the supervisor thread from reading reports when the guard is handed to a new process.
     let handoffEvent: WakeEvent
 

@@ -46,8 +46,8 @@ final class HookRunner: Sendable {
     private let environment: [String]
     private let onCompletion: @Sendable () -> Void
     private let requests: Mailbox<Request>
-    private let completions = Mutex<[Completion]>([])
-    private let thread = Mutex<Posix.Thread?>(nil)
+    private let completions = Lock<[Completion]>([])
+    private let thread = Lock<Posix.Thread?>(nil)
 
     /// Starts the runner's thread, on which `onCompletion` is called whenever `takeCompletions` has a new result.
     init(command: String, environment: [String], onCompletion: @escaping @Sendable () -> Void) throws(SystemError) {

@@ -24,7 +24,7 @@ final class ConnectionImporter: Sendable {
     private let stats: MigrationStats
     private let rebuilder: ConnectionRebuilder?
     private let mailbox: Mailbox<Message>
-    private let thread = Mutex<Posix.Thread?>(nil)
+    private let thread = Lock<Posix.Thread?>(nil)
 
     init(
         on interface: String, _ host: any MigrationHost, stats: MigrationStats, rebuilder: ConnectionRebuilder?

@@ -14,7 +14,7 @@ package final class AddressConflictMonitor: Sendable {
     private let packetSocket: PacketSocket
     /// The raw socket that receives neighbour advertisements, or nil if the kernel has no IPv6.
     private let icmpv6Socket: Int32?
-    private let state = Mutex(State())
+    private let state = Lock(State())
     private let wake: WakeEvent
     private let onChange: @Sendable () -> Void
 

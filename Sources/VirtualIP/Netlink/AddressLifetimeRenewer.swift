@@ -16,15 +16,15 @@ final class AddressLifetimeRenewer: Sendable {
     static let lifetimeSeconds: UInt32 = 3
 
     private let interface: UInt32
-    private let state: Mutex<State>
-    private let lost = Mutex<Set<IPAddress>>([])
+    private let state: Lock<State>
+    private let lost = Lock<Set<IPAddress>>([])
     private let renewalDue: WakeEvent
     private let isStopping = Atomic(false)
-    private let thread = Mutex<Thread?>(nil)
+    private let thread = Lock<Thread?>(nil)
 
     init(interface: UInt32, _ netlink: consuming NetlinkSocket) throws(SystemError) {
         self.interface = interface
-        state = Mutex(State(netlink: netlink))
+        state = Lock(State(netlink: netlink))
         renewalDue = try WakeEvent()
         let started = try Thread(name: "lifetimes", stackBytes: 256 << 10) { [self] in renewWhenDue() }
         thread.withLock { $0 = started }

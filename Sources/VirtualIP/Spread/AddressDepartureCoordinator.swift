@@ -24,7 +24,7 @@ package final class AddressDepartureCoordinator: Sendable {
         var remaining: Set<IPAddress> = []
     }
 
-    private let state = Mutex(State())
+    private let state = Lock(State())
 
     package init() {}
 

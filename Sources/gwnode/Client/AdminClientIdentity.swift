@@ -1,4 +1,3 @@
-import Gateway
 import TLS
 
 /// The client certificate and CA that a command uses for admin APIs that require TLS.

@@ -1,5 +1,8 @@
-import Gateway
+import Admin
+import Configuration
 import Glibc
+import HTTP
+import Model
 import Posix
 import TLS
 

@@ -1,4 +1,5 @@
-import Gateway
+import Admin
+import HTTP
 import Posix
 
 /// A request that a command sends to a node's admin API.

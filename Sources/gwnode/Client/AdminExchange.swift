@@ -1,6 +1,8 @@
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Posix
+import State
 import TLS
 
 package struct AdminClientResponse: Equatable, Sendable {

@@ -1,5 +1,6 @@
-import Gateway
+import Admin
 import Glibc
+import Model
 import Posix
 
 extension ClusterClient {

@@ -1,5 +1,7 @@
+import Admin
 import FoundationEssentials
-import Gateway
+import HTTP
+import Model
 
 /// An admin API client that tries several nodes in order, because any of them may be down.
 package struct ClusterClient: Sendable {

@@ -1,4 +1,5 @@
-import Gateway
+import Configuration
+import Model
 
 /// The two kinds of configuration file. A file's kind is detected from top-level keys that only one kind has.
 package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {

@@ -1,6 +1,7 @@
 import CLinux
-import Gateway
+import Configuration
 import Glibc
+import Model
 import Posix
 
 /// Reads and writes files that the operator names, and turns system errors into messages for the command line.

@@ -1,6 +1,6 @@
 import CLinux
-import Gateway
 import Glibc
+import HTTP
 import Posix
 
 struct HostResolutionError: Error, CustomStringConvertible {

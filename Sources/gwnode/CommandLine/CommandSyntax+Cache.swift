@@ -1,5 +1,3 @@
-import Gateway
-
 extension CommandName {
     static let cachePurgeSyntax = CommandSyntax(
         operands: "[PATH]", operandCount: 0...1,

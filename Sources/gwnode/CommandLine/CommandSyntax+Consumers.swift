@@ -1,4 +1,4 @@
-import Gateway
+import Model
 
 extension CommandName {
     static let consumersListSyntax = CommandSyntax(

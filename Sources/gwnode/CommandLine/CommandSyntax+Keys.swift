@@ -1,4 +1,4 @@
-import Gateway
+import State
 
 extension CommandName {
     private static let ifRevision = OptionSyntax.value(

@@ -1,4 +1,4 @@
-import Gateway
+import Model
 
 extension CommandName {
     private static let ifRevision = OptionSyntax.value(

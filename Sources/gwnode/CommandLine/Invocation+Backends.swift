@@ -1,5 +1,7 @@
-import Gateway
+import HTTP
+import Model
 import Posix
+import State
 
 extension Invocation {
     /// Parses the arguments of `backend add`, `backend weight` and `backend remove`.

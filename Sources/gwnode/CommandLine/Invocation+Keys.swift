@@ -1,5 +1,6 @@
-import Gateway
+import Model
 import Posix
+import State
 
 /// The source of the value for `gwnode keys put`: a command-line argument or a file.
 package enum KeyValueSource: Equatable, Sendable {

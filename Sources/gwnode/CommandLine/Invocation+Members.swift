@@ -1,4 +1,6 @@
-import Gateway
+import Admin
+import HTTP
+import Model
 import Posix
 
 extension Invocation {

@@ -1,5 +1,9 @@
-import Gateway
+import Admin
+import Configuration
+import HTTP
+import Model
 import Posix
+import State
 import TLS
 
 /// A fully parsed and validated command line.

@@ -1,4 +1,4 @@
-import Gateway
+import Configuration
 import Posix
 
 /// An invalid command line, with a one-line message that says how to correct it.

@@ -1,6 +1,9 @@
+import Admin
+import Configuration
 import FoundationEssentials
-import Gateway
+import Model
 import Posix
+import State
 
 enum BackendCommands {
     static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {

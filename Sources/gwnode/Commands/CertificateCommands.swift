@@ -1,6 +1,8 @@
 import CLinux
-import Gateway
+import Configuration
 import Glibc
+import HTTP
+import Model
 import Posix
 import Raft
 import TLS

@@ -1,4 +1,5 @@
-import Gateway
+import Admin
+import Model
 import Posix
 
 enum ConfigurationCommands {

@@ -1,6 +1,10 @@
-import Gateway
+import Admin
+import Configuration
 import Glibc
+import HTTP
+import Model
 import Posix
+import State
 
 /// Implements `gwnode drill`, which injects faults into the leader and measures the failover.
 enum DrillCommand {

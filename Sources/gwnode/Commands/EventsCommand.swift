@@ -1,5 +1,5 @@
+import Admin
 import FoundationEssentials
-import Gateway
 import Glibc
 import Posix
 

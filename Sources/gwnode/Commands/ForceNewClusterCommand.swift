@@ -1,7 +1,8 @@
-import Gateway
 import Glibc
+import Model
 import Posix
 import Raft
+import State
 
 /// Implements `gwnode force-new-cluster`, which makes a stopped node the only member of its cluster after quorum is
 /// lost.

@@ -1,4 +1,6 @@
-import Gateway
+import Admin
+import Model
+import State
 
 /// Predicts from the current cluster status how a change would affect clients.
 package enum ImpactWarnings {

@@ -1,6 +1,7 @@
+import Admin
 import FoundationEssentials
-import Gateway
 import Posix
+import State
 
 /// Implements `gwnode keys list`, `get`, `put` and `delete`.
 enum KeyCommands {

@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 
 /// Implements `gwnode limits`, which lists the clients that are at or near a rate limit.
 enum LimitsCommand {

@@ -1,5 +1,5 @@
+import Admin
 import FoundationEssentials
-import Gateway
 import Posix
 
 enum MemberCommands {

@@ -1,5 +1,7 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import State
 
 /// Implements `gwnode node drain` and `gwnode node undrain`.
 enum NodeCommands {

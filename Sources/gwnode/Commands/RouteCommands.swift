@@ -1,4 +1,6 @@
-import Gateway
+import Admin
+import Configuration
+import Model
 import Posix
 
 /// Implements `gwnode explain` and `gwnode route weight`.

@@ -1,7 +1,9 @@
-import Gateway
+import Admin
 import Glibc
+import Model
 import Posix
 import Raft
+import State
 
 enum SnapshotCommands {
     static func save(

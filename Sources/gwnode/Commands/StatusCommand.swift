@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 import Glibc
 
 enum StatusCommand {

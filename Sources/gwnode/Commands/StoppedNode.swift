@@ -1,6 +1,7 @@
 import CLinux
-import Gateway
+import Configuration
 import Glibc
+import Model
 import Posix
 import Raft
 

@@ -1,5 +1,5 @@
+import Admin
 import CLinux
-import Gateway
 import Glibc
 import Posix
 

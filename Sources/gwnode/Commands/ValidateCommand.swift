@@ -1,5 +1,7 @@
-import Gateway
+import Configuration
+import Model
 import Posix
+import Proxy
 
 package enum ValidateCommand {
     package struct ValidationResult: Sendable {

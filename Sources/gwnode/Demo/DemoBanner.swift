@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 import Posix
 
 /// The text that the demo prints once it is up: a tour of commands to paste in order, and the addresses of all

@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 
 /// Compares successive cluster statuses and describes each change in one line.
 struct DemoEventReporter {

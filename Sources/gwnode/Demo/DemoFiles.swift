@@ -1,4 +1,4 @@
-import Gateway
+import Model
 import Posix
 
 /// Generates the demo's configuration files. With the default base port, they are identical to those in

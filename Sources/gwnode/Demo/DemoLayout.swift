@@ -1,4 +1,5 @@
-import Gateway
+import HTTP
+import Model
 import Posix
 
 /// The addresses and file paths of the demo's three nodes and three sample backends. All ports are offsets from a base

@@ -1,6 +1,6 @@
 import CLinux
-import Gateway
 import Glibc
+import HTTP
 import Posix
 
 /// The HTTP server that `gwnode demo` uses as a backend. It responds to every request with its name, in the body and in

@@ -1,6 +1,9 @@
-import Gateway
+import Admin
 import Glibc
+import HTTP
+import Model
 import Posix
+import State
 
 enum DrillError: Error {
     case interrupted

@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 import Glibc
 import Posix
 import Synchronization
@@ -8,9 +8,9 @@ import Synchronization
 final class DrillStatusPoller: Sendable {
     private static let intervalMilliseconds: Int32 = 2
 
-    private let samples = Mutex<[DrillTimeline.StatusSample]>([])
+    private let samples = Lock<[DrillTimeline.StatusSample]>([])
     private let isStopping = Atomic(false)
-    private let threads = Mutex<[Thread]>([])
+    private let threads = Lock<[Thread]>([])
 
     /// Starts polling. Each client in `nodes` must contact exactly one node.
     init(_ nodes: [ClusterClient]) throws(SystemError) {

@@ -1,6 +1,7 @@
 import CLinux
-import Gateway
+import Control
 import Glibc
+import HTTP
 import Posix
 import Synchronization
 
@@ -23,9 +24,9 @@ final class DrillTrafficGenerator: Sendable {
         var oldestPendingStart: Instant?
     }
 
-    private let results = Mutex(Results())
+    private let results = Lock(Results())
     private let isStopping = Atomic(false)
-    private let thread = Mutex<Thread?>(nil)
+    private let thread = Lock<Thread?>(nil)
 
     init(_ address: SocketAddress) throws(SystemError) {
         let started = try Thread(name: "drill-client") { [self] in run(address) }

@@ -1,6 +1,8 @@
+import Admin
 import CLinux
-import Gateway
+import Configuration
 import Glibc
+import Model
 import Posix
 import Raft
 

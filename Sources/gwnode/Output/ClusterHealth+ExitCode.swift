@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 
 extension ClusterHealth {
     package var exitCode: ExitCode {

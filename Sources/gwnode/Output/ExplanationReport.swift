@@ -1,4 +1,4 @@
-import Gateway
+import Model
 import Posix
 
 /// Formats the output of `gwnode explain` for the terminal.

@@ -1,5 +1,6 @@
-import Gateway
+import Admin
 import Posix
+import State
 
 package enum MemberReport {
     package static func table(_ members: [StatusDocument.Node]) -> TextTable {

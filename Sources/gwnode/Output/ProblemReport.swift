@@ -1,4 +1,5 @@
-import Gateway
+import Admin
+import Model
 import Posix
 
 /// Formats the cluster's problems for the output of `gwnode status`.

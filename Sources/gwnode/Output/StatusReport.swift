@@ -1,5 +1,7 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import State
 import VirtualIP
 
 /// Formats the output of `gwnode status`: problems first, then the cluster's state, in 80 columns unless `wide` is set.

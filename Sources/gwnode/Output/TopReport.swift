@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 import Posix
 
 /// Formats one sample of live statistics for `gwnode top`.

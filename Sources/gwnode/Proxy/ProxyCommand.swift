@@ -1,5 +1,6 @@
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Posix
 
 /// Implements `gwnode proxy`, which runs a single node with a generated configuration until ^C.

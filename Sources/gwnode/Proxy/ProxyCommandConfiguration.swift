@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 import Posix
 
 /// The settings of `gwnode proxy`, and the equivalent node file and gateway file.

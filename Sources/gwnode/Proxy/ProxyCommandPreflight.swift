@@ -1,5 +1,5 @@
-import Gateway
 import Glibc
+import HTTP
 import Posix
 
 /// Checks local ports and the reachability of backends before `gwnode proxy` starts.

@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import Proxy
 import Raft
+import State
 import Synchronization
 import VirtualIP
 

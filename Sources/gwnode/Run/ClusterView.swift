@@ -1,7 +1,8 @@
-import Gateway
+import Admin
 import Glibc
 import Posix
 import Raft
+import State
 import Synchronization
 import VirtualIP
 
@@ -41,7 +42,7 @@ struct ClusterView: Sendable {
 
 /// Shares the latest `ClusterView` between threads, and calls `wake` when a change requires action.
 final class SharedClusterView: Sendable {
-    private let latest = Mutex<ClusterView?>(nil)
+    private let latest = Lock<ClusterView?>(nil)
     private let wake: @Sendable () -> Void
 
     init(wake: @escaping @Sendable () -> Void) { self.wake = wake }

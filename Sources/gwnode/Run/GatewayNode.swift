@@ -1,6 +1,11 @@
-import Gateway
+import Admin
+import Configuration
+import Control
+import Model
 import Posix
+import Proxy
 import Raft
+import State
 import Synchronization
 import TLS
 import VirtualIP
@@ -24,14 +29,14 @@ final class GatewayNode: Sendable {
     let notices: GuardNoticeListener?
     private let events: Mailbox<ControlLoop.Event>
     private let control: Posix.Thread
-    private let failure = Mutex<RaftNodeError?>(nil)
+    private let failure = Lock<RaftNodeError?>(nil)
     let configPath: String
     /// The path of the executable when this process started. An upgrade runs the file that is at this path by then.
     let programPath: String
     /// Returns the state and descriptors with which a new process takes over the guard. Nil if there is no guard.
     let passGuard: (@Sendable () -> GuardHandoff?)?
     /// The state of the upgrade that replaces this process.
-    let upgradeState = Mutex(UpgradeState.none)
+    let upgradeState = Lock(UpgradeState.none)
     /// False while the old process of an upgrade may still roll the upgrade back.
     private let isProvenFlag: Atomic<Bool>
 

@@ -1,6 +1,10 @@
-import Gateway
+import Configuration
+import Control
 import Glibc
+import HTTP
+import Model
 import Posix
+import Proxy
 import Raft
 import Synchronization
 import TLS

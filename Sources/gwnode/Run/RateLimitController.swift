@@ -1,5 +1,5 @@
-import Gateway
 import Posix
+import Proxy
 import Raft
 import Synchronization
 
@@ -9,9 +9,9 @@ final class RateLimitController: Sendable {
 
     let limiter: RateLimiter
     private let events: Mailbox<RateLimiter.Event>
-    private let thread = Mutex<Posix.Thread?>(nil)
+    private let thread = Lock<Posix.Thread?>(nil)
     /// The cluster state that was last sent to the agent. Only the control thread uses it.
-    private let lastClusterState = Mutex<RateLimitCoordinator.ClusterSnapshot?>(nil)
+    private let lastClusterState = Lock<RateLimitCoordinator.ClusterSnapshot?>(nil)
 
     init() throws(SystemError) {
         events = try Mailbox(capacity: Self.mailboxCapacity)

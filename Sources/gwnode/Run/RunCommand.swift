@@ -1,6 +1,8 @@
 import CLinux
-import Gateway
+import Configuration
+import Control
 import Glibc
+import Model
 import Posix
 import Raft
 import Synchronization

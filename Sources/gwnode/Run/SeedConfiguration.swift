@@ -1,5 +1,7 @@
-import Gateway
+import Configuration
+import Model
 import Posix
+import State
 
 /// The gateway file that a node proposes as revision 1 while the cluster has no configuration.
 struct SeedConfiguration: Sendable {

@@ -18,8 +18,8 @@ final class LoadProbe: Sendable {
         var stopping = false
     }
 
-    private let state = Mutex(State())
-    private let thread = Mutex<Thread?>(nil)
+    private let state = Lock(State())
+    private let thread = Lock<Thread?>(nil)
 
     init(
         _ address: SocketAddress, path: String = "/", timeoutMilliseconds: Int = 10_000, intervalMilliseconds: Int32 = 0

@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 
 /// Generates admin API requests that are valid except for one value, which is at or beyond a limit.
 struct RequestGenerator {

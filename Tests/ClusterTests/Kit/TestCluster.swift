@@ -1,7 +1,7 @@
 import FoundationEssentials
-import Gateway
 import Glibc
 import Harness
+import Model
 import Ports
 import Posix
 import Testing

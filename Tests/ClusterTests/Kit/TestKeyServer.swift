@@ -1,6 +1,6 @@
 import CLinux
-import Gateway
 import Glibc
+import HTTP
 import Ports
 import Posix
 import Synchronization
@@ -27,7 +27,7 @@ final class TestKeyServer: Sendable {
     }
 
     private let acceptor: Acceptor
-    private let state = Mutex(State())
+    private let state = Lock(State())
 
     init() throws {
         acceptor = try Acceptor()

@@ -25,12 +25,12 @@ final class WriteProbe: Sendable {
         var detail: String
     }
 
-    private let state: Mutex<State>
-    private let thread = Mutex<Thread?>(nil)
+    private let state: Lock<State>
+    private let thread = Lock<Thread?>(nil)
 
     /// - Parameter target: The backend's path in the admin API.
     init(_ admins: [SocketAddress], target: String) throws {
-        state = Mutex(State(admins: admins))
+        state = Lock(State(admins: admins))
         let thread = try Thread(name: "writes") { [self] in
             var count = 0
             while !state.withLock({ $0.stopping }) {

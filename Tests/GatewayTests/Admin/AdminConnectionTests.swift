@@ -1,6 +1,7 @@
+import Admin
 import CLinux
-import Gateway
 import Glibc
+import HTTP
 import Posix
 import Testing
 

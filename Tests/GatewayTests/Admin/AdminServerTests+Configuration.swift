@@ -1,7 +1,12 @@
-import Gateway
+import Admin
+import HTTP
+import Model
 import Posix
+import State
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests of the endpoints for the configuration, its history and edits.
 extension AdminServerTests {
@@ -68,14 +73,14 @@ extension AdminServerTests {
     /// Every edit reads the current configuration before any other edit has changed it.
     @Test func appliesAllConcurrentEdits() throws {
         _ = try put("/v1/config", "{ upstreams: [{ name: \"app\", backends: [] }] }")
-        let reads = Mutex<[@Sendable () -> Void]>([])
+        let reads = Lock<[@Sendable () -> Void]>([])
         var services = node.services
         let read = services.readState
         services.readState = { consistency, done in
             read(consistency) { result in reads.withLock { $0.append { done(result) } } }
         }
         let handler = AdminHandler(services: services, allowedHosts: [])
-        let statuses = Mutex<[UInt16]>([])
+        let statuses = Lock<[UInt16]>([])
         for number in 1...100 {
             let request = AdminRequest(
                 method: .put, path: ["v1", "upstreams", "app", "backends", "10.0.0.1:\(number)"],

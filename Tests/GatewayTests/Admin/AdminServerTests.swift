@@ -1,10 +1,15 @@
-import Gateway
+import Admin
 import Glibc
+import HTTP
+import Model
 import Ports
 import Posix
 import Raft
+import State
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests the admin server over real sockets, with well-behaved and hostile clients.
 @Suite final class AdminServerTests {

@@ -1,8 +1,11 @@
+import Admin
 import FoundationEssentials
-import Gateway
 import Glibc
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests the admin API on a Unix domain socket.
 @Suite final class AdminSocketTests {

@@ -1,10 +1,14 @@
+import Admin
 import CLinux
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Posix
 import Raft
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests server-sent events over real sockets, and the dashboard page that consumes them.
 @Suite final class AdminStreamTests {

@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 import Testing
 
 @Suite struct PercentEncodingTests {

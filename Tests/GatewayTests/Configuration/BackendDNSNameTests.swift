@@ -1,4 +1,5 @@
-import Gateway
+import Configuration
+import Model
 import Posix
 import Testing
 

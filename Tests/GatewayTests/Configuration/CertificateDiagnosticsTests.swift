@@ -1,7 +1,10 @@
-import Gateway
+import Configuration
+import Model
 import Posix
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests which problems with this node's certificate files reject a configuration change, and which only cause a
 /// warning.

@@ -1,5 +1,5 @@
+import Configuration
 import FoundationEssentials
-import Gateway
 import Testing
 
 @Suite struct ConfigurationReferenceTests {

@@ -1,4 +1,4 @@
-import Gateway
+import Model
 import Testing
 
 /// Returns the parsed value as plain JSON, with numbers as integers or doubles, or the offset and message of the syntax

@@ -1,4 +1,5 @@
-import Gateway
+import Configuration
+import Model
 import Testing
 
 @Suite struct NodeLimitsTests {

@@ -1,4 +1,5 @@
-import Gateway
+import Configuration
+import Model
 import Testing
 
 /// Returns every key of a schema with its path, including the keys of all alternatives of tagged objects.

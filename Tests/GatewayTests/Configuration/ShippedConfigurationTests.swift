@@ -1,5 +1,7 @@
-import Gateway
+import Configuration
 import Glibc
+import HTTP
+import Model
 import Posix
 import Raft
 import Testing

@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 import Testing
 
 @Suite struct Base64Tests {

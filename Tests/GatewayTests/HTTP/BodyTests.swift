@@ -1,5 +1,7 @@
-import Gateway
+import HTTP
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct BodyTests {
     @Test(arguments: [

@@ -1,6 +1,8 @@
-import Gateway
+import HTTP
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests how the original client address is derived from the fields that trusted proxies set.
 @Suite struct ClientAddressResolverTests {

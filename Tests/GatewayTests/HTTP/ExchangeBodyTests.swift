@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 import Testing
 
 /// Tests request bodies, early and interim responses, and upgrades.

@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 import Testing
 
 /// Tests what happens to an exchange when the client or the backend disconnects.

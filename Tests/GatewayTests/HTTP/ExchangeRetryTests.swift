@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 import Testing
 
 /// Tests when a request may be retried.

@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 
 extension Exchange {
     /// Returns an exchange whose request has been sent to a backend.

@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 import Testing
 
 /// Tests the outcome of a request, the reuse of its backend connection, and local responses.

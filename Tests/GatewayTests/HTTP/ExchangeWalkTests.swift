@@ -1,6 +1,8 @@
-import Gateway
+import HTTP
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Runs random walks through connections and their requests. For any order of client and backend events, the actions
 /// that the worker is given must preserve the invariants.

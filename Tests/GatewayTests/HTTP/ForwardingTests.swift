@@ -1,6 +1,8 @@
-import Gateway
+import HTTP
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests how request and response heads are rewritten when they are forwarded.
 @Suite struct ForwardingTests {

@@ -1,6 +1,8 @@
-import Gateway
+import HTTP
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct GRPCCallTests {
     private func call(_ fields: String) throws -> GRPCCall? {

@@ -1,4 +1,4 @@
-import Gateway
+import HTTP
 import Testing
 
 /// Tests the framing of responses to the client, and whether the connection accepts another request.

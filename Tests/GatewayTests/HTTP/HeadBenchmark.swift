@@ -1,7 +1,9 @@
-import Gateway
 import Glibc
+import HTTP
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Measures the time to parse and write one head. Run it with `GWNODE_BENCHMARK=1 swift test -c release --filter
 /// HeadBenchmark`.

@@ -1,6 +1,8 @@
-import Gateway
+import HTTP
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Checks parsing, body framing and forwarding for every vector in `Tests/Corpus/http`.
 @Suite struct VectorTests {
@@ -96,69 +98,4 @@ extension HTTPMethod {
         guard let method = Self.allCases.first(where: { "\($0)" == name.lowercased() }) else { return nil }
         self = method
     }
-}
-
-extension Message {
-    struct Body {
-        var data: [UInt8] = []
-        var rest: [UInt8] = []
-        var isComplete = false
-        var fault: HTTPError?
-    }
-
-    /// Decodes a copy of the body in one piece.
-    func body(framing: BodyFraming, of sender: BodySender = .client, from start: Int) -> Body {
-        var decoder = BodyDecoder(framing, from: sender)
-        let input = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes.count - start, alignment: 1)
-        defer { input.deallocate() }
-        input.copyBytes(from: bytes[start...])
-        do throws(HTTPError) {
-            let progress = try decoder.decode(input)
-            return Body(
-                data: Array(input[progress.data]), rest: Array(input[progress.consumed...]),
-                isComplete: progress.isComplete)
-        } catch {
-            return Body(fault: error)
-        }
-    }
-
-    func property(_ key: String, of head: RequestHead) -> String? {
-        switch key {
-        case "method": text(head.methodName)
-        case "path": text(head.path)
-        case "route":
-            String(decoding: head.normalizedPath(of: UnsafeRawBufferPointer(bytes), fields), as: UTF8.self)
-        case "query": head.hasQuery ? text(head.query) : "none"
-        case "host": text(head.host)
-        case "authority": text(head.authority)
-        case "body": name(head.traits.framing)
-        case "persist": yesOrNo(head.traits.isPersistent)
-        case "upgrade": yesOrNo(head.traits.wantsUpgrade)
-        case "expects": yesOrNo(head.traits.expectsContinue)
-        case "asterisk": yesOrNo(head.isAsterisk)
-        default: nil
-        }
-    }
-
-    func property(_ key: String, of head: ResponseHead) -> String? {
-        switch key {
-        case "status": "\(head.traits.status)"
-        case "reason": text(head.reason)
-        case "body": name(head.traits.framing)
-        case "length": head.contentLength.map { "\($0)" } ?? "none"
-        case "persist": yesOrNo(head.traits.isPersistent)
-        default: nil
-        }
-    }
-
-    private func name(_ framing: BodyFraming) -> String {
-        switch framing {
-        case .none: "none"
-        case .length(let count): "\(count)"
-        case .chunked: "chunked"
-        case .untilClose: "close"
-        }
-    }
-
-    private func yesOrNo(_ value: Bool) -> String { value ? "yes" : "no" }
 }

@@ -1,8 +1,11 @@
 import AllocationCounter
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Checks that the request path does not allocate. Unlike timings, allocation counts are reliable on a noisy machine.
 @Suite(.serialized) struct AllocationTests {

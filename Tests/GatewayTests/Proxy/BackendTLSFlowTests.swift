@@ -1,8 +1,13 @@
-import Gateway
+import Configuration
 import Glibc
+import HTTP
+import Model
 import Posix
+import Proxy
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// TLS to backends: data transfer, session resumption and certificate verification.
 @Suite struct BackendTLSFlowTests {

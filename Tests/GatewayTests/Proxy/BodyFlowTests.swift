@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Forwarding of request and response bodies, including backpressure.
 @Suite struct BodyFlowTests {

@@ -1,8 +1,11 @@
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Runs randomly misbehaving clients and backends concurrently against two workers. No worker may trap, well-behaved
 /// requests must get correct responses, and no connection or request may leak.
@@ -76,7 +79,7 @@ import Testing
     }
 
     private static func misbehavingBackend(seed: UInt64) throws -> TestBackend {
-        let source = Mutex(RandomSource(seed: seed))
+        let source = Lock(RandomSource(seed: seed))
         return try TestBackend { socket, _ in
             socket.setTimeout(seconds: 1)
             while true {

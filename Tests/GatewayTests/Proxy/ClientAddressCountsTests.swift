@@ -1,5 +1,5 @@
-import Gateway
 import Posix
+import Proxy
 import Testing
 
 @Suite struct ClientAddressCountsTests {

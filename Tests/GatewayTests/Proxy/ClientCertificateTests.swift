@@ -3,6 +3,8 @@ import Synchronization
 import TLS
 import Testing
 
+@testable import GatewayTestKit
+
 /// Client authentication on a listener, by certificate or by resumed session.
 @Suite struct ClientCertificateTests {
     private typealias Mode = TLSServerSettings.ClientCertificates.Mode
@@ -57,7 +59,7 @@ import Testing
 
     @Test func sessionExpiresWithTheCertificateOrAfterADay() throws {
         let day = 86_400
-        let now = Mutex(0)
+        let now = Lock(0)
         let tickets = SessionTicketKeyRing { now.withLock { $0 } }
         let settings = TLSServerSettings(
             certificates: [pki.pair("server")],

@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Clients that disconnect before they receive their response, tested through a real worker on each engine.
 @Suite struct ClientDisconnectTests {

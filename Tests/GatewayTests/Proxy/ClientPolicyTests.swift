@@ -1,6 +1,10 @@
-import Gateway
+import HTTP
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Configured client limits and trusted proxies, tested through a real worker.
 @Suite struct ClientPolicyTests {

@@ -1,8 +1,11 @@
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Upstreams with a limit on concurrent requests.
 @Suite struct ConcurrencyLimitFlowTests {
@@ -126,7 +129,7 @@ import Testing
 
 /// Tracks the peak number of concurrent requests at the backends.
 final class ConcurrencyMeter: Sendable {
-    private let state = Mutex((now: 0, most: 0, answers: 0))
+    private let state = Lock((now: 0, most: 0, answers: 0))
 
     func enter() {
         state.withLock { state in

@@ -1,8 +1,11 @@
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Testing
 import VirtualIP
+
+@testable import GatewayTestKit
 
 /// Plain-text connections that leave their worker between two requests and continue in another worker.
 @Suite struct DepartureTests {

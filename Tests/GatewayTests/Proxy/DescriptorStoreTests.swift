@@ -1,9 +1,12 @@
 import CLinux
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Testing
 import VirtualIP
+
+@testable import GatewayTestKit
 
 /// A worker puts idle connections into the descriptor store. The guard's side of the store runs inside the test
 /// process.

@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Ordinary requests and responses through a real worker.
 @Suite struct ExchangeFlowTests {

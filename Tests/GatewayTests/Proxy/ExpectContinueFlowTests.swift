@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Which timeout applies while a client waits for 100 Continue.
 @Suite struct ExpectContinueFlowTests {

@@ -1,7 +1,10 @@
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// The behaviour that clients see when backends fail.
 @Suite struct FailoverTests {

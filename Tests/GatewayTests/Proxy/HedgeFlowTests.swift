@@ -1,7 +1,10 @@
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Hedged requests through a real worker. Round robin starts with the first backend.
 @Suite struct HedgeFlowTests {

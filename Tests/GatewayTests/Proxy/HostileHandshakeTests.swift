@@ -1,10 +1,13 @@
 import CLinux
 import COpenSSL
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Sends malformed bytes to a TLS listener. Each connection must be closed and counted once, nothing may leak, and the
 /// next client must be served.

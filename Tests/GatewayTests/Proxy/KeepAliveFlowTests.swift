@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Which backend connections are reused, and how long they stay in the pool.
 @Suite struct KeepAliveFlowTests {

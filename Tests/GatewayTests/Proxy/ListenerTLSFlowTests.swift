@@ -1,7 +1,10 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// TLS on listeners: certificate selection by SNI, rejected handshakes, redirects, and the headers that backends
 /// receive.

@@ -1,6 +1,10 @@
-import Gateway
+import HTTP
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Request and response heads that are larger than the default limit.
 @Suite struct LongHeadFlowTests {

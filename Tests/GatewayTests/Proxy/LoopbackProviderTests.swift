@@ -1,6 +1,6 @@
-import Gateway
 import Glibc
 import Posix
+import Proxy
 import Testing
 import VirtualIP
 

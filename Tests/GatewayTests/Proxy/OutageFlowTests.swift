@@ -1,8 +1,11 @@
-import Gateway
 import Glibc
+import Model
 import Ports
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// The behaviour that clients see when no backend of an upstream is reachable, tested through a real worker.
 @Suite struct OutageFlowTests {

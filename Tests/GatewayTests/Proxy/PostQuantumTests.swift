@@ -1,8 +1,11 @@
 import COpenSSL
-import Gateway
+import Model
 import Posix
+import Proxy
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
 

@@ -1,7 +1,11 @@
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// The PROXY protocol through a real worker, both from downstream proxies and to backends.
 @Suite struct ProxyProtocolFlowTests {

@@ -1,9 +1,13 @@
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Posix
+import Proxy
 import Synchronization
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Applies a hundred configurations in a row under client load.
 @Suite struct ReloadTests {
@@ -107,7 +111,7 @@ private final class ReloadLoadGenerator: Sendable {
     private let address: SocketAddress
     /// Nil for plain-text connections.
     private let client: TLSClientContext?
-    private let state = Mutex(State())
+    private let state = Lock(State())
 
     init(_ address: SocketAddress, _ client: TLSClientContext? = nil) {
         self.address = address

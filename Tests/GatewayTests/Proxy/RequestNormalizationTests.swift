@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// The gateway and its backends must agree on the path and host of a request, however these are spelled.
 @Suite struct RequestNormalizationTests {

@@ -1,7 +1,9 @@
-import Gateway
 import Glibc
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Retries, timeouts and ejections, as clients and backends see them.
 @Suite struct ResilienceFlowTests {

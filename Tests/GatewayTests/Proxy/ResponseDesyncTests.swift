@@ -1,8 +1,11 @@
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Backends that send too much, too little or everything twice, combined with retries, hedging and connection reuse.
 /// Every request is numbered, and no client may ever read a byte of another request's response.
@@ -67,7 +70,7 @@ import Testing
     }
 
     private final class ResponseResults: Sendable {
-        private let state = Mutex((right: 0, foreign: [String]()))
+        private let state = Lock((right: 0, foreign: [String]()))
         var correctCount: Int { state.withLock { $0.right } }
         var mismatches: [String] { state.withLock { $0.foreign } }
         func recordCorrect() { state.withLock { $0.right += 1 } }

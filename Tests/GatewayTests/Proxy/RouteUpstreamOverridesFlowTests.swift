@@ -1,7 +1,9 @@
-import Gateway
 import Glibc
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Routes that override settings of their upstream, and the state that they still share with it.
 @Suite struct RouteUpstreamOverridesFlowTests {

@@ -1,4 +1,4 @@
-import Gateway
+import Proxy
 import Testing
 
 @Suite struct SlabTests {

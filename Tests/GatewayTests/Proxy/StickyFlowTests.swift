@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Cookie-based session affinity.
 @Suite struct StickyFlowTests {

@@ -1,6 +1,10 @@
-import Gateway
+import Configuration
+import HTTP
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Request IDs and W3C Trace Context, through a real worker.
 @Suite struct TracingTests {

@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct TunnelTests {
     private static let upgrade =

@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// The statistics that workers record for each upstream.
 @Suite struct UpstreamStatsTests {

@@ -1,7 +1,9 @@
-import Gateway
+import Model
 import Posix
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Sends each message vector in `Tests/Corpus/http` through a real worker, with raw sockets on both sides.
 @Suite struct VectorFlowTests {
@@ -48,7 +50,7 @@ import Testing
     }
 
     @Test func responsesComeThroughOrAreRefused() throws {
-        let message = Mutex<[UInt8]>([])
+        let message = Lock<[UInt8]>([])
         let backend = try TestBackend { socket, _ in
             _ = try socket.readMessage(hasBody: false)
             try socket.send(message.withLock { $0 })

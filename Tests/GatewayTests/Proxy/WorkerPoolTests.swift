@@ -1,8 +1,11 @@
-import Gateway
 import Glibc
+import Model
 import Ports
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Listeners, routing table changes, limits and shutdown of a worker pool.
 @Suite struct WorkerPoolTests {

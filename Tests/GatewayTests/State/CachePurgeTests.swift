@@ -1,5 +1,7 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import State
 import Testing
 
 @Suite struct CachePurgeTests {

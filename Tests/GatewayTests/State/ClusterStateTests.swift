@@ -1,6 +1,7 @@
-import Gateway
+import Model
 import Posix
 import Raft
+import State
 import Testing
 
 private let timestamp = WallTime(millisecondsSince1970: 1_000)

@@ -1,6 +1,7 @@
-import Gateway
+import Model
 import Posix
 import Raft
+import State
 import Testing
 
 /// Generates random commands over a small set of names, so that the commands interact.

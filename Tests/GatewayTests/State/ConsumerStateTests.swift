@@ -1,5 +1,6 @@
-import Gateway
+import Model
 import Posix
+import State
 import Testing
 
 @Suite struct ConsumerStateTests {

@@ -1,7 +1,12 @@
-import Gateway
+import HTTP
+import Model
 import Posix
+import Proxy
+import State
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests the JWT issuer keys in the replicated state.
 @Suite struct IssuerKeysTests {

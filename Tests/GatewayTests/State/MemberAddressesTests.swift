@@ -1,6 +1,8 @@
-import Gateway
+import Configuration
+import Model
 import Posix
 import Raft
+import State
 import Testing
 
 @Suite struct MemberAddressesTests {

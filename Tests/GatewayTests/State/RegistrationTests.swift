@@ -1,7 +1,10 @@
-import Gateway
+import Model
 import Posix
 import Raft
+import State
 import Testing
+
+@testable import GatewayTestKit
 
 private let timestamp = WallTime(millisecondsSince1970: 0)
 

@@ -1,6 +1,7 @@
-import Gateway
+import Model
 import Posix
 import Raft
+import State
 import Testing
 
 @Suite struct ScalingStateTests {

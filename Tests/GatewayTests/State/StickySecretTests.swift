@@ -1,5 +1,7 @@
-import Gateway
+import Configuration
+import Model
 import Posix
+import State
 import Testing
 
 /// Tests the replicated secret for sticky sessions.

@@ -1,7 +1,9 @@
-import Gateway
 import Posix
+import State
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct TicketKeyringTests {
     private func time(_ hours: Int) -> WallTime { WallTime(millisecondsSince1970: Int64(hours) * 3_600_000) }

@@ -1,5 +1,4 @@
 import CLinux
-import Gateway
 import Glibc
 import Posix
 import VirtualIP

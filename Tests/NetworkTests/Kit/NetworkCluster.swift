@@ -1,7 +1,7 @@
 import FoundationEssentials
-import Gateway
 import Glibc
 import Harness
+import Model
 import Namespaces
 import Posix
 import Testing

@@ -13,7 +13,7 @@ final class NumberedBackend: Sendable {
         var withholdsResponses = false
     }
 
-    private let state = Mutex(State())
+    private let state = Lock(State())
     private let acceptor: Acceptor
 
     init() throws {

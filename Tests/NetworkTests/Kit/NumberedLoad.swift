@@ -21,16 +21,16 @@ final class NumberedLoad: Sendable {
     /// Whether a connection may close and lose its in-flight request. The client then reconnects instead of reporting a
     /// problem.
     private let allowsReconnect: Bool
-    private let state: Mutex<State>
+    private let state: Lock<State>
     private let responseCount = Atomic(0)
     private let isStopping = Atomic(false)
     private let mayConnect = Atomic(true)
-    private let threads = Mutex<[Posix.Thread]>([])
+    private let threads = Lock<[Posix.Thread]>([])
 
     /// Starts the clients, distributed over the addresses.
     init(clients count: Int, to addresses: [SocketAddress], allowsReconnect: Bool = false) throws {
         self.allowsReconnect = allowsReconnect
-        state = Mutex(State(timings: Array(repeating: [], count: count)))
+        state = Lock(State(timings: Array(repeating: [], count: count)))
         for client in 0..<count {
             let address = addresses[client % addresses.count]
             let thread = try Posix.Thread(name: "client", stackBytes: 512 << 10) { [self] in run(client, address) }

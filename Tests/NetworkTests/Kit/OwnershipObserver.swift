@@ -24,12 +24,12 @@ final class OwnershipObserver: Sendable {
 
     private static let intervalMilliseconds: Int32 = 2
 
-    private let observations: Mutex<Observations>
+    private let observations: Lock<Observations>
     private let isStopping = Atomic(false)
-    private let thread = Mutex<Posix.Thread?>(nil)
+    private let thread = Lock<Posix.Thread?>(nil)
 
     init(interface: String, address: String) throws {
-        observations = Mutex(Observations())
+        observations = Lock(Observations())
         let target = try #require(IPAddress(address))
         let raw = socket(AF_PACKET, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_NONBLOCK.rawValue), 0)
         try #require(raw >= 0)

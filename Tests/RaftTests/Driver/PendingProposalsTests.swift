@@ -8,7 +8,7 @@ struct PendingProposalsTests {
     private typealias ProposalResult = Result<Int, ProposalError>
 
     private final class ResultRecorder: Sendable {
-        let all = Mutex<[ProposalResult]>([])
+        let all = Lock<[ProposalResult]>([])
         var values: [ProposalResult] { all.withLock { $0 } }
         func record(_ result: ProposalResult) { all.withLock { $0.append(result) } }
     }

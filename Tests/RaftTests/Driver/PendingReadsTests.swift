@@ -5,7 +5,7 @@ import Testing
 
 struct PendingReadsTests {
     private final class ResultRecorder: Sendable {
-        let all = Mutex<[Result<LogIndex, ReadError>]>([])
+        let all = Lock<[Result<LogIndex, ReadError>]>([])
         var values: [Result<LogIndex, ReadError>] { all.withLock { $0 } }
         func record(_ result: Result<LogIndex, ReadError>) { all.withLock { $0.append(result) } }
     }

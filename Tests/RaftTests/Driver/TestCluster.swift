@@ -9,16 +9,16 @@ final class JournalHost: ConsensusHost {
     /// The applied commands, in order, and everything else that the host has observed. Tests read it from their own
     /// threads.
     final class Journal: Sendable {
-        let commands = Mutex<[[UInt8]]>([])
-        let infos = Mutex<[NodeID: [UInt8]]>([:])
-        let peerMessages = Mutex<[NodeID: [[UInt8]]]>([:])
-        let restoreCount = Mutex<Int>(0)
-        let failure = Mutex<RaftNodeError?>(nil)
-        let problems = Mutex<[ConsensusProblem]>([])
+        let commands = Lock<[[UInt8]]>([])
+        let infos = Lock<[NodeID: [UInt8]]>([:])
+        let peerMessages = Lock<[NodeID: [[UInt8]]]>([:])
+        let restoreCount = Lock<Int>(0)
+        let failure = Lock<RaftNodeError?>(nil)
+        let problems = Lock<[ConsensusProblem]>([])
         /// The number of times that the lease was extended without a host turn.
-        let leaseExtensions = Mutex(0)
+        let leaseExtensions = Lock(0)
         /// A command that this node fails to apply, as if it came from a newer version.
-        let unknownCommand = Mutex<[UInt8]>([])
+        let unknownCommand = Lock<[UInt8]>([])
     }
 
     private let journal: Journal
@@ -110,7 +110,7 @@ final class TestCluster {
     typealias Node = RaftNode<JournalHost>
 
     /// If false, every host rejects snapshots as having an unknown format version.
-    static let canReadSnapshots = Mutex(true)
+    static let canReadSnapshots = Lock(true)
 
     let waiter = ConditionWaiter()
     let directory = TemporaryDirectory()

@@ -14,7 +14,7 @@ import Testing
         }
 
         let memory = MemoryDisk()
-        private let isUnblocked = Mutex(false)
+        private let isUnblocked = Lock(false)
         private let waiter = ConditionWaiter()
 
         func unblock() {
@@ -42,7 +42,7 @@ import Testing
     /// Records the completions that a disk thread reports, in order.
     private final class CompletionRecorder: Sendable {
         let waiter = ConditionWaiter()
-        private let lines = Mutex<[String]>([])
+        private let lines = Lock<[String]>([])
 
         func record<D: Disk>(_ completion: DiskThread<D>.Completion) {
             let line =

@@ -145,7 +145,7 @@ struct UnauthenticatedConnectionTests {
     }
 
     @Test func resolvesLocalhostToUniqueLoopbackAddresses() {
-        let found = PeerNameResolver.system("localhost").found
+        let found = HostResolver.system("localhost").found
         #expect(found.allSatisfy(\.isLoopback) && !found.isEmpty && Set(found).count == found.count)
     }
 }

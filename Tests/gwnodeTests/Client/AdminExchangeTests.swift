@@ -1,6 +1,7 @@
 import CLinux
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Ports
 import Posix
 import Testing

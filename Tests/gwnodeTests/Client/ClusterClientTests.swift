@@ -1,4 +1,6 @@
-import Gateway
+import Admin
+import HTTP
+import Model
 import Posix
 import Synchronization
 import Testing
@@ -12,7 +14,7 @@ private final class ScriptedNodes: Sendable {
     typealias ScriptedResult = Result<AdminClientResponse, AdminExchangeError>
 
     private let results: [AdminAddress: ScriptedResult]
-    private let contactedNodes = Mutex<[AdminAddress]>([])
+    private let contactedNodes = Lock<[AdminAddress]>([])
 
     init(_ results: [AdminAddress: ScriptedResult]) { self.results = results }
 

@@ -1,5 +1,9 @@
-import Gateway
+import Admin
+import Configuration
+import HTTP
+import Model
 import Posix
+import State
 import Testing
 import gwnode
 

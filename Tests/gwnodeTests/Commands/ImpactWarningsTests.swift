@@ -1,4 +1,5 @@
-import Gateway
+import Admin
+import State
 import Testing
 import gwnode
 

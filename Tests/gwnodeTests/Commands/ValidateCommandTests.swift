@@ -1,4 +1,3 @@
-import Gateway
 import Testing
 import gwnode
 

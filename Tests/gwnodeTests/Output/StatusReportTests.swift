@@ -1,5 +1,6 @@
+import Admin
 import FoundationEssentials
-import Gateway
+import Model
 import Posix
 import Testing
 import VirtualIP

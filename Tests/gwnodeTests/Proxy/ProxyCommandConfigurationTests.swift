@@ -1,4 +1,6 @@
-import Gateway
+import Configuration
+import HTTP
+import Model
 import Posix
 import Testing
 import gwnode

@@ -1,4 +1,7 @@
+import Configuration
+import Model
 import Posix
+import State
 
 /// Handles changes to individual backends. A request for an unknown upstream or backend gets a 404 that suggests a
 /// similar name.

@@ -1,4 +1,6 @@
+import Model
 import Posix
+import State
 
 extension AdminHandler {
     static func configuration(at revision: Revision?, in state: ClusterState) -> AdminResponse {

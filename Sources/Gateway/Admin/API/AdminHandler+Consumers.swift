@@ -1,4 +1,6 @@
+import Model
 import Posix
+import State
 
 extension AdminHandler {
     func listConsumers(

@@ -1,3 +1,5 @@
+import State
+
 extension AdminHandler {
     func register(
         _ registration: Registration, as key: RegistrationKey, _ respond: @escaping @Sendable (AdminResponse) -> Void

@@ -1,4 +1,8 @@
+import Configuration
+import HTTP
+import Model
 import Posix
+import State
 
 extension AdminHandler {
     /// Explains how the active configuration would route `request`, given the backends that are currently usable.

@@ -1,4 +1,5 @@
 import Posix
+import State
 
 /// Handles admin API requests by calling the node's services.
 package struct AdminHandler: Sendable {

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// An admin API request that has been read completely and is within the size limits.

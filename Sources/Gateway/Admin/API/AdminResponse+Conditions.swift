@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Conditional requests (RFC 9110, section 13).

@@ -1,5 +1,7 @@
+import Model
 import Posix
 import Raft
+import State
 
 /// The node operations that the admin API depends on. They are called on the admin thread or from another operation's
 /// completion, and return immediately. Operations that need consensus call their completion later, exactly once, on any

@@ -1,3 +1,5 @@
+import Model
+
 /// The request and response body of `PUT /v1/backends/{upstream}/{address}`.
 package struct BackendModeDocument: Codable, Sendable {
     package var mode: BackendMode

@@ -1,3 +1,5 @@
+import Model
+
 /// The body of `POST /v1/cache/purge`. Exactly one of its properties must be set.
 package struct CachePurgeDocument: Codable, Equatable, Sendable {
     /// The path to purge, including everything below it. A full URL limits the purge to its host, ignoring scheme and

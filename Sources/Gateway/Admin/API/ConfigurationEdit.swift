@@ -1,3 +1,5 @@
+import Configuration
+
 /// An edit of a single setting in the configuration's source text.
 package enum ConfigurationEdit: Sendable {
     case backend(BackendEdit)

@@ -11,7 +11,7 @@ final class ConfigurationEditQueue: Sendable {
         var waiting: [Edit] = []
     }
 
-    private let state = Mutex(State())
+    private let state = Lock(State())
 
     func run(_ edit: @escaping Edit) {
         let canStart = state.withLock { state in

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// The response body of `GET /v1/consumers`, sorted by consumer name.

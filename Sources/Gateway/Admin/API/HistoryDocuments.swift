@@ -1,4 +1,6 @@
+import Model
 import Posix
+import State
 
 /// The response body of `GET /v1/config/history`. Revisions are listed newest first, starting with the active one.
 package struct HistoryDocument: Codable, Sendable {

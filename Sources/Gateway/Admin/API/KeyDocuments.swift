@@ -1,4 +1,5 @@
 import Posix
+import State
 
 /// The response body of `GET /v1/keys`.
 package struct KeysDocument: Codable, Sendable {

@@ -1,3 +1,5 @@
+import Model
+
 /// The response body of `GET /v1/members`.
 package struct MembersDocument: Codable, Sendable {
     package var members: [StatusDocument.Node]

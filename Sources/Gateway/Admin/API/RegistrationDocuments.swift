@@ -1,4 +1,6 @@
+import Model
 import Posix
+import State
 
 /// The body of `PUT /v1/upstreams/{upstream}/registrations/{name}`.
 package struct RegistrationDocument: Codable, Sendable, SchemaAnnotated {

@@ -1,3 +1,5 @@
+import Model
+
 /// The response body of `PUT /v1/config`.
 package struct RevisionDocument: Codable, Sendable {
     /// The revision that is now active, or null if the configuration was only validated.

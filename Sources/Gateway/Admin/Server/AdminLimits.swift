@@ -1,4 +1,5 @@
 import Posix
+import State
 
 package enum AdminLimits {
     /// The maximum number of open connections. At this limit, an idle or unauthenticated connection is evicted for each

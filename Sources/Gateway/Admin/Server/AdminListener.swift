@@ -1,4 +1,6 @@
 import Glibc
+import HTTP
+import Model
 import Posix
 
 final class AdminListener: Sendable {

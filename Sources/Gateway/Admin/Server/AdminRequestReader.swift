@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Parses the bytes of one admin connection into requests and enforces `AdminLimits`.

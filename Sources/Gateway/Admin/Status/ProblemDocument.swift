@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// The JSON representation of a `Problem` in the admin API.

@@ -1,3 +1,4 @@
+import Model
 import Posix
 import Synchronization
 
@@ -12,7 +13,7 @@ package final class ProblemStartTimeTracker: Sendable {
         var absentSince: Instant?
     }
 
-    private let entries = Mutex<[String: Entry]>([:])
+    private let entries = Lock<[String: Entry]>([:])
 
     package init() {}
 

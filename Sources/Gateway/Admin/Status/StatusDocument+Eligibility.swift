@@ -1,5 +1,7 @@
+import Model
 import Posix
 import Raft
+import State
 
 extension StatusDocument {
     package var eligibility: LeaderEligibility {

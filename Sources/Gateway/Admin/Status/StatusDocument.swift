@@ -1,3 +1,4 @@
+import State
 import VirtualIP
 
 /// The response body of `GET /v1/status` and the output of `gwnode status --format json`. Existing keys are stable

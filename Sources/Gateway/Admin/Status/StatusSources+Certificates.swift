@@ -1,4 +1,6 @@
+import Model
 import Posix
+import State
 
 extension StatusSources {
     /// The status of each certificate that the cluster obtains through ACME, or nil if there are none.

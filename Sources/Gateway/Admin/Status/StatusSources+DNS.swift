@@ -1,3 +1,5 @@
+import Control
+import Model
 import Posix
 
 extension StatusSources {

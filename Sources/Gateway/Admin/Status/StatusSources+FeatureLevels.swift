@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import State
 
 extension StatusSources {
     /// Returns the members that are not known to support the feature level `level`, each with the reason.

@@ -1,5 +1,7 @@
+import Model
 import Posix
 import Raft
+import State
 import VirtualIP
 
 /// Everything that one node knows about the cluster at one moment. The status document is built from it.

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// The values of an auth provider's `type` key.

@@ -1,3 +1,5 @@
+import Model
+
 extension SchemaFieldGroup where Value == ForwardAuthSettings {
     /// The configuration keys of an auth provider of type `forward`.
     static let forward = SchemaFieldGroup(

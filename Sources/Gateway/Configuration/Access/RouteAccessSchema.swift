@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension Schema where Value == AuthMethod {
     /// The schema of an element of a route's `auth`: a built-in method or the name of an auth provider.
     static var authMethod: Schema {

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension Schema where Value == CompressionPolicy? {
     static let compression = object(
         encodings, types, minimumBytes, levels,

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension Schema where Value == RouteMatch.ValueTest {
     /// The schema of a test on the value of a header or query parameter.
     static let matchTest = {

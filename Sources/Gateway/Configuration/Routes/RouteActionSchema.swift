@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// The schema of a route's action, which exactly one of the keys `upstream`, `split`, `redirect` and `respond`

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 /// A conflict between two routes that match the same requests equally well. File order never breaks the tie, so this is
 /// an error.
 struct RouteConflict: Equatable {

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 /// Merges the `policies` and `routeDefaults` of a gateway file into its routes before the schema reads them. Every
 /// value is thus validated where it takes effect, and messages name the line that it came from.
 ///

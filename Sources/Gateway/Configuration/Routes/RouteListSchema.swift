@@ -1,3 +1,5 @@
+import Model
+
 extension Schema where Value == [Route] {
     static let routes = {
         let list = array(of: .route, count: 0...GatewayConfiguration.Limit.routes)

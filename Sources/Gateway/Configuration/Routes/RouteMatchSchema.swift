@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension Schema where Value == RouteMatch {
     static let routeMatch = object(
         .optional(

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension Schema where Value == RouteRedirect {
     static let redirect = object(
         .required(

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 /// Validation rules that check routes against the rest of the gateway file.
 extension GatewayConfiguration {
     /// Whether no route mirrors to an upstream that uses the PROXY protocol. A PROXY header names a single client, but

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// The route settings that policies and `routeDefaults` can also supply: everything except request matching and the

@@ -1,3 +1,5 @@
+import Model
+
 /// An edit to one upstream's weight in a route's traffic split, applied to the source text of a gateway file.
 package struct RouteWeightEdit: Equatable, Sendable {
     /// Identifies the route by its name, its path, its host and path as in `example.org/api`, or its label in metrics.

@@ -1,3 +1,6 @@
+import HTTP
+import Model
+
 extension Schema where Value == Template {
     /// The schema of the body of a local response or error page.
     static var body: Schema {

@@ -1,3 +1,5 @@
+import Model
+
 /// Generates the Markdown reference for the node file and the gateway file from their schemas.
 package enum ConfigurationReference {
     package static var markdown: String {

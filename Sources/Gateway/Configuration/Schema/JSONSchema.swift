@@ -1,4 +1,6 @@
 import FoundationEssentials
+import HTTP
+import Model
 
 /// Exports the configuration schemas as JSON Schema (draft 7) for completion and validation in editors.
 ///

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// A validated configuration file, with its warnings and the feature level that it requires.

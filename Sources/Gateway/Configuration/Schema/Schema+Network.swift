@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 extension Schema where Value == IPAddress {

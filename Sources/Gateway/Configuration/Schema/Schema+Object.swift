@@ -1,3 +1,5 @@
+import Model
+
 /// A group of related configuration keys that are read into one value and can be embedded in any object schema.
 struct SchemaFieldGroup<Value: Sendable>: Sendable {
     let fields: [SchemaFieldShape]

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// An enum whose raw values are keywords in configuration files.
@@ -118,7 +120,7 @@ extension Schema where Value == String {
         }
     }
 
-    static func isName(_ text: String) -> Bool {
+    package static func isName(_ text: String) -> Bool {
         let bytes = text.utf8
         guard 1...64 ~= bytes.count, bytes.first!.isASCIILetterOrDigit else { return false }
         return bytes.allSatisfy { $0.isASCIILetterOrDigit || "-_.".utf8.contains($0) }

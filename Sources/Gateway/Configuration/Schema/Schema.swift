@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// Parses, validates and documents one type of value in a configuration file.

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// One key of a configuration object, with the schema of its value.

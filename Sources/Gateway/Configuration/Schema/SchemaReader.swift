@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// The context in which schemas read a configuration file. It tracks the current key path and collects problems.

@@ -1,5 +1,4 @@
 import Posix
-import Raft
 import TLS
 
 /// A blocking HTTP/1.1 client that opens one connection per request. It is for threads that may block, never for
@@ -21,14 +20,14 @@ package struct HTTPClient: Sendable {
 
     private let caFile: String?
     private let limits: Limits
-    private let lookUp: PeerNameResolver.LookUp
+    private let lookUp: HostResolver.LookUp
 
     /// Creates a client.
     ///
     /// - Parameter caFile: A file with the CA certificates that verify servers, or nil to use the system's trust store.
     package init(
         caFile: String? = nil, limits: Limits = Limits(),
-        lookUp: @escaping PeerNameResolver.LookUp = PeerNameResolver.system
+        lookUp: @escaping HostResolver.LookUp = HostResolver.system
     ) {
         self.caFile = caFile
         self.limits = limits

@@ -17,7 +17,7 @@ package final class HTTPClientSocket {
     private let socket: FileDescriptor
     /// The server's address or socket path, for error messages.
     let peerName: String
-    private(set) var session: BufferedTLSConnection?
+    package private(set) var session: BufferedTLSConnection?
     private var isConnected = false
     /// Bytes that still have to be written to the socket, already encrypted if TLS is used.
     private var unsent: ArraySlice<UInt8> = []
@@ -44,7 +44,7 @@ package final class HTTPClientSocket {
         }
     }
 
-    var descriptor: Int32 { socket.raw }
+    package var descriptor: Int32 { socket.raw }
 
     package var pollEntry: pollfd {
         let events = isConnected ? POLLIN | (unsent.isEmpty ? 0 : POLLOUT) : POLLOUT
@@ -54,7 +54,7 @@ package final class HTTPClientSocket {
     package var isAtEOF: Bool { eof != nil }
 
     /// Starts the TLS handshake. Call this before sending anything.
-    func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+    package func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
         self.session = session
         do throws(TLSError) { try session.startHandshake() } catch { throw .tlsSetupFailed(error) }
         try flush()

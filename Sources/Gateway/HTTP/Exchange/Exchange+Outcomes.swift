@@ -48,7 +48,7 @@ extension Exchange {
 
     /// Replaces the failure that was just decided with a stale cached response. Nothing has been sent to the client
     /// yet.
-    mutating func serveCachedInstead() {
+    package mutating func serveCachedInstead() {
         failure = nil
         hasResponseStarted = true
         phase = .responding

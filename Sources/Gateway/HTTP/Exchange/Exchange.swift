@@ -14,7 +14,7 @@ package struct Exchange: Sendable {
     /// one every few seconds while they work.
     package static let maxInterimResponses: UInt8 = 250
 
-    enum Phase: UInt8 {
+    package enum Phase: UInt8 {
         /// A backend is being selected or connected to.
         case connecting
         /// The request is being sent, and no final response head has arrived yet.
@@ -26,7 +26,7 @@ package struct Exchange: Sendable {
         case finished
     }
 
-    var phase = Phase.connecting
+    package var phase = Phase.connecting
     /// The traits of the request, or those of a plain GET if its head could not be parsed.
     package let request: RequestTraits
     /// True once the whole request has been read from the client. This is always true in a tunnel.

@@ -43,7 +43,9 @@ package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
 
     /// True if the failed request spent its time waiting for a backend, so that its duration belongs in the latency
     /// histogram.
-    var reflectsBackendLatency: Bool { self == .responseTimeout || self == .totalTimeout || self == .refusedByBackends }
+    package var reflectsBackendLatency: Bool {
+        self == .responseTimeout || self == .totalTimeout || self == .refusedByBackends
+    }
 }
 
 extension LocalResponse {
@@ -79,7 +81,7 @@ extension LocalResponse {
         }
     }
 
-    var httpError: HTTPError? {
+    package var httpError: HTTPError? {
         switch self {
         case .malformedRequest(let httpError), .malformedResponse(let httpError): httpError
         case .incompleteRequest, .requestTimeout, .noRoute, .tooManyConnections, .maxForwardsReached, .httpsRedirect,

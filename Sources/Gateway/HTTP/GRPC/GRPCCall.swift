@@ -30,7 +30,7 @@ package struct GRPCCall: Equatable, Sendable {
     }
 
     /// Returns whether a Content-Type value denotes gRPC. gRPC-Web is a different protocol and does not match.
-    static func isGRPCContentType(_ value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+    package static func isGRPCContentType(_ value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let type: StaticString = "application/grpc"
         let count = type.utf8CodeUnitCount
         guard value.count >= count, source.equalsIgnoringCase(ByteSlice(offset: value.start, count: count), type) else {

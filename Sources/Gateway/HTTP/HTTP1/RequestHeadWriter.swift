@@ -20,10 +20,10 @@ package struct ForwardingContext: @unchecked Sendable {
     /// context is in use.
     package var certificateSubject: UnsafeRawBufferPointer
     /// True if the request is a cache fetch from another node, which has already written the forwarding fields.
-    var isFromCachePeer = false
+    package var isFromCachePeer = false
     /// The trusted proxy networks, if they use the Forwarded field. They determine which element of that field holds
     /// the client's scheme.
-    var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
+    package var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
 
     package init(
         client: IPAddress, peer: IPAddress? = nil, scheme: Scheme, backend: SocketAddress,
@@ -72,7 +72,7 @@ package enum RequestHeadWriter {
 
     /// Returns whether a field of the client's request is copied to the backend unchanged.
     @inline(__always)
-    static func forwards(
+    package static func forwards(
         _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ trace: RequestTrace
     ) -> Bool {

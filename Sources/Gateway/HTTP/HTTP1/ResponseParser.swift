@@ -44,7 +44,7 @@ extension ResponseHead {
 
 extension ResponseTraits {
     @inline(__always)
-    func mayHaveBody(requestMethod method: HTTPMethod) -> Bool {
+    package func mayHaveBody(requestMethod method: HTTPMethod) -> Bool {
         method != .head && status >= 200 && status != 204 && status != 304
     }
 }

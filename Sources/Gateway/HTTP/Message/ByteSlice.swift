@@ -8,7 +8,7 @@ package struct ByteSlice: Equatable, Sendable {
         self.count = UInt32(count)
     }
 
-    init(from start: Int, to end: Int) { self.init(offset: start, count: end - start) }
+    package init(from start: Int, to end: Int) { self.init(offset: start, count: end - start) }
 
     package static let empty = ByteSlice(offset: 0, count: 0)
 

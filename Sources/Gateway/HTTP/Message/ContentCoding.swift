@@ -2,7 +2,7 @@
 package enum ContentCoding: String, Hashable, Sendable, CaseIterable {
     case zstd, br, gzip
 
-    func matches(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
+    package func matches(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .zstd: source.equalsIgnoringCase(name, "zstd")
         case .br: source.equalsIgnoringCase(name, "br")
@@ -10,7 +10,7 @@ package enum ContentCoding: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    var fieldLine: StaticString {
+    package var fieldLine: StaticString {
         switch self {
         case .zstd: "Content-Encoding: zstd\r\n"
         case .br: "Content-Encoding: br\r\n"

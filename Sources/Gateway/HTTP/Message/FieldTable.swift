@@ -3,6 +3,12 @@ package struct HeaderField: Sendable {
     /// The field value without leading and trailing whitespace.
     package var value: ByteSlice
     package var known: KnownField
+
+    package init(name: ByteSlice, value: ByteSlice, known: KnownField) {
+        self.name = name
+        self.value = value
+        self.known = known
+    }
 }
 
 /// Storage for the parsed fields and the normalized path of one head. Each worker allocates one table, and every parse
@@ -11,9 +17,9 @@ package struct FieldTable: ~Copyable {
     private let base: UnsafeMutablePointer<HeaderField>
     /// The buffer for the normalized path. It fits any path, even if every byte needs percent-encoding. Pages that no
     /// path reaches are never touched.
-    let normalizedPath: UnsafeMutableRawBufferPointer
+    package let normalizedPath: UnsafeMutableRawBufferPointer
     /// Scratch space for the path as a backend might interpret it. It has the same size as `normalizedPath`.
-    let interpretedPath: UnsafeMutableRawBufferPointer
+    package let interpretedPath: UnsafeMutableRawBufferPointer
 
     package init() {
         base = .allocate(capacity: HeadLimits.maximumFields)
@@ -39,5 +45,5 @@ package struct FieldTable: ~Copyable {
     }
 
     /// Marks the field at `index` so that it is not forwarded.
-    func drop(_ index: Int) { self[index].known = .dropped }
+    package func drop(_ index: Int) { self[index].known = .dropped }
 }

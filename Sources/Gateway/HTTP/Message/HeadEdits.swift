@@ -5,7 +5,7 @@
 package struct HeadEdits: @unchecked Sendable {
     /// The limit for the field lines that a route adds. Together with the largest head that an engine buffers, they fit
     /// in the headroom before a received body.
-    static let maximumBytes = 32 << 10
+    package static let maximumBytes = 32 << 10
     private static let capacity = 4
 
     private var blocks = InlineArray<4, UnsafeRawBufferPointer>(repeating: .empty)
@@ -15,7 +15,7 @@ package struct HeadEdits: @unchecked Sendable {
 
     /// Adds a block of complete field lines. The bytes must stay valid until the head has been written.
     @inline(__always)
-    mutating func add(_ lines: UnsafeRawBufferPointer) {
+    package mutating func add(_ lines: UnsafeRawBufferPointer) {
         if lines.isEmpty { return }
         precondition(count < HeadEdits.capacity, "too many blocks of added field lines")
         blocks[count] = lines
@@ -32,10 +32,10 @@ package struct HeadEdits: @unchecked Sendable {
 package struct RequestEdits: @unchecked Sendable {
     package var lines = HeadEdits()
     /// The part of the client's path that is forwarded after `pathPrefix`, or nil to forward the path unchanged.
-    var pathSuffix: ByteSlice?
-    var pathPrefix = UnsafeRawBufferPointer.empty
+    package var pathSuffix: ByteSlice?
+    package var pathPrefix = UnsafeRawBufferPointer.empty
     /// The Host value to send to the backend, or empty to keep the host that the client requested.
-    var host = UnsafeRawBufferPointer.empty
+    package var host = UnsafeRawBufferPointer.empty
 
     package init() {}
 }

@@ -8,7 +8,7 @@ package struct RequestHead: Sendable {
     /// `normalizedPath` instead.
     package var path = ByteSlice.empty
     /// The length of the normalized path in the field table, or 0 if `path` is already normalized.
-    var normalizedPathLength = 0
+    package var normalizedPathLength = 0
     /// The query as the client sent it, without the question mark.
     package var query = ByteSlice.empty
     package var hasQuery = false
@@ -37,6 +37,8 @@ package struct RequestHead: Sendable {
     /// The length of the head, including the final empty line.
     package var byteCount = 0
 
+    package init() {}
+
     /// Returns the normalized path, on which routing, access control and all other decisions are based. See
     /// `PathNormalizer`.
     ///
@@ -53,7 +55,7 @@ package struct RequestHead: Sendable {
 
 extension RequestHead {
     /// Returns the value of the first field with the given case-insensitive name, or nil if there is none.
-    func value(
+    package func value(
         of name: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> UnsafeRawBufferPointer? {
         for index in 0..<fieldCount where fields[index].name.count == name.count {

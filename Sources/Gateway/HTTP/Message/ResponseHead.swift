@@ -15,6 +15,8 @@ package struct ResponseHead: Sendable {
     package var fieldCount = 0
     /// The length of the head, including the final empty line.
     package var byteCount = 0
+
+    package init() {}
 }
 
 /// The properties of a response that determine framing and connection reuse.

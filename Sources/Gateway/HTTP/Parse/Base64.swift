@@ -38,7 +38,7 @@ package enum Base64: Sendable {
 
     /// Decodes `text` into `target` and returns the decoded length. Returns nil if the text is not valid Base64 or
     /// `target` is too small.
-    func decode(_ text: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer) -> Int? {
+    package func decode(_ text: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer) -> Int? {
         var count = text.count
         if self == .standard, count % 4 == 0 {
             for _ in 0..<2 where count > 0 && text[count - 1] == UInt8(ascii: "=") { count -= 1 }

@@ -17,7 +17,7 @@ package enum ClientAddressResolver {
 
     /// Returns whether a trusted proxy reports that the client used HTTPS. In a Forwarded field, the element that
     /// describes the client decides.
-    static func isHTTPS(
+    package static func isHTTPS(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ClientAddressField,
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> Bool {
@@ -32,7 +32,9 @@ package enum ClientAddressResolver {
     }
 
     /// Returns the address in X-Real-IP. This field is trusted only from other nodes of the cluster.
-    static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int) -> IPAddress? {
+    package static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int)
+        -> IPAddress?
+    {
         for index in 0..<count where fields[index].known == .realIP {
             return HopAddressParser.parse(source.bytes, fields[index].value)
         }

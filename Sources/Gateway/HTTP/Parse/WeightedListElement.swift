@@ -1,12 +1,12 @@
 /// An element with its quality value in a list field such as Accept (RFC 9110 section 12.4.2).
-struct WeightedListElement {
+package struct WeightedListElement {
     /// The list element without its parameters.
-    let name: ByteSlice
+    package let name: ByteSlice
     /// The quality value in thousandths. It is 1000 if the element has no `q` parameter.
-    let quality: Int
+    package let quality: Int
 
     /// Returns the next list element and advances `position` past its comma, or returns nil at `end`.
-    static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> WeightedListElement? {
+    package static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> WeightedListElement? {
         guard let element = CommaSeparatedList.next(bytes, at: &position, to: end) else { return nil }
         var nameEnd = element.start
         while nameEnd < element.end, ByteScanner.byte(bytes, nameEnd) != .semicolon { nameEnd += 1 }

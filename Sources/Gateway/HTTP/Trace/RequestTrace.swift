@@ -34,7 +34,7 @@ package struct RequestTrace {
     ///
     /// - Parameter isTrusted: True if the request came from a trusted proxy.
     @inline(__always)
-    static func decide(
+    package static func decide(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ settings: TracingRules,
         isTrusted: Bool, _ generator: inout TraceIDGenerator
@@ -93,11 +93,11 @@ package struct RequestTrace {
 
     /// Returns whether the given client field holds the request ID that is being preserved.
     @inline(__always)
-    func preserves(_ other: HeaderField) -> Bool { requestID == .preserved(other.value) }
+    package func preserves(_ other: HeaderField) -> Bool { requestID == .preserved(other.value) }
 
     /// Returns whether the given client field must be dropped in favor of the generated request ID.
     @inline(__always)
-    func replaces(_ other: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
+    package func replaces(_ other: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         guard case .generated = requestID, let field else { return false }
         return field.matches(source, other.name)
     }
@@ -133,11 +133,11 @@ package struct TraceID: Equatable, Sendable {
 
 /// Generates a worker's trace IDs and span IDs. It uses two random generators so that an ID has 128 random bits. The
 /// IDs are unique, but not secret.
-struct TraceIDGenerator {
+package struct TraceIDGenerator {
     private var high: RandomSource
     private var low: RandomSource
 
-    init(highSeed: UInt64, lowSeed: UInt64) {
+    package init(highSeed: UInt64, lowSeed: UInt64) {
         high = RandomSource(seed: highSeed)
         low = RandomSource(seed: lowSeed)
     }

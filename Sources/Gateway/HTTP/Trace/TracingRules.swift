@@ -1,12 +1,12 @@
 /// A `TracingPolicy` compiled for the workers into unmanaged memory, which the containing `RoutingTable` owns.
-struct TracingRules {
+package struct TracingRules {
     let requestID: TracingPolicy.RequestIDMode
-    let field: RequestIDField
+    package let field: RequestIDField
     let traceparent: TracingPolicy.TraceparentMode
     let sampledPercent: UInt32
     let addsVia: Bool
 
-    init(_ policy: TracingPolicy) {
+    package init(_ policy: TracingPolicy) {
         requestID = policy.requestID
         field = RequestIDField(policy.requestIDField)
         traceparent = policy.traceparent
@@ -14,10 +14,10 @@ struct TracingRules {
         addsVia = policy.addsVia
     }
 
-    func deallocate() { field.deallocate() }
+    package func deallocate() { field.deallocate() }
 }
 
-struct RequestIDField {
+package struct RequestIDField {
     /// The maximum length of a client-supplied request ID that is preserved.
     static let maxIDLength = 128
 
@@ -29,7 +29,7 @@ struct RequestIDField {
 
     /// The field name followed by a colon and a space.
     @inline(__always)
-    var linePrefix: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
+    package var linePrefix: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
 
     /// Returns whether backends would treat `name` as the request ID field. See `KnownField.classifyLookalike`.
     @inline(__always)

@@ -1,29 +1,29 @@
 import Posix
 
 extension UnsafeRawBufferPointer {
-    static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
+    package static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }
 
 /// Appends the bytes of a message head to a caller-owned buffer. A write that does not fit is skipped and marks the
 /// writer as overflowed.
-struct HeadWriter {
+package struct HeadWriter {
     private let buffer: UnsafeMutableRawBufferPointer
     /// The number of bytes in the buffer, not counting writes that did not fit.
-    private(set) var end = 0
+    package private(set) var end = 0
     private var overflowed = false
 
-    init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
+    package init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
     /// The number of bytes written, or nil if the buffer overflowed.
-    var count: Int? { overflowed ? nil : end }
+    package var count: Int? { overflowed ? nil : end }
 
     @inline(__always)
-    mutating func write(_ text: StaticString) {
+    package mutating func write(_ text: StaticString) {
         write(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     @inline(__always)
-    mutating func write(_ bytes: UnsafeRawBufferPointer) {
+    package mutating func write(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count <= buffer.count &- end else {
             overflowed = true
             return
@@ -52,17 +52,17 @@ struct HeadWriter {
     }
 
     @inline(__always)
-    mutating func write(_ slice: ByteSlice, of source: UnsafeRawBufferPointer) {
+    package mutating func write(_ slice: ByteSlice, of source: UnsafeRawBufferPointer) {
         write(slice.start..<slice.end, of: source)
     }
 
     @inline(__always)
-    mutating func write(_ range: Range<Int>, of source: UnsafeRawBufferPointer) {
+    package mutating func write(_ range: Range<Int>, of source: UnsafeRawBufferPointer) {
         write(UnsafeRawBufferPointer(rebasing: source[range]))
     }
 
     @inline(__always)
-    mutating func write(_ byte: UInt8) {
+    package mutating func write(_ byte: UInt8) {
         guard end < buffer.count else {
             overflowed = true
             return
@@ -75,7 +75,7 @@ struct HeadWriter {
         withUnsafeBytes(of: date) { write($0) }
     }
 
-    mutating func write(decimal value: UInt64) {
+    package mutating func write(decimal value: UInt64) {
         var digits = 1
         var bound: UInt64 = 10
         while value >= bound, digits < 20 {
@@ -87,7 +87,7 @@ struct HeadWriter {
 
     /// Writes the last `digits` decimal digits of `value`, padded with leading zeros. It works from right to left, so
     /// that it only divides by the constant ten, which compiles to a multiplication.
-    mutating func write(decimal value: UInt64, digits: Int) {
+    package mutating func write(decimal value: UInt64, digits: Int) {
         guard digits <= buffer.count &- end else {
             overflowed = true
             return
@@ -103,14 +103,14 @@ struct HeadWriter {
     }
 
     @inline(__always)
-    mutating func write(_ number: TraceID) {
+    package mutating func write(_ number: TraceID) {
         write(hexadecimal: number.high)
         write(hexadecimal: number.low)
     }
 
     /// Writes `value` as 16 lowercase hexadecimal digits.
     @inline(__always)
-    mutating func write(hexadecimal value: UInt64) {
+    package mutating func write(hexadecimal value: UInt64) {
         var digits = (
             HeadWriter.hexadecimal(UInt32(truncatingIfNeeded: value >> 32)).bigEndian,
             HeadWriter.hexadecimal(UInt32(truncatingIfNeeded: value)).bigEndian
@@ -139,7 +139,7 @@ struct HeadWriter {
         }
     }
 
-    mutating func write(_ address: SocketAddress) {
+    package mutating func write(_ address: SocketAddress) {
         if !address.ip.isIPv4 { write(UInt8(ascii: "[")) }
         write(address.ip)
         if !address.ip.isIPv4 { write(UInt8(ascii: "]")) }
@@ -147,7 +147,7 @@ struct HeadWriter {
         write(decimal: UInt64(address.port))
     }
 
-    mutating func write(_ address: IPAddress) {
+    package mutating func write(_ address: IPAddress) {
         guard address.isIPv4 else { return write(ipv6: address) }
         write(decimal: UInt64(address.v4 >> 24))
         for part in 1..<4 {

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The description of a request that a user passes to `gwnode explain`.
@@ -27,6 +28,11 @@ package struct ExplanationDocument: Codable, Sendable {
     package struct Step: Codable, Sendable {
         package var step: String
         package var decision: String
+
+        package init(step: String, decision: String) {
+            self.step = step
+            self.decision = decision
+        }
     }
 
     /// The label of the matching route. It is absent if no route matches.
@@ -42,6 +48,8 @@ package struct ExplanationDocument: Codable, Sendable {
     package var backends: [String]?
     /// The lines of the request head that a backend would receive.
     package var head: [String]?
+
+    package init() {}
 }
 
 /// The reason why a `RequestToExplain` does not form a valid request.

@@ -9,4 +9,11 @@ package struct BusyRateLimitKey: Equatable, Sendable {
     package var subject: String
     package var requests: UInt32
     package var refused: UInt32
+
+    package init(limit: String, subject: String, requests: UInt32, refused: UInt32) {
+        self.limit = limit
+        self.subject = subject
+        self.requests = requests
+        self.refused = refused
+    }
 }

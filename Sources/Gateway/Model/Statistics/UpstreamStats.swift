@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The request statistics of one upstream, since the upstream was added or the node started.

@@ -1,3 +1,4 @@
+import HTTP
 import Synchronization
 
 /// Counts the PROXY headers that a worker accepted and refused. Only the worker's thread writes; any thread may read.

@@ -1,4 +1,5 @@
 import Glibc
+import Model
 
 /// A buffer borrowed from a `BufferPool`, together with the range of its bytes that is in use.
 struct PooledBuffer: BitwiseCopyable {

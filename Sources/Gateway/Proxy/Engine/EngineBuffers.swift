@@ -1,3 +1,5 @@
+import Model
+
 /// An engine's memory: the scratch buffer that it receives into, and the pool for unsent and unread bytes.
 struct EngineBuffers: ~Copyable {
     var pool: BufferPool

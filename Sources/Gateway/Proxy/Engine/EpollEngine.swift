@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Model
 import Posix
 import VirtualIP
 

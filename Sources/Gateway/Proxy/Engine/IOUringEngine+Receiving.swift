@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Model
 
 extension IOUringEngine {
     /// The amount of unrequested input, typically pipelined requests, that is buffered before the multishot receive is

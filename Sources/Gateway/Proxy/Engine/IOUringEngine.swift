@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Model
 import Posix
 import Synchronization
 
@@ -334,7 +335,7 @@ package struct IOUringEngine: ~Copyable, Engine {
 }
 
 private final class IOUringProbe: Sendable {
-    private let result = Mutex<SystemError?>(nil)
+    private let result = Lock<SystemError?>(nil)
 
     var setupError: SystemError? { result.withLock { $0 } }
 

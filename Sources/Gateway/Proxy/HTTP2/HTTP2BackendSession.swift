@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The HTTP/2 logic that is specific to backend connections, where the gateway is the client and streams deliver

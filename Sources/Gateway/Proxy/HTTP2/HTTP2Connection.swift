@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The state of one HTTP/2 connection to a client or a backend. The worker deals only with its streams.

@@ -1,4 +1,5 @@
 import Glibc
+import HTTP
 
 /// Handles the control frames: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM, GOAWAY and PRIORITY_UPDATE (RFC 9113 section
 /// 6).

@@ -1,3 +1,5 @@
+import HTTP
+
 /// Handles HEADERS and CONTINUATION frames (RFC 9113 section 4.3). Every header block is decoded, even for a closed or
 /// refused stream, because later blocks depend on the HPACK dynamic table.
 extension HTTP2FrameReader {

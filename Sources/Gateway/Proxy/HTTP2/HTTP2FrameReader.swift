@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Parses the incoming frames of an HTTP/2 connection (RFC 9113 section 4) and records their effects on its streams.

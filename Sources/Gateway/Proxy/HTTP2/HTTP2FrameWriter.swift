@@ -1,3 +1,5 @@
+import HTTP
+
 /// Serializes the outgoing frames of an HTTP/2 connection (RFC 9113 section 6). They are buffered in the connection's
 /// output until the end of the turn.
 enum HTTP2FrameWriter {

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The HTTP/2 logic that is specific to client connections, where the gateway is the server and streams deliver

@@ -1,4 +1,6 @@
 import Glibc
+import HTTP
+import Model
 
 /// Delivers a stream's input to the worker as an HTTP/1.1 message: the head, the body received so far, and the end of
 /// the body.

@@ -1,4 +1,6 @@
 import Glibc
+import HTTP
+import Model
 
 /// Translates the HTTP/1.1 messages that a worker writes to a stream into frames. The frames of all streams on a
 /// connection are flushed together at the end of a turn, or earlier if they exceed `flushThreshold`.

@@ -1,4 +1,6 @@
 import Glibc
+import HTTP
+import Model
 import Posix
 
 /// The top layer of a worker's I/O stack. It adds HTTP/2 on top of `TLSLayer` for the connections that use it.

@@ -1,3 +1,5 @@
+import HTTP
+
 /// One HTTP/2 stream. To the worker it looks like an HTTP/1.1 connection that carries a single request.
 struct HTTP2Stream {
     struct StreamFlags: OptionSet {

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The state transitions that end HTTP/2 streams on both client and backend connections, and the related flood and

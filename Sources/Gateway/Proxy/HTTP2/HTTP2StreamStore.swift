@@ -1,4 +1,6 @@
 import Glibc
+import HTTP
+import Model
 import Posix
 
 /// The tables, buffers and queues that all HTTP/2 connections and streams of one worker share.

@@ -1,3 +1,5 @@
+import HTTP
+
 /// Processes a response body on its way to the client: compresses it, copies it into the cache, or both.
 struct BodyFilter {
     /// The content coding that the filter applies, or nil if the body is not compressed.

@@ -1,3 +1,5 @@
+import HTTP
+
 enum CacheLookupStatus: UInt8 {
     /// The cache was not consulted.
     case none

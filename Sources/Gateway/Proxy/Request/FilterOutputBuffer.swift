@@ -1,3 +1,5 @@
+import HTTP
+
 /// Holds the latest output of a body filter, with space before it for a response head and after it for chunk framing.
 struct FilterOutputBuffer: ~Copyable {
     private static let defaultCapacity = 96 << 10

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Identifies a request by its index in the worker's request slab.

@@ -1,3 +1,5 @@
+import HTTP
+
 /// A handle with which any thread can resume a request that is suspended between two steps of its route.
 package struct SuspendedRequest: Hashable, Sendable {
     package var worker: Int

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// A worker's state for one connection or HTTP/2 stream to a backend.

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Parses a backend's Keep-Alive header field, such as `Keep-Alive: timeout=5, max=100`.

@@ -1,4 +1,5 @@
 import Glibc
+import HTTP
 
 /// Adds chunked framing to decoded body bytes without copying them out of the scratch buffer.
 enum InPlaceFraming {

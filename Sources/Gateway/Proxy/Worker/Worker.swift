@@ -1,4 +1,6 @@
 import CLinux
+import HTTP
+import Model
 import Posix
 import VirtualIP
 

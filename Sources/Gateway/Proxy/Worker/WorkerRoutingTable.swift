@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// A worker's reference to a current or former routing table, with the number of its requests that still use it.

@@ -1,3 +1,4 @@
+import Model
 import Posix
 import TLS
 
@@ -159,10 +160,13 @@ extension ManagedCertificates: BinaryCodable {
             accounts[entry.name] = entry.value
         }
         order = try reader.readOptional("order")
-        for entry in try reader.readList(of: NamedValue<ManagedCertificate>.self, "certificates", limit: GatewayLimits.managedNames) {
+        for entry in try reader.readList(
+            of: NamedValue<ManagedCertificate>.self, "certificates", limit: GatewayLimits.managedNames)
+        {
             entries[entry.name] = entry.value
         }
-        for entry in try reader.readList(of: NamedValue<CertificateFailureRecord>.self, "failures", limit: GatewayLimits.managedNames)
+        for entry in try reader.readList(
+            of: NamedValue<CertificateFailureRecord>.self, "failures", limit: GatewayLimits.managedNames)
         {
             failures[entry.name] = entry.value
         }

@@ -1,10 +1,12 @@
+import Model
 import Posix
 import TLS
 
 extension ConsumerChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
+        let name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
         let offset = reader.offset
+        let change: Change
         switch try reader.read(UInt8.self) {
         case 1: change = .put(groups: try reader.readGroups())
         case 2: change = .remove
@@ -14,8 +16,8 @@ extension ConsumerChange: BinaryCodable {
         case 6: change = .removePassword
         case _: throw .invalid(label: "consumer change", offset: offset)
         }
-        author = try reader.readString("author", limit: GatewayLimits.nameBytes)
-        at = try reader.read()
+        let author = try reader.readString("author", limit: GatewayLimits.nameBytes)
+        self.init(name: name, change, author: author, at: try reader.read())
     }
 
     package func write(to writer: inout BinaryWriter) {

@@ -1,26 +1,16 @@
+import Model
 import Posix
 
 extension IssuerKeysChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        url = try reader.readString("URL", limit: IssuerKeys.Limit.urlBytes)
-        keys = try reader.readOptional("keys")
-        at = try reader.read()
+        self.init(
+            url: try reader.readString("URL", limit: IssuerKeys.Limit.urlBytes), keys: try reader.readOptional("keys"),
+            at: try reader.read())
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(url)
         writer.write(optional: keys)
-        writer.write(at)
-    }
-}
-
-extension IssuerKeys.Entry: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        self.init(try reader.read(), at: try reader.read())
-    }
-
-    package func write(to writer: inout BinaryWriter) {
-        writer.write(keys)
         writer.write(at)
     }
 }

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 extension BackendDNSNameKey: BinaryCodable {
@@ -14,11 +15,12 @@ extension BackendDNSNameKey: BinaryCodable {
 
 extension DNSEndpoint: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        address = try reader.read()
+        let address: SocketAddress = try reader.read()
         let offset = reader.offset
-        weight = Int(try reader.read(UInt16.self))
+        let weight = Int(try reader.read(UInt16.self))
         guard GatewayLimits.backendWeights.contains(weight) else { throw .invalid(label: "weight", offset: offset) }
-        isBackup = try reader.readBool("backup")
+        let isBackup = try reader.readBool("backup")
+        self.init(address, weight: weight, isBackup: isBackup)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -54,7 +56,8 @@ extension ResolvedBackendsChange: BinaryCodable {
 
 extension ResolvedBackends: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let names = try reader.readList(of: ResolvedBackendsChange.Entry.self, "names", limit: 2 * GatewayLimits.dnsNames)
+        let names = try reader.readList(
+            of: ResolvedBackendsChange.Entry.self, "names", limit: 2 * GatewayLimits.dnsNames)
         for entry in names { entries[entry.key] = entry.endpoints }
     }
 

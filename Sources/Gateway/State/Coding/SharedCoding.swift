@@ -1,3 +1,4 @@
+import Model
 import Posix
 import Raft
 
@@ -18,8 +19,8 @@ extension Revision: BinaryCodable {
 
 extension BackendKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
-        address = try reader.read()
+        let upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
+        self.init(upstream: upstream, address: try reader.read())
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -30,8 +31,9 @@ extension BackendKey: BinaryCodable {
 
 extension HealthVerdict: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        status = try reader.readEnum("health status")
-        reason = try reader.readString("reason", limit: GatewayLimits.reasonBytes)
+        let status: HealthStatus = try reader.readEnum("health status")
+        let reason = try reader.readString("reason", limit: GatewayLimits.reasonBytes)
+        self.init(status, reason: reason)
     }
 
     package func write(to writer: inout BinaryWriter) {

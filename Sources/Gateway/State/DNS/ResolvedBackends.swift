@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// Identifies a DNS name among the backends of an upstream, as written in the configuration: `app.internal:8080`, or an

@@ -1,3 +1,5 @@
+import Model
+
 extension ClusterState {
     mutating func apply(_ change: IssuerKeysChange) -> CommandOutcome {
         let entry = change.keys.map { IssuerKeys.Entry($0, at: change.at) }

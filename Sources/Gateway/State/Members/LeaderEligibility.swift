@@ -1,3 +1,4 @@
+import Model
 import Raft
 
 /// Determines which nodes are ineligible to lead, and which node takes over if one of them is elected anyway.

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// Checks that no virtual address is also a node's own address. A virtual address moves between nodes, so claiming it

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// Applies changes to self-registered backends. The registered and the configured addresses of an upstream never

@@ -1,3 +1,4 @@
+import Model
 import Posix
 
 /// Identifies a registration across the cluster by its upstream and the name that the backend chose for itself.

@@ -25,11 +25,11 @@ final class ConnectionRebuilder: Sendable {
     /// The filter for outgoing RSTs. If nil, the kernel may reset clients before their connections are rebuilt.
     private let resetFilter: ResetFilter?
     private let mailbox: Mailbox<Message>
-    private let thread = Mutex<Posix.Thread?>(nil)
+    private let thread = Lock<Posix.Thread?>(nil)
     /// A copy of the reset schedule as of the end of the rebuild thread's last turn.
-    private let resetSchedule = Mutex(ConnectionResetSchedule())
+    private let resetSchedule = Lock(ConnectionResetSchedule())
     /// The values of the previous `turn` call, for detecting changes. Used only by the consensus thread.
-    private let lastTurn = Mutex((isLeaderless: false, held: [IPAddress]()))
+    private let lastTurn = Lock((isLeaderless: false, held: [IPAddress]()))
 
     init(_ host: any MigrationHost, resetFilter: ResetFilter?, stats: RebuildStats) throws(SystemError) {
         self.host = host

@@ -18,7 +18,7 @@ package final class ConnectionRecordPublisher: Sendable {
         var send: Send
     }
 
-    private let subscription = Mutex<Subscription?>(nil)
+    private let subscription = Lock<Subscription?>(nil)
     /// Lets a worker see that sharing is off without taking the lock.
     private let hasSubscription = Atomic(false)
     private let sent = Atomic<UInt64>(0)

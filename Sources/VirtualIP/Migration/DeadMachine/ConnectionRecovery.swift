@@ -14,7 +14,7 @@ final class ConnectionRecovery: Sendable {
     let rebuilder: ConnectionRebuilder
     private let host: any MigrationHost
     private let sharing: ConnectionRecordPublisher
-    private let inputs = Mutex(SharingInputs())
+    private let inputs = Lock(SharingInputs())
 
     init(_ host: any MigrationHost, _ sharing: ConnectionRecordPublisher, _ rebuilder: ConnectionRebuilder) {
         self.host = host

@@ -22,10 +22,10 @@ package final class DescriptorStore: Sendable {
 
     package let table: DescriptorStoreTable
     private let resetFilter: ResetFilter?
-    private let channel = Mutex<GuardChannel?>(nil)
+    private let channel = Lock<GuardChannel?>(nil)
     private let guardCount = Atomic<UInt64>(0)
     private let currentGuard = Atomic<UInt64>(0)
-    private let storedAddresses = Mutex<Set<IPAddress>>([])
+    private let storedAddresses = Lock<Set<IPAddress>>([])
 
     /// Creates the store. The guard also gets a duplicate of the socket of `resetFilter`, so that closing it does not
     /// delay this process's exit.

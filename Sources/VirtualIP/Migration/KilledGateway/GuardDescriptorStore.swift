@@ -18,9 +18,9 @@ package final class GuardDescriptorStore: Sendable {
 
     private let table: DescriptorStoreTable
     private let channel: GuardChannel
-    private let stored = Mutex<[UInt32: StoredSocket]>([:])
+    private let stored = Lock<[UInt32: StoredSocket]>([:])
     private let isStopping = Atomic(false)
-    private let thread = Mutex<Thread?>(nil)
+    private let thread = Lock<Thread?>(nil)
 
     package init(channel: GuardChannel, table: DescriptorStoreTable) throws(SystemError) {
         self.channel = channel

@@ -40,7 +40,7 @@ final class LocalOrphanServer: Sendable {
     private static let sendTimeoutMilliseconds: Int32 = 1000
 
     private let listener: FileDescriptor
-    private let client = Mutex<GuardChannel?>(nil)
+    private let client = Lock<GuardChannel?>(nil)
 
     /// Starts listening for a restarted gateway. Throws if another guard is already listening for this interface.
     init(of interface: String) throws(SystemError) {
@@ -84,7 +84,9 @@ final class LocalOrphanServer: Sendable {
 
     /// Passes the descriptors to the requesting gateway with SCM_RIGHTS. Returns false if it does not accept them.
     func sendDescriptors(_ descriptors: [Int32]) -> Bool {
-        descriptors.chunks(of: Int(CLINUX_MAX_DESCRIPTORS)).allSatisfy { send(LocalOrphanTransfer.response, passing: Array($0)) }
+        descriptors.chunks(of: Int(CLINUX_MAX_DESCRIPTORS)).allSatisfy {
+            send(LocalOrphanTransfer.response, passing: Array($0))
+        }
     }
 
     func sendEnded(flows ended: [ConnectionRecord.Flow]) -> Bool {

@@ -5,8 +5,8 @@ import Synchronization
 /// connections that takes milliseconds, which must not delay the removal.
 final class OpenFlowScan: Sendable {
     private let addresses: Set<IPAddress>
-    private let firstScan = Mutex<Set<ConnectionRecord.Flow>>([])
-    private let thread = Mutex<Thread?>(nil)
+    private let firstScan = Lock<Set<ConnectionRecord.Flow>>([])
+    private let thread = Lock<Thread?>(nil)
 
     /// Starts the scan. Create it while the addresses are still assigned, because the kernel forgets the connections
     /// that it resets.

@@ -19,7 +19,7 @@ final class OrphanExporter: Sendable {
     private let term: Term
     private let key: NoticeSigningKey
     private let onTaken: @Sendable () -> Void
-    private let thread = Mutex<Thread?>(nil)
+    private let thread = Lock<Thread?>(nil)
 
     /// Starts the export. Call it only after the addresses are removed from the interface.
     ///

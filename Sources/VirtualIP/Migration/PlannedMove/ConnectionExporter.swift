@@ -21,7 +21,7 @@ package final class ConnectionExporter: Sendable {
     private let host: any MigrationHost
     private let stats: MigrationStats
     private let rebuilder: ConnectionRebuilder?
-    private let pendingOffer = Mutex<PendingOffer?>(nil)
+    private let pendingOffer = Lock<PendingOffer?>(nil)
 
     init(_ host: any MigrationHost, stats: MigrationStats, rebuilder: ConnectionRebuilder?) {
         self.host = host

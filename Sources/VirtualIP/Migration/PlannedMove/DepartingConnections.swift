@@ -9,7 +9,7 @@ package final class DepartingConnections: Sendable {
     /// Whether all connections move to the new process of an upgrade on this machine. Those that cannot move then stay
     /// with the old process.
     package let isUpgrade: Bool
-    private let sockets = Mutex<[DetachedSocket]>([])
+    private let sockets = Lock<[DetachedSocket]>([])
     private let pendingRequests = Atomic(0)
     private let pendingWorkers: Atomic<Int>
 

@@ -25,9 +25,9 @@ package final class PacketRelay: Sendable {
     private let socket: PacketSocket
     private let injector = LocalPacketInjector()
     private let interface: UInt32
-    private let state = Mutex(State())
+    private let state = Lock(State())
     private let wake: WakeEvent
-    private let thread = Mutex<Thread?>(nil)
+    private let thread = Lock<Thread?>(nil)
 
     /// Opens the packet socket, which needs CAP_NET_RAW. It captures nothing until `start` is called.
     package init(interface: UInt32) throws(SystemError) {

@@ -1,5 +1,5 @@
-import Gateway
 import Posix
+import Proxy
 import Raft
 import VirtualIP
 

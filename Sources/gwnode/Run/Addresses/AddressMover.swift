@@ -1,6 +1,7 @@
-import Gateway
+import Admin
 import Glibc
 import Posix
+import Proxy
 import Raft
 import Synchronization
 import VirtualIP
@@ -160,7 +161,7 @@ final class AddressMover: Sendable {
     /// times out.
     @discardableResult
     func transfer(to target: NodeID?) -> HandoverOutcome {
-        let outcome = Mutex<HandoverOutcome?>(nil)
+        let outcome = Lock<HandoverOutcome?>(nil)
         raft.transferLeadership(to: target) { refusal in
             if let refusal { Log.warning("members: leadership transfer refused: \(refusal)") }
             outcome.withLock { $0 = refusal == nil ? .started : .refused }

@@ -1,4 +1,5 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Synchronization
 import VirtualIP
@@ -11,7 +12,7 @@ final class AddressProblemReporter: Sendable {
     private let reportExtension: LocalReportExtension
     /// The addresses that this node failed to claim on its last attempt. They are remembered because another node may
     /// be able to hold them.
-    private let refused = Mutex<Set<IPAddress>>([])
+    private let refused = Lock<Set<IPAddress>>([])
 
     init(node: String, _ reportExtension: LocalReportExtension) {
         self.node = node

@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import Proxy
 import Raft
+import State
 import VirtualIP
 
 /// Sets up the features that let client connections outlive this process, as far as the node file enables them and the

@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Control
+import Model
 import Posix
 import Raft
+import State
 import VirtualIP
 
 /// Moves the virtual addresses to the node that can serve clients best. Confined to the control thread.

@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Control
+import Model
 import Posix
 import Raft
+import State
 import VirtualIP
 
 /// This node's view of how well each node can serve clients. Nodes of the first release do not report their fitness and

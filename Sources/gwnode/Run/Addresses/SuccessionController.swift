@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 
 /// Moves leadership away from witnesses and outdated nodes, as `LeaderEligibility` decides. Confined to the control
 /// thread.

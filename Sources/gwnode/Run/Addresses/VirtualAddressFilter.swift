@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 
 /// Filters out configured virtual addresses that are also a member's own address, which older versions allowed into the
 /// configuration. Confined to the control thread.

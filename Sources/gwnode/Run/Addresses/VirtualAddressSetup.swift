@@ -1,5 +1,7 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import Proxy
 import Raft
 import VirtualIP
 

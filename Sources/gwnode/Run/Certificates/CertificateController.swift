@@ -1,6 +1,10 @@
-import Gateway
+import Admin
+import Control
+import HTTP
+import Model
 import Posix
 import Raft
+import State
 import Synchronization
 import TLS
 
@@ -19,7 +23,7 @@ final class CertificateController {
     private let view: SharedClusterView
     private let reportExtension: LocalReportExtension
     private let keys: EncryptionKeyController
-    private let lookUp: PeerNameResolver.LookUp
+    private let lookUp: HostResolver.LookUp
     private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
     private let inbox: ACMEResponseInbox
     private let isProposing = ProposalFlag()
@@ -34,7 +38,7 @@ final class CertificateController {
     /// - Parameter wake: Schedules a call to `update`. It may be called from any thread.
     init(
         view: SharedClusterView, reportExtension: LocalReportExtension, keys: EncryptionKeyController,
-        lookUp: @escaping PeerNameResolver.LookUp,
+        lookUp: @escaping HostResolver.LookUp,
         propose: @escaping (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
         wake: @escaping @Sendable () -> Void
     ) {
@@ -208,7 +212,7 @@ private final class ProposalFlag: Sendable {
 
 /// Passes the ACME server's response from the HTTP client's thread to the control thread.
 private final class ACMEResponseInbox: Sendable {
-    private let response = Mutex<(job: UInt64, result: Result<HTTPClientResponse, HTTPClientError>)?>(nil)
+    private let response = Lock<(job: UInt64, result: Result<HTTPClientResponse, HTTPClientError>)?>(nil)
     private let wake: @Sendable () -> Void
 
     init(wake: @escaping @Sendable () -> Void) { self.wake = wake }

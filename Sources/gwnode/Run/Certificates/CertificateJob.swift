@@ -1,6 +1,9 @@
-import Gateway
+import Control
+import HTTP
+import Model
 import Posix
 import Raft
+import State
 import TLS
 
 /// The leader's state for obtaining one certificate from an ACME server, including the account key and the certificate

@@ -1,5 +1,7 @@
-import Gateway
+import Admin
+import Configuration
 import Glibc
+import Model
 import Posix
 import TLS
 

@@ -1,4 +1,4 @@
-import Gateway
+import Model
 import Posix
 import TLS
 

@@ -1,14 +1,17 @@
-import Gateway
+import Admin
 import Glibc
+import HTTP
+import Model
 import Posix
 import Raft
+import State
 import Synchronization
 import TLS
 
 /// Passes encryption key messages from other nodes from the consensus thread to the control thread.
 final class EncryptionKeyInbox: Sendable {
     private static let capacity = 64
-    private let messages = Mutex<[(EncryptionKeyMessage, NodeID)]>([])
+    private let messages = Lock<[(EncryptionKeyMessage, NodeID)]>([])
 
     func received(_ message: [UInt8], from node: NodeID) {
         guard let message = try? EncryptionKeyMessage(decoding: message) else { return }

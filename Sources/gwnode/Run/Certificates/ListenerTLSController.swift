@@ -1,5 +1,7 @@
-import Gateway
+import Model
 import Posix
+import Proxy
+import State
 import TLS
 
 /// Manages the listeners' TLS certificates, and reloads them when the configuration or a file changes. Certificates

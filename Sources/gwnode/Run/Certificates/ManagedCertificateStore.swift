@@ -1,5 +1,6 @@
-import Gateway
+import Model
 import Posix
+import State
 import TLS
 
 /// The cluster's ACME certificates, decrypted and ready to serve. A copy with encrypted keys is saved in the data

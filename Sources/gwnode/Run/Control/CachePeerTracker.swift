@@ -1,5 +1,6 @@
-import Gateway
+import Admin
 import Posix
+import Proxy
 import Raft
 import TLS
 

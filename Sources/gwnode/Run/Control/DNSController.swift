@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Control
+import Model
 import Posix
 import Raft
+import State
 
 /// Tracks the addresses of backends that are configured by DNS name. The leader resolves the names for the cluster, and
 /// followers use the replicated result. Confined to the control thread.

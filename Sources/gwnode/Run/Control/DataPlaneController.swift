@@ -1,7 +1,12 @@
-import Gateway
+import Admin
+import Configuration
+import Control
 import Glibc
+import Model
 import Posix
+import Proxy
 import Raft
+import State
 
 /// Keeps the workers, the health prober and the virtual addresses in sync with the replicated state. Confined to the
 /// control thread.

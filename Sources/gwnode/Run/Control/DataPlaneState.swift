@@ -1,7 +1,11 @@
-import Gateway
+import Admin
+import Control
 import Glibc
+import Model
 import Posix
+import Proxy
 import Raft
+import State
 import Synchronization
 import TLS
 
@@ -34,7 +38,7 @@ final class DataPlaneState: Sendable {
         var runtimes: [(backend: BackendKey, counts: BackendRuntime)] = []
     }
 
-    private let state: Mutex<Storage>
+    private let state: Lock<Storage>
 
     /// The I/O engine that the workers use. It is already resolved, so never `auto`.
     let engine: EngineKind
@@ -44,7 +48,7 @@ final class DataPlaneState: Sendable {
     /// - Parameter firstStep: The position at which this node's round robin starts.
     init(firstStep: Int, workers: Int, engine: EngineKind) {
         self.engine = engine
-        state = Mutex(Storage(registry: RuntimeRegistry(roundRobinOffset: firstStep, workers: workers)))
+        state = Lock(Storage(registry: RuntimeRegistry(roundRobinOffset: firstStep, workers: workers)))
     }
 
     func withState<Result: Sendable>(_ body: (inout Storage) -> Result) -> Result { state.withLock { body(&$0) } }

@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Raft
+import State
 
 /// Coordinates the public keys of token issuers across the cluster: the leader fetches them and replicates them through
 /// the log. Confined to the control thread.

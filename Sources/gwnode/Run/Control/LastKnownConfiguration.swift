@@ -1,6 +1,8 @@
-import Gateway
+import Configuration
 import Glibc
+import Model
 import Posix
+import State
 
 /// The gateway configuration that this node served last, saved in the data directory.
 ///

@@ -1,4 +1,4 @@
-import Gateway
+import Model
 import Posix
 
 /// The addresses on which this node listens for clients. It does not include those that the loopback provider opens and

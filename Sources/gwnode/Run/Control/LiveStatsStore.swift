@@ -1,4 +1,5 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Synchronization
 
@@ -23,7 +24,7 @@ final class LiveStatsStore: Sendable {
     private static let problemCheckInterval = Nanoseconds.seconds(30)
     /// Five minutes of history, at one point per second.
     private static let maxHistoryPoints = 300
-    private let state = Mutex(State())
+    private let state = Lock(State())
 
     var sample: TrafficSample? { state.withLock { $0.sample } }
     /// The cluster's latest live statistics, or nil before the first sample.

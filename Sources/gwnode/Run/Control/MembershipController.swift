@@ -1,6 +1,7 @@
-import Gateway
+import Model
 import Posix
 import Raft
+import State
 import Synchronization
 
 /// Reconciles the peers' addresses with the replicated member records. On the leader, it also reconciles Raft's

@@ -1,7 +1,11 @@
-import Gateway
+import Admin
+import Control
 import Glibc
+import HTTP
+import Model
 import Posix
 import Raft
+import State
 import Synchronization
 import TLS
 
@@ -221,7 +225,7 @@ final class ProposalController {
 /// The kinds of proposal that are in flight. The control thread inserts a kind, and the thread that completes the
 /// proposal removes it.
 private final class InFlightProposalKinds: Sendable {
-    private let kinds = Mutex<Set<ProposalController.Kind>>([])
+    private let kinds = Lock<Set<ProposalController.Kind>>([])
 
     func contains(_ kind: ProposalController.Kind) -> Bool { kinds.withLock { $0.contains(kind) } }
     func insert(_ kind: ProposalController.Kind) { _ = kinds.withLock { $0.insert(kind) } }

@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 import Synchronization
 
 /// Submits the node's automatic proposals to Raft. No operator waits for their result, so a command that exceeds a
@@ -13,7 +15,7 @@ final class Proposer: Sendable {
 
     private let raft: RaftNode<ClusterHost>
     private let reportExtension: LocalReportExtension
-    private let problemExpiry = Mutex<Instant?>(nil)
+    private let problemExpiry = Lock<Instant?>(nil)
 
     init(_ raft: RaftNode<ClusterHost>, _ reportExtension: LocalReportExtension) {
         self.raft = raft

@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Control
+import Model
 import Posix
 import Raft
+import State
 import Synchronization
 
 /// Decides on the leader how many backends each upstream needs, and runs the scaling hook for each decision. Confined
@@ -154,7 +157,7 @@ final class ScalingController {
 
 /// The upstreams that have a scaling proposal in flight. The thread that completes a proposal removes its upstream.
 private final class InFlightUpstreams: Sendable {
-    private let names = Mutex<Set<String>>([])
+    private let names = Lock<Set<String>>([])
 
     func contains(_ name: String) -> Bool { names.withLock { $0.contains(name) } }
     func insert(_ name: String) { _ = names.withLock { $0.insert(name) } }

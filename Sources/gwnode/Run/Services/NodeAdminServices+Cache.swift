@@ -1,5 +1,7 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import State
 
 /// Cache purges go through the Raft log, and each node purges its cache when it applies the entry.
 extension NodeAdminServices {

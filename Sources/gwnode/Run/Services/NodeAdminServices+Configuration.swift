@@ -1,5 +1,9 @@
-import Gateway
+import Admin
+import Configuration
+import Model
 import Posix
+import Proxy
+import State
 
 /// Validates and applies gateway files that are uploaded through the admin API.
 extension NodeAdminServices {

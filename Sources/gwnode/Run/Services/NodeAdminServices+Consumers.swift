@@ -1,5 +1,7 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import State
 
 /// Changes to consumers go through the Raft log, and take effect on all nodes as soon as they are committed.
 extension NodeAdminServices {

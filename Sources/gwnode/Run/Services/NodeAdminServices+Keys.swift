@@ -1,4 +1,5 @@
-import Gateway
+import Admin
+import State
 
 /// The admin services for the key-value store. All reads and writes go through the consensus thread, which owns the
 /// store.

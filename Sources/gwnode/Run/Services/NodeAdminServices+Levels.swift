@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 
 /// Raises the cluster's feature level when an operator's change requires it and every member supports the new level.
 extension NodeAdminServices {

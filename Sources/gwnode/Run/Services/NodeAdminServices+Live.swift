@@ -1,5 +1,7 @@
-import Gateway
+import Admin
 import Posix
+import Proxy
+import State
 
 extension NodeAdminServices {
     /// Returns the data for the admin API's live stream. It is built from local state, without contacting other nodes.

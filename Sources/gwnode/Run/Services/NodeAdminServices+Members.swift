@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Control
+import Model
 import Posix
 import Raft
+import State
 
 /// The admin services for membership and leadership. Requests go through the Raft log like any other change, so they
 /// reach the leader from any node, even if the leader's admin API is unreachable.

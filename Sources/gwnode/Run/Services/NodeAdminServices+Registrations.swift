@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 
 /// The admin services for self-registering backends. New and changed registrations go through the Raft log. Renewals
 /// are only sent to the leader, in this node's next reports.

@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 
 extension NodeAdminServices {
     /// Creates a backup of the replicated state. The consensus thread copies the state, and the control thread encodes

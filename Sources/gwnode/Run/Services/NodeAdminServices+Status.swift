@@ -1,6 +1,8 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Raft
+import State
 
 /// Builds the cluster status from this node's view. A quorum confirms the view unless the caller accepts stale data.
 extension NodeAdminServices {

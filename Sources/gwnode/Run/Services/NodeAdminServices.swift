@@ -1,7 +1,10 @@
-import Gateway
+import Admin
 import Glibc
+import Model
 import Posix
+import Proxy
 import Raft
+import State
 
 /// Implements the operations that the admin API performs on this node. All methods may be called from any thread.
 struct NodeAdminServices: Sendable {
@@ -60,7 +63,8 @@ struct NodeAdminServices: Sendable {
         AdminServices(
             status: status, node: describe, notReadyReason: notReadyReason, metrics: metrics, live: live,
             readState: readState,
-            validate: { source, name in problems(in: source, name: name) }, explain: ExplanationDocument.explain, apply: apply, setMode: setMode,
+            validate: { source, name in problems(in: source, name: name) }, explain: ExplanationDocument.explain,
+            apply: apply, setMode: setMode,
             changeMember: changeMember, transferLeadership: moveLeadership, upgrade: upgrades.requestUpgrade,
             keys: keyServices,
             registrations: registrationServices, changeConsumer: changeConsumer, purgeCache: purgeCache,

@@ -1,7 +1,9 @@
+import Admin
 import CLinux
-import Gateway
 import Glibc
+import Model
 import Posix
+import State
 import Synchronization
 
 /// Warns if the gateway file, as read at startup, was edited but never applied. The file only seeds a cluster's first
@@ -19,7 +21,7 @@ package final class UnappliedEditDetector: Sendable {
     private let path: String
     private let source: [UInt8]
     private let editedAt: WallTime
-    private let state = Mutex(State())
+    private let state = Lock(State())
 
     /// Reads the gateway file. Returns nil if the node file names none or the file cannot be read.
     init?(path: String?) {

@@ -1,6 +1,8 @@
-import Gateway
+import Control
 import Glibc
+import Model
 import Posix
+import Proxy
 import Raft
 import VirtualIP
 

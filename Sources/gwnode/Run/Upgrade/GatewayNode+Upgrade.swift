@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Control
 import Glibc
+import Model
 import Posix
+import Proxy
 import Raft
 import Synchronization
 import VirtualIP

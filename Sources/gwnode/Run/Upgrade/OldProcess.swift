@@ -1,6 +1,7 @@
 import CLinux
-import Gateway
+import Control
 import Glibc
+import Model
 import Posix
 import Raft
 import VirtualIP

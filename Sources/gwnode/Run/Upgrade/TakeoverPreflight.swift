@@ -1,5 +1,6 @@
-import Gateway
+import Configuration
 import Glibc
+import Model
 import Posix
 import VirtualIP
 

@@ -1,4 +1,4 @@
-import Gateway
+import Admin
 import Posix
 import Synchronization
 
@@ -7,7 +7,7 @@ import Synchronization
 final class UpgradeTrigger: Sendable {
     typealias Completion = AdminServices.Completion<UpgradeDocument>
 
-    private let handler = Mutex<(@Sendable (@escaping Completion) -> Void)?>(nil)
+    private let handler = Lock<(@Sendable (@escaping Completion) -> Void)?>(nil)
 
     func setHandler(_ handler: @escaping @Sendable (@escaping Completion) -> Void) {
         self.handler.withLock { $0 = handler }

@@ -1,5 +1,7 @@
+import Admin
 import FoundationEssentials
-import Gateway
+import HTTP
+import Model
 import Posix
 import Testing
 

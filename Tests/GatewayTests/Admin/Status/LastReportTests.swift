@@ -1,6 +1,9 @@
-import Gateway
+import Admin
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct LastReportTests {
     private typealias LastReport = StatusSources.LastReport

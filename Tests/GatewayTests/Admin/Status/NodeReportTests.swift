@@ -1,7 +1,11 @@
-import Gateway
+import Admin
+import Model
 import Posix
+import State
 import Testing
 import VirtualIP
+
+@testable import GatewayTestKit
 
 @Suite struct NodeReportTests {
     private let report = Sample.report(

@@ -1,7 +1,12 @@
-import Gateway
+import Admin
+import Control
+import Model
 import Posix
 import Raft
+import State
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct ProblemEvaluatorTests {
     private static let first = FakeNode.backend

@@ -1,8 +1,11 @@
+import Admin
 import FoundationEssentials
-import Gateway
+import Model
 import Posix
 import Raft
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct StatusSourcesTests {
     private let second = BackendKey(upstream: "app", address: SocketAddress("10.0.0.2:80")!)

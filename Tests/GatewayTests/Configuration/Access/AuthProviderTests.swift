@@ -1,11 +1,14 @@
-import Gateway
+import Configuration
+import Model
 import Posix
 import Testing
 
+@testable import GatewayTestKit
+
 @Suite struct AuthProviderTests {
     private func read(_ providers: String, auth: String = "[]") throws -> GatewayConfiguration {
-        try RouteFileTests.read(
-            "{ path: '/', upstream: 'a', auth: \(auth) }", "authProviders: [\(providers)], \(RouteFileTests.upstreams)")
+        try RouteFile.read(
+            "{ path: '/', upstream: 'a', auth: \(auth) }", "authProviders: [\(providers)], \(RouteFile.upstreams)")
     }
 
     @Test func routesReferToProvidersByName() throws {
@@ -29,11 +32,11 @@ import Testing
             ("True-Client-IP", "", "trustedProxies"),
         ] as [(String, String, String?)])
     func warnsAboutRateLimitKeyedByRemovedHeader(header: String, settings: String, hint: String?) throws {
-        let gateway = try RouteFileTests.read(
+        let gateway = try RouteFile.read(
             "{ path: '/', upstream: 'a', rateLimits: ['l'], \(settings) }",
             """
             authProviders: [{ name: 'id', type: 'jwt', keys: '/keys', claimHeaders: { 'X-Mail': 'mail' } }],
-            rateLimits: [{ name: 'l', requests: 1, by: 'header:\(header)' }], \(RouteFileTests.upstreams)
+            rateLimits: [{ name: 'l', requests: 1, by: 'header:\(header)' }], \(RouteFile.upstreams)
             """)
         #expect(gateway.strippedRateLimitHeaderWarnings.map { $0.contains(hint ?? "") } == (hint == nil ? [] : [true]))
     }

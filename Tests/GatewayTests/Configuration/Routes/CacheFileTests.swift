@@ -1,10 +1,12 @@
-import Gateway
+import Model
 import Posix
 import Testing
 
+@testable import GatewayTestKit
+
 @Suite struct CacheFileTests {
     private static func policy(_ route: String) throws -> CachePolicy? {
-        try RouteFileTests.read(
+        try RouteFile.read(
             "{ path: '/', upstream: 'a', \(route) }", "upstreams: [{ name: 'a', backends: [] }]"
         ).routes[0].behavior.cache
     }

@@ -1,11 +1,14 @@
-import Gateway
+import HTTP
+import Model
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct CompressionFileTests {
     private static func policy(_ route: String, _ rest: String = "upstreams: [{ name: 'a', backends: [] }]") throws
         -> CompressionPolicy?
     {
-        try RouteFileTests.read("{ path: '/', upstream: 'a', \(route) }", rest).routes[0].behavior.compression
+        try RouteFile.read("{ path: '/', upstream: 'a', \(route) }", rest).routes[0].behavior.compression
     }
 
     @Test func theShortFormHasAllDefaults() throws {

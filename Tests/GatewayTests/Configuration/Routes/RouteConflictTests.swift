@@ -1,11 +1,13 @@
-import Gateway
+import Configuration
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests that routes are rejected if only their order in the file could decide between them.
 @Suite struct RouteConflictTests {
     private func problems(_ routes: String) -> [String] {
         do {
-            _ = try RouteFileTests.read(routes, RouteFileTests.upstreams)
+            _ = try RouteFile.read(routes, RouteFile.upstreams)
             return []
         } catch let error as ConfigurationProblems {
             return error.problems.map { "\($0.path): \($0.message)" }

@@ -1,5 +1,9 @@
-import Gateway
+import Configuration
+import Model
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests that the examples in the configuration reference are valid as written.
 @Suite struct RouteExampleTests {
@@ -26,8 +30,8 @@ import Testing
         let route = "{ \(path) \(action) \(key): \(example) }"
         let limits = "rateLimits: [{ name: 'per-client', requests: 1 }]"
         let rest = "policies: [{ name: 'api' }], \(limits), upstreams: [\(names.joined(separator: ", "))]"
-        let plain = try RouteFileTests.read("{ path: '/', upstream: 'a' }", rest)
-        #expect(try RouteFileTests.read(route, rest).routes != plain.routes || key == "policies")
+        let plain = try RouteFile.read("{ path: '/', upstream: 'a' }", rest)
+        #expect(try RouteFile.read(route, rest).routes != plain.routes || key == "policies")
     }
 
     @Test(arguments: [

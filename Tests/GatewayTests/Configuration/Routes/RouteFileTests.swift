@@ -1,21 +1,15 @@
-import Gateway
+import Configuration
+import Model
 import Posix
 import Testing
 
+@testable import GatewayTestKit
+
 /// Tests how routes are parsed from the gateway file.
 @Suite struct RouteFileTests {
-    static func read(_ routes: String, _ rest: String = "") throws -> GatewayConfiguration {
-        let text = """
-            { listeners: [{ name: "http", port: 80 }, { name: "internal", port: 9000 }], routes: [\(routes)], \(rest) }
-            """
-        return try GatewayConfiguration.read(Array(text.utf8), file: "g")
+    static func route(_ text: String) throws -> Route {
+        try #require(try RouteFile.read(text, RouteFile.upstreams).routes.first)
     }
-
-    static let upstreams = """
-        upstreams: [{ name: "a", backends: ["10.0.0.1:80"] }, { name: "b", backends: ["10.0.0.2:80"] }]
-        """
-
-    static func route(_ text: String) throws -> Route { try #require(try read(text, upstreams).routes.first) }
 
     @Test func parsesReferenceExample() throws {
         let gateway = try GatewayConfiguration.read(Array(ConfigurationReference.example.utf8), file: "example.json5")
@@ -60,8 +54,10 @@ import Testing
     }
 
     @Test func upstreamsAreOptionalIfNoRouteNamesOne() throws {
-        #expect(try Self.read("{ path: '/', upstream: '[fd00::1]:80' }").upstreams.map(\.name) == ["[fd00::1]:80"])
-        let problems = #expect(throws: ConfigurationProblems.self) { try Self.read("{ path: '/', upstream: 'a' }") }
+        #expect(try RouteFile.read("{ path: '/', upstream: '[fd00::1]:80' }").upstreams.map(\.name) == ["[fd00::1]:80"])
+        let problems = #expect(throws: ConfigurationProblems.self) {
+            try RouteFile.read("{ path: '/', upstream: 'a' }")
+        }
         #expect(problems?.problems.map(\.message) == ["there is no upstream \"a\""])
     }
 
@@ -175,7 +171,7 @@ import Testing
         ),
     ])
     func reportsInvalidRoutesWithHint(route: String, expected: String) throws {
-        let problems = #expect(throws: ConfigurationProblems.self) { try Self.read(route, Self.upstreams) }
+        let problems = #expect(throws: ConfigurationProblems.self) { try RouteFile.read(route, RouteFile.upstreams) }
         let lines = problems?.problems.map { "\($0.path): \($0.message); \($0.hint)" } ?? []
         #expect(lines.count == 1 && lines[0].hasPrefix(expected), "\(lines)")
     }
@@ -209,7 +205,7 @@ import Testing
         ),
     ])
     func reportsConflictsWithRestOfFile(routes: String, rest: String, expected: String) {
-        let problems = #expect(throws: ConfigurationProblems.self) { try Self.read(routes, rest) }
+        let problems = #expect(throws: ConfigurationProblems.self) { try RouteFile.read(routes, rest) }
         #expect(problems?.problems.map { "\($0.path): \($0.message)" } == [expected])
     }
 

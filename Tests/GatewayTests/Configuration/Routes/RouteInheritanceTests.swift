@@ -1,18 +1,21 @@
-import Gateway
+import Configuration
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests what routes inherit from policies and defaults. The most specific level wins, and header edits are merged
 /// rather than replaced.
 @Suite struct RouteInheritanceTests {
     private func route(_ settings: String, policies: String = "", defaults: String = "") throws -> Route {
-        let rest = "policies: [\(policies)], routeDefaults: { \(defaults) }, \(RouteFileTests.upstreams)"
-        return try #require(try RouteFileTests.read("{ path: '/', \(settings) }", rest).routes.first)
+        let rest = "policies: [\(policies)], routeDefaults: { \(defaults) }, \(RouteFile.upstreams)"
+        return try #require(try RouteFile.read("{ path: '/', \(settings) }", rest).routes.first)
     }
 
     private func problems(_ routes: String, _ rest: String) -> [String] {
         do {
-            _ = try RouteFileTests.read(routes, "\(rest), \(RouteFileTests.upstreams)")
+            _ = try RouteFile.read(routes, "\(rest), \(RouteFile.upstreams)")
             return []
         } catch let error as ConfigurationProblems {
             return error.problems.map { "\($0.path): \($0.message); \($0.hint)" }

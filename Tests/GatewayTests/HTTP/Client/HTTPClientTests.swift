@@ -1,8 +1,10 @@
-import Gateway
 import Glibc
+import HTTP
 import Posix
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests the HTTP client with which the gateway makes its own requests.
 @Suite struct HTTPClientTests {

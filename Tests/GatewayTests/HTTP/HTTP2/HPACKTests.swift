@@ -1,5 +1,5 @@
 import CNGHTTP2
-import Gateway
+import HTTP
 import Posix
 import Testing
 

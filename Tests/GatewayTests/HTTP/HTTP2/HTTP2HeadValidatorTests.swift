@@ -1,7 +1,9 @@
 import CNGHTTP2
-import Gateway
+import HTTP
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Tests which HTTP/2 heads are accepted (RFC 9113 section 8), by comparison with libnghttp2.
 @Suite struct HTTP2HeadValidatorTests {

@@ -1,9 +1,12 @@
 import CLinux
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// How shutting down an engine affects file descriptors.
 @Suite struct EngineShutdownTests {
@@ -20,7 +23,7 @@ import Testing
         close(ends[0])
         try #require(descriptor >= 0)
         _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
-        let isOpen = Mutex<Bool?>(nil)
+        let isOpen = Lock<Bool?>(nil)
         // Destroying an io_uring interrupts the thread that created it, so use a separate thread.
         let thread = try Posix.Thread(name: "engine") {
             let result: Bool? =

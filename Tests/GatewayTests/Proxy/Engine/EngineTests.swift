@@ -1,10 +1,13 @@
 import CLinux
-import Gateway
 import Glibc
+import Model
 import Ports
 import Posix
+import Proxy
 import Testing
 import VirtualIP
+
+@testable import GatewayTestKit
 
 /// The contract of `Engine`, tested against every implementation.
 @Suite struct EngineTests {

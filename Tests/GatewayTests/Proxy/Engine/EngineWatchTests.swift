@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// The events that each engine reports for a connection while no receive is pending.
 @Suite struct EngineWatchTests {

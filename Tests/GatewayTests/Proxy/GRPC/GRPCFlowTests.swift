@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// How a worker handles gRPC calls, regardless of the HTTP version that they arrive over.
 @Suite struct GRPCFlowTests {

@@ -1,7 +1,10 @@
-import Gateway
+import Configuration
+import Model
 import Posix
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Retries of gRPC calls based on their `grpc-status`.
 @Suite struct GRPCRetryTests {

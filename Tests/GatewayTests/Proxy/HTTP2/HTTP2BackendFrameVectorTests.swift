@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Frames that a backend sends in response to one request, following RFC 9113 section by section, tested through a real
 /// worker.

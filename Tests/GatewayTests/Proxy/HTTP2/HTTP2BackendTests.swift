@@ -1,7 +1,10 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Requests to backends over HTTP/2, tested through a real worker.
 @Suite struct HTTP2BackendTests {

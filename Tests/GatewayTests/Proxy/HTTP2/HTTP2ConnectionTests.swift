@@ -1,8 +1,12 @@
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Posix
+import Proxy
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Connection-level behaviour of HTTP/2: shutdown, WebSocket tunnels and protection against abusive clients.
 @Suite struct HTTP2ConnectionTests {

@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Client requests over HTTP/2, tested through a real worker.
 @Suite struct HTTP2FlowTests {

@@ -1,6 +1,9 @@
-import Gateway
+import HTTP
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// HTTP/2 framing, flow control and the order in which frames are sent.
 @Suite struct HTTP2FrameFlowTests {

@@ -1,6 +1,7 @@
-import Gateway
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Valid and invalid client frames, following the RFCs section by section, tested through a real worker.
 @Suite struct HTTP2FrameVectorTests {

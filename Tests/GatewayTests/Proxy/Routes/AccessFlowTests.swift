@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Access control by client IP address, and CORS.
 @Suite struct AccessFlowTests {

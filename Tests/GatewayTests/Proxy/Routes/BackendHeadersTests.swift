@@ -1,6 +1,9 @@
-import Gateway
+import HTTP
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// The cache and rate limits must see a request's headers as its backend does. Each random request also goes through a
 /// gateway that has neither, and the request that the backend receives from that gateway is the oracle.

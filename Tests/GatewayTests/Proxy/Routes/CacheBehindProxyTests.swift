@@ -1,6 +1,10 @@
-import Gateway
+import HTTP
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Caching behind a trusted proxy, whose headers tell the backend which URL the client requested and sometimes who the
 /// client is.

@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 extension CacheFlowTests {
     @Test(arguments: EngineHarness.engines) func servesLargeCachedBodyComplete(engine: EngineKind) throws {

@@ -1,13 +1,17 @@
-import Gateway
+import HTTP
+import Model
 import Posix
+import Proxy
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Response caching on a route, tested through a real worker.
 @Suite struct CacheFlowTests {
     /// A thread-safe counter with which a backend numbers its requests.
     final class RequestCounter: Sendable {
-        private let count = Mutex(0)
+        private let count = Lock(0)
 
         func next() -> Int {
             count.withLock { count in

@@ -1,7 +1,10 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// The cache must never serve one user's response to another user.
 @Suite struct CachePrivacyTests {

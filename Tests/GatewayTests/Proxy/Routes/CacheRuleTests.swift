@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// The rules of RFC 9111, RFC 5861 and RFC 9213 for a shared cache, section by section. Each case sends two requests.
 /// `CacheScenarioTests` covers the sections that need more.

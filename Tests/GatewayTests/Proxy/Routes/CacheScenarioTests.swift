@@ -1,6 +1,7 @@
-import Gateway
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// The rules of RFC 9111 and RFC 5861 for a response that is already cached, section by section, tested through a real
 /// worker.

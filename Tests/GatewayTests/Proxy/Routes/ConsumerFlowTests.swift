@@ -1,7 +1,11 @@
-import Gateway
+import HTTP
+import Model
 import Posix
+import Proxy
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Routes that authenticate consumers by API key or password.
 @Suite struct ConsumerFlowTests {
@@ -106,7 +110,7 @@ import Testing
 
     @Test func acceptsPasswordWhenRefreshedKeysRejectTheToken() throws {
         let (old, new) = (TestIssuer(id: "old"), TestIssuer(id: "new"))
-        let published = Mutex(old.keys)
+        let published = Lock(old.keys)
         let issuer = try TestBackend(responding: { _ in
             let text = published.withLock { $0 }
             return "HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)"

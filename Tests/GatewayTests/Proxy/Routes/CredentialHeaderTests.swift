@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Authentication removes the credential, but the cache and rate limits can still be keyed on its header.
 @Suite struct CredentialHeaderTests {

@@ -1,6 +1,10 @@
-import Gateway
+import Configuration
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Runs the example at the start of the configuration reference on a real gateway, and checks everything that backends
 /// and clients receive.

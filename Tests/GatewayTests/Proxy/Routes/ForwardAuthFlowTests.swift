@@ -1,6 +1,9 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Testing
+
+@testable import GatewayTestKit
 
 /// Forward authentication: an external server such as oauth2-proxy decides on each request.
 @Suite struct ForwardAuthFlowTests {

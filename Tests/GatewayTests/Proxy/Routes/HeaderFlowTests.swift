@@ -1,5 +1,7 @@
-import Gateway
+import Model
 import Testing
+
+@testable import GatewayTestKit
 
 @Suite struct HeaderFlowTests {
     @Test func setsAddsAndRemovesRequestHeaders() throws {

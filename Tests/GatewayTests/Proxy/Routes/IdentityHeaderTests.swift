@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// The identity headers of one auth provider cannot be forged through another route.
 @Suite struct IdentityHeaderTests {

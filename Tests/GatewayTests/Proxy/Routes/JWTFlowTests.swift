@@ -1,7 +1,10 @@
-import Gateway
+import Model
 import Posix
+import Proxy
 import Synchronization
 import Testing
+
+@testable import GatewayTestKit
 
 /// Routes that authenticate clients by JSON Web Token.
 @Suite struct JWTFlowTests {
@@ -85,9 +88,9 @@ import Testing
 
     /// An issuer that serves a key set which the test can replace.
     private final class JWKSPublisher: Sendable {
-        let keys: Mutex<String>
+        let keys: Lock<String>
 
-        init(_ keys: String) { self.keys = Mutex(keys) }
+        init(_ keys: String) { self.keys = Lock(keys) }
 
         func serve() throws -> TestBackend {
             try TestBackend(responding: { [self] _ in

@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Responses that the gateway generates itself: redirects, static responses and errors.
 @Suite struct LocalResponseFlowTests {

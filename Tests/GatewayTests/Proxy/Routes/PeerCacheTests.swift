@@ -1,12 +1,16 @@
 import CLinux
-import Gateway
 import Glibc
+import HTTP
+import Model
 import Ports
 import Posix
+import Proxy
 import Raft
 import Synchronization
 import TLS
 import Testing
+
+@testable import GatewayTestKit
 
 /// Nodes that fetch cached responses from each other, each with a real worker.
 @Suite struct PeerCacheTests {
@@ -14,11 +18,11 @@ import Testing
     /// pool.
     private final class PeerPort: Sendable {
         private let acceptor: Acceptor
-        private let isOpen: Mutex<Bool>
+        private let isOpen: Lock<Bool>
 
         init(to pool: WorkerPool, isOpen: Bool) throws {
             acceptor = try Acceptor()
-            self.isOpen = Mutex(isOpen)
+            self.isOpen = Lock(isOpen)
             try acceptor.serve { [self] connection in
                 while !self.isOpen.withLock({ $0 }) { _ = poll(nil, 0, 1) }
                 var preamble = [UInt8](repeating: 0, count: HostConnectionPreface.byteCount)
@@ -81,7 +85,7 @@ import Testing
 
     /// A backend whose response body is the sequence number of the request.
     private static func countingBackend(_ fields: String = "Cache-Control: max-age=60\r\n") throws -> TestBackend {
-        let count = Mutex(0)
+        let count = Lock(0)
         return try TestBackend(responding: { _ in
             let number = count.withLock { count in
                 count += 1

@@ -1,9 +1,12 @@
-import Gateway
 import Glibc
+import Model
 import Posix
+import Proxy
 import Raft
 import Testing
 import Waiting
+
+@testable import GatewayTestKit
 
 /// Routes with rate limits.
 @Suite struct RateLimitFlowTests {

@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// A gateway with the test's routes, one backend that serves all of them, and a connected client.
 final class RouteHarness {

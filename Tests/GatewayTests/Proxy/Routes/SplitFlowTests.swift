@@ -1,6 +1,8 @@
-import Gateway
+import Model
 import Posix
 import Testing
+
+@testable import GatewayTestKit
 
 /// Weighted traffic splits and request mirroring.
 @Suite struct SplitFlowTests {

@@ -1,5 +1,5 @@
-import Gateway
 import Posix
+import State
 import Testing
 
 @Suite struct KeyValueStoreTests {

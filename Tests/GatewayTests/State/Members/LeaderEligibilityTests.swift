@@ -1,6 +1,7 @@
-import Gateway
+import Model
 import Posix
 import Raft
+import State
 import Testing
 
 private let (one, two, three) = (NodeID(1), NodeID(2), NodeID(3))

@@ -1,6 +1,8 @@
-import Gateway
+import HTTP
+import Model
 import Posix
 import Raft
+import State
 import Testing
 
 private let timestamp = WallTime(millisecondsSince1970: 0)

@@ -1,3 +1,6 @@
+import Model
+import State
+
 extension AdminOperation {
     var description: OperationDescription {
         switch self {

@@ -1,3 +1,6 @@
+import Model
+import State
+
 /// Derives the JSON Schema of a `Decodable` type by running its initializer against a decoder that records every value
 /// requested. New properties therefore appear in the OpenAPI document automatically.
 enum DocumentSchema {

@@ -1,3 +1,5 @@
+import Model
+
 /// Generates the OpenAPI 3.1 description of the admin API from `AdminOperation` and the document types.
 package enum OpenAPIDocument {
     package static func make(version: String) -> JSONValue {

@@ -1,3 +1,6 @@
+import Model
+import State
+
 /// The OpenAPI description of an operation, apart from its method and path.
 struct OperationDescription {
     /// The section under which the OpenAPI document lists an operation.

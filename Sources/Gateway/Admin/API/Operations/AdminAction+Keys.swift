@@ -1,3 +1,5 @@
+import State
+
 extension AdminAction {
     static func prefix(_ request: AdminRequest) throws(Rejection) -> String {
         let prefix = request.query["prefix"] ?? ""

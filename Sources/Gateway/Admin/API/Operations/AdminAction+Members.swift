@@ -1,4 +1,8 @@
+import Configuration
+import HTTP
+import Model
 import Raft
+import State
 
 extension AdminAction {
     static func addRequest(_ request: AdminRequest, of node: NodeID) throws(Rejection) -> MemberChange.Request {

@@ -1,4 +1,7 @@
+import Configuration
+import Model
 import Posix
+import State
 
 extension AdminAction {
     static func registration(_ request: AdminRequest) throws(Rejection) -> Registration {

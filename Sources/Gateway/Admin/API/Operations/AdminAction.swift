@@ -1,6 +1,9 @@
+import Configuration
 import FoundationEssentials
+import Model
 import Posix
 import Raft
+import State
 
 /// A parsed admin API request: the operation together with its validated arguments.
 package enum AdminAction: Sendable {

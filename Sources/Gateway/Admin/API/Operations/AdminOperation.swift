@@ -1,3 +1,5 @@
+import HTTP
+
 /// An operation of the admin API. Both request routing and the OpenAPI document are derived from this list, so they
 /// cannot diverge. The raw value is the OpenAPI `operationId`.
 package enum AdminOperation: String, CaseIterable, Sendable {

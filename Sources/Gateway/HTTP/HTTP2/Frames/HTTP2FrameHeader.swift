@@ -1,38 +1,40 @@
 /// The type of an HTTP/2 frame (RFC 9113 section 6).
-enum HTTP2FrameType: UInt8 {
+package enum HTTP2FrameType: UInt8 {
     case data, headers, priority, rstStream, settings, pushPromise, ping, goAway, windowUpdate, continuation
     /// The PRIORITY_UPDATE frame of RFC 9218 section 7.1.
     case priorityUpdate = 16
 }
 
-struct HTTP2FrameFlags: OptionSet {
-    let rawValue: UInt8
-    static let endStream = HTTP2FrameFlags(rawValue: 1)
-    static let ack = HTTP2FrameFlags(rawValue: 1)
-    static let endHeaders = HTTP2FrameFlags(rawValue: 4)
-    static let padded = HTTP2FrameFlags(rawValue: 8)
+package struct HTTP2FrameFlags: OptionSet {
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+    package static let endStream = HTTP2FrameFlags(rawValue: 1)
+    package static let ack = HTTP2FrameFlags(rawValue: 1)
+    package static let endHeaders = HTTP2FrameFlags(rawValue: 4)
+    package static let padded = HTTP2FrameFlags(rawValue: 8)
     static let priority = HTTP2FrameFlags(rawValue: 32)
 }
 
 /// The 9-byte header of an HTTP/2 frame (RFC 9113 section 4.1).
-struct HTTP2FrameHeader {
-    static let byteCount = 9
+package struct HTTP2FrameHeader {
+    package static let byteCount = 9
     /// The initial value of SETTINGS_MAX_FRAME_SIZE. Every peer accepts frames of this size, and the gateway accepts no
     /// larger ones.
-    static let maxPayloadSize = 16 << 10
+    package static let maxPayloadSize = 16 << 10
 
-    let type: UInt8
-    let flags: HTTP2FrameFlags
-    let streamID: Int32
-    let length: Int
+    package let type: UInt8
+    package let flags: HTTP2FrameFlags
+    package let streamID: Int32
+    package let length: Int
 
-    init(_ type: HTTP2FrameType, _ flags: HTTP2FrameFlags = [], streamID: Int32 = 0, length: Int) {
+    package init(_ type: HTTP2FrameType, _ flags: HTTP2FrameFlags = [], streamID: Int32 = 0, length: Int) {
         (self.type, self.flags, self.streamID, self.length) = (type.rawValue, flags, streamID, length)
     }
 
     /// Parses a frame header. `bytes` must hold at least `byteCount` bytes.
     @inline(__always)
-    init(_ bytes: UnsafeRawBufferPointer) {
+    package init(_ bytes: UnsafeRawBufferPointer) {
         let start = UInt32(bigEndian: bytes.loadUnaligned(as: UInt32.self))
         length = Int(start >> 8)
         type = UInt8(truncatingIfNeeded: start)
@@ -43,7 +45,7 @@ struct HTTP2FrameHeader {
     /// Strips the padding and the deprecated priority fields from a complete DATA or HEADERS payload. Returns nil if
     /// the payload is too short to contain them.
     @inline(__always)
-    func content(of payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    package func content(of payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         var (start, end) = (0, payload.count)
         if flags.contains(.padded) { (start, end) = (1, end - Int(payload.first ?? 0)) }
         if type == HTTP2FrameType.headers.rawValue, flags.contains(.priority) { start += 5 }
@@ -53,7 +55,7 @@ struct HTTP2FrameHeader {
     /// Writes the frame header to `target` and returns the address at which the payload starts.
     @inline(__always)
     @discardableResult
-    func write(to target: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer {
+    package func write(to target: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer {
         target.storeBytes(of: (UInt32(length) << 8 | UInt32(type)).bigEndian, as: UInt32.self)
         target.storeBytes(of: flags.rawValue, toByteOffset: 4, as: UInt8.self)
         target.storeBytes(of: streamID.bigEndian, toByteOffset: 5, as: Int32.self)
@@ -63,7 +65,7 @@ struct HTTP2FrameHeader {
 
 extension UnsafeRawBufferPointer {
     @inline(__always)
-    func bigEndianUInt32(at position: Int) -> UInt32 {
+    package func bigEndianUInt32(at position: Int) -> UInt32 {
         UInt32(bigEndian: loadUnaligned(fromByteOffset: position, as: UInt32.self))
     }
 }

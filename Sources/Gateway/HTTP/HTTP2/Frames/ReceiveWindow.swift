@@ -3,7 +3,7 @@
 package struct ReceiveWindow {
     package static let defaultSize: Int32 = 65_535
 
-    private(set) var size: Int32
+    package private(set) var size: Int32
     private var available: Int32
     private var consumed: Int32 = 0
 
@@ -32,7 +32,7 @@ package struct ReceiveWindow {
     }
 
     /// Enlarges the window and returns the increment to send in a WINDOW_UPDATE.
-    mutating func grow(to size: Int32) -> Int32 {
+    package mutating func grow(to size: Int32) -> Int32 {
         let increment = size - self.size
         self.size = size
         available += increment

@@ -53,7 +53,7 @@ package struct HTTP2Field {
 
     /// Strips whitespace around the value and validates the field again. gRPC servers send their status messages
     /// verbatim, including such whitespace.
-    mutating func trimValue() {
+    package mutating func trimValue() {
         var (start, end) = (0, value.count)
         while start < end, value[start].isWhitespace { start += 1 }
         while end > start, value[end - 1].isWhitespace { end -= 1 }

@@ -1,12 +1,12 @@
 /// One chunk of a chunked body that the gateway wrote itself, and which is therefore complete and has no extensions.
-struct GeneratedChunk {
+package struct GeneratedChunk {
     /// The location of the chunk's data or, for the last chunk, of the trailer fields.
-    let content: Range<Int>
-    let byteCount: Int
-    let isLast: Bool
+    package let content: Range<Int>
+    package let byteCount: Int
+    package let isLast: Bool
 
     /// Parses the chunk at the start of `bytes`. Returns nil if there is no complete chunk.
-    init?(_ bytes: UnsafeRawBufferPointer) {
+    package init?(_ bytes: UnsafeRawBufferPointer) {
         var (size, position) = (0, 0)
         while position < min(bytes.count, ChunkFraming.maxSizeLineBytes), let digit = bytes[position].hexadecimalValue {
             size = size << 4 | Int(digit)

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Pooling and reuse of idle backend connections.

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Request mirroring: sends a copy of a request to another upstream and discards the response. A mirror's outcome

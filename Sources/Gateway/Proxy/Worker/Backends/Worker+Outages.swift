@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Handling of upstreams with no reachable backend. `OutageProber` decides which requests probe, wait or fail, and this

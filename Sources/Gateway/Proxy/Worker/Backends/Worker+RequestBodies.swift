@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Forwarding requests to backends. Bodies are streamed as fast as the client sends them and the backend accepts them.

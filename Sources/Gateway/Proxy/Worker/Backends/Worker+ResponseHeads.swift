@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Receiving data from backends and parsing response heads.

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Retries and passive health checking: when a failed request gets another attempt, and when a failing backend is

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Cache lookups. Only requests on routes with a cache run this code.

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Storing backend responses in the cache while they are forwarded.

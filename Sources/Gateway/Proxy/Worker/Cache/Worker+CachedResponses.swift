@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Sending cached responses to clients, including revalidated and stale ones.

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The peer cache worker, which serves other nodes' fetches from this node's cache. It is a separate worker, so that

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Body filters, which compress or cache response bodies on their way to the client. Only routes with one of these

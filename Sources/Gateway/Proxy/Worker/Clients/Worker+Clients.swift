@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// The life cycle of client connections between requests: keep-alive and closing.

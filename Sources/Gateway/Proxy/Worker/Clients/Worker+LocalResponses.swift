@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Local responses, which the gateway generates itself: errors, redirects and fixed responses.

@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Message heads that are too long for the engine to buffer, if the configuration allows them. They are collected in a

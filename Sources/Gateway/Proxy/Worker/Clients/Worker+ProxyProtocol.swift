@@ -1,4 +1,6 @@
 import Glibc
+import HTTP
+import Model
 import Posix
 
 /// The PROXY protocol: reads headers from proxies in front of the gateway, and sends headers to backends.

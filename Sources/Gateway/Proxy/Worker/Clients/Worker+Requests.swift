@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// The start of a request: parses the head, matches a route, identifies the client and runs the route's steps.

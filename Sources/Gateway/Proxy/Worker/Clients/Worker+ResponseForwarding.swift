@@ -1,4 +1,6 @@
 import CLinux
+import HTTP
+import Model
 import Posix
 
 /// Forwarding the heads and bodies of backend responses to clients.

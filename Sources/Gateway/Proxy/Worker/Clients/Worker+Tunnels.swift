@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Tunnels, which relay bytes in both directions after a protocol upgrade (RFC 9110 section 7.8).

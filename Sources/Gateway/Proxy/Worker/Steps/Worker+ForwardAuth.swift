@@ -1,3 +1,5 @@
+import HTTP
+import Model
 import Posix
 
 /// Forward authentication: a subrequest to an external server decides whether a request is admitted. The request is

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Helpers that assemble the header fields which a backend receives with a request.

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// The steps that a route applies to a request besides forwarding it. Requests on plain routes never run this code.

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Suspending a request between two steps while it waits for something that takes longer than a turn, such as another

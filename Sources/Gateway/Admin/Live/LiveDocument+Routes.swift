@@ -1,0 +1,50 @@
+import Posix
+import Raft
+import State
+
+extension LiveDocument {
+    /// The current traffic of one route.
+    package struct Route: Codable, Sendable {
+        package var name: String
+        package var requestsPerSecond: Double
+        /// The rate of 5xx responses.
+        package var errorsPerSecond: Double
+        /// The mean time from the request head to the last byte of the response.
+        package var meanMilliseconds: Double
+
+        package init(
+            name: String, requestsPerSecond: Double, errorsPerSecond: Double, meanMilliseconds: Double
+        ) {
+            self.name = name
+            self.requestsPerSecond = requestsPerSecond
+            self.errorsPerSecond = errorsPerSecond
+            self.meanMilliseconds = meanMilliseconds
+        }
+    }
+}
+
+extension StatusSources {
+    /// The busiest routes, summed over all nodes and sorted by request rate in descending order.
+    var busiestRoutes: [LiveDocument.Route] {
+        var routes: [String: LiveDocument.Route] = [:]
+        for traffic in directory.members.compactMap({ routeTraffic(of: $0.id) }) {
+            for route in traffic.routes {
+                let existing = routes[route.label]
+                let rate = Double(route.requests) / traffic.span.seconds
+                let sum = (existing?.requestsPerSecond ?? 0) + rate
+                let mean = route.duration.milliseconds / Double(max(route.requests, 1))
+                routes[route.label] = LiveDocument.Route(
+                    name: route.label, requestsPerSecond: sum,
+                    errorsPerSecond: (existing?.errorsPerSecond ?? 0) + Double(route.errors) / traffic.span.seconds,
+                    meanMilliseconds: ((existing?.meanMilliseconds ?? 0) * (sum - rate) + mean * rate) / sum)
+            }
+        }
+        let sorted = routes.values.sorted { ($1.requestsPerSecond, $0.name) < ($0.requestsPerSecond, $1.name) }
+        return Array(sorted.prefix(RouteTrafficSample.Limit.routes))
+    }
+
+    private func routeTraffic(of id: NodeID) -> RouteTrafficSample? {
+        if id == node { return localExtension.routes }
+        return isAlive(id) ? lastReports[id]?.reportExtension.routes : nil
+    }
+}

@@ -1,0 +1,24 @@
+import Model
+import Posix
+import Synchronization
+
+/// The report extension that this node sends to its peers. Any thread can update it.
+package final class LocalReportExtension: Sendable {
+    private let storage: Lock<ReportExtension>
+
+    package init(pid: Int32) { storage = Lock(ReportExtension(pid: pid)) }
+
+    package var current: ReportExtension { storage.withLock { $0 } }
+
+    package func update(_ body: (inout ReportExtension) -> Void) { storage.withLock { body(&$0) } }
+
+    /// Records a problem that starts now. If the subject already has a problem, its original start time is kept.
+    package func recordProblem(
+        _ subject: String, _ severity: Problem.Severity, summary: String, effect: String, command: String? = nil
+    ) {
+        let problem = Problem(subject, severity, summary: summary, effect: effect, command: command, since: .now())
+        storage.withLock { $0.problems.record(problem) }
+    }
+
+    package func resolveProblem(_ subject: String) { storage.withLock { $0.problems.resolve(subject) } }
+}

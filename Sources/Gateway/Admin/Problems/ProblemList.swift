@@ -1,0 +1,38 @@
+import Model
+import Posix
+
+/// A list of problems with at most one per subject, sorted by descending severity and then by start time.
+package struct ProblemList: Equatable, Sendable {
+    package private(set) var all: [Problem] = []
+
+    package init() {}
+
+    package enum Limit {
+        /// The maximum number of problems in a list. The least severe are dropped first.
+        package static let problems = 32
+    }
+
+    /// Adds a problem, or replaces the one with the same subject while keeping the earlier start time.
+    package mutating func record(_ problem: Problem) {
+        var problem = problem
+        if let existing = all.firstIndex(where: { $0.subject == problem.subject }) {
+            problem.since = min(problem.since, all.remove(at: existing).since)
+        }
+        insert(problem)
+    }
+
+    package mutating func resolve(_ subject: String) { all.removeAll { $0.subject == subject } }
+
+    /// Records `problems` and removes every other problem whose subject starts with `prefix`.
+    package mutating func replace(_ prefix: String, with problems: [Problem]) {
+        let remaining = Set(problems.map(\.subject))
+        all.removeAll { $0.subject.hasPrefix(prefix) && !remaining.contains($0.subject) }
+        for problem in problems { record(problem) }
+    }
+
+    private mutating func insert(_ problem: Problem) {
+        let index = all.firstIndex { ($0.severity, problem.since) < (problem.severity, $0.since) } ?? all.endIndex
+        all.insert(problem, at: index)
+        if all.count > Limit.problems { all.removeLast() }
+    }
+}

@@ -1,0 +1,58 @@
+import Model
+import Posix
+
+/// The last known endpoints of a DNS name. A successful answer never expires; only a later successful answer replaces
+/// it.
+package struct DNSCacheEntry: Sendable {
+    /// The endpoints of the name, sorted by address.
+    package private(set) var endpoints: [DNSEndpoint]
+    /// The time of the last successful lookup, or nil if there has been none.
+    package private(set) var answeredAt: Instant?
+    /// The reason why the last lookup failed, or nil if it succeeded.
+    package private(set) var problem: String?
+    /// The endpoints that are still in use although the latest answers omitted them.
+    private var missing: [SocketAddress: Absence] = [:]
+
+    private struct Absence: Equatable, Sendable {
+        var answers: Int
+        var since: Instant
+    }
+
+    /// An endpoint is removed once it has been missing from this many answers or for this long. Some name servers
+    /// return only a rotating subset of the addresses.
+    private static let removalThreshold = (answers: 3, time: Nanoseconds.seconds(30))
+
+    /// Creates an entry that starts with the name's previously known endpoints.
+    init(_ endpoints: [DNSEndpoint]) { self.endpoints = endpoints.sorted() }
+
+    mutating func update(_ outcome: DNSLookup.Outcome, at now: Instant) {
+        switch outcome {
+        case .failed(let reason): problem = reason
+        case .found(let found, _, let completeness):
+            (answeredAt, problem) = (now, nil)
+            merge(found, completeness, at: now)
+        }
+    }
+
+    private mutating func merge(_ found: [DNSEndpoint], _ completeness: DNSLookup.Completeness, at now: Instant) {
+        let present = Set(found.map(\.address))
+        missing = missing.filter { !present.contains($0.key) }
+        var remaining = endpoints.filter { !present.contains($0.address) }
+        switch completeness {
+        case .partial: break
+        case .definitive: remaining = []
+        case .complete:
+            for endpoint in remaining {
+                missing[endpoint.address, default: Absence(answers: 0, since: now)].answers += 1
+            }
+            remaining.removeAll { endpoint in
+                guard let absence = missing[endpoint.address] else { return false }
+                return absence.answers >= Self.removalThreshold.answers
+                    || now - absence.since >= Self.removalThreshold.time
+            }
+        }
+        endpoints = Array((found + remaining).sorted().prefix(DNSEndpoint.Limit.endpoints))
+        let retained = Set(endpoints.map(\.address))
+        missing = missing.filter { retained.contains($0.key) }
+    }
+}

@@ -1,0 +1,123 @@
+import Model
+import State
+
+/// The backends to which this node sends new requests, derived from their administrative mode and health verdicts.
+package struct BackendAvailability: Equatable, Sendable {
+    /// A reason to avoid sending requests to a backend.
+    package enum AvoidanceReason: Equatable, Sendable, CustomStringConvertible {
+        case mode(BackendMode)
+        /// This node's own health checks found the backend down. The node avoids the backend regardless of what other
+        /// nodes report.
+        case localVerdict(HealthVerdict)
+        /// The cluster's verdict is that the backend is down, as reported by `nodes` of the nodes that check it.
+        case clusterVerdict(HealthVerdict, nodes: Int, of: Int)
+
+        package var description: String {
+            switch self {
+            case .mode(let mode): "it is \(mode.rawValue)"
+            case .localVerdict(let verdict): "down for this node: \(verdict.reason)"
+            case .clusterVerdict(let verdict, let nodes, let all):
+                "down for \(nodes) of \(all) nodes: \(verdict.reason)"
+            }
+        }
+    }
+
+    /// Whether this node sends requests to a backend, and if not, why.
+    package enum Usability: Equatable, Sendable {
+        case available
+        /// The backend is tried despite the reason to avoid it, because its upstream has no better backend.
+        case lastResort(AvoidanceReason)
+        case unavailable(AvoidanceReason)
+    }
+
+    package private(set) var usable: Set<BackendKey> = []
+    private var avoidanceReasons: [BackendKey: AvoidanceReason] = [:]
+
+    /// Creates an empty value, for use before there is a configuration.
+    package init() {}
+
+    /// Computes the usable backends of a configuration.
+    ///
+    /// - Parameters:
+    ///   - local: The verdicts of this node's own health checks.
+    ///   - hasQuorum: If false, the cluster's verdicts may be stale and are ignored.
+    package init(
+        _ configuration: GatewayConfiguration, _ records: [BackendKey: BackendRecord],
+        local: [BackendKey: HealthVerdict], hasQuorum: Bool
+    ) {
+        for upstream in configuration.upstreams {
+            let keys = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
+            for key in keys {
+                avoidanceReasons[key] = Self.avoidanceReason(
+                    to: records[key] ?? BackendRecord(), local: local[key] ?? .unknown, hasQuorum: hasQuorum)
+            }
+            let healthy = keys.filter { avoidanceReasons[$0] == nil }
+            usable.formUnion(healthy.isEmpty ? lastResorts(of: keys, records, hasQuorum) : healthy)
+        }
+    }
+
+    private static func avoidanceReason(to record: BackendRecord, local: HealthVerdict, hasQuorum: Bool)
+        -> AvoidanceReason?
+    {
+        guard record.mode == .enabled else { return .mode(record.mode) }
+        if local.status == .down { return .localVerdict(local) }
+        guard hasQuorum else { return nil }
+        let agreed = record.agreedVerdict
+        guard agreed.status == .down else { return nil }
+        return .clusterVerdict(
+            agreed, nodes: record.reports.count { $0.verdict.status == .down }, of: record.reports.count)
+    }
+
+    /// Returns the backends to try when there is a reason to avoid every backend of an upstream. Health checks notice a
+    /// recovery only seconds later, so requests act as probes instead of being rejected needlessly. A backend that
+    /// responded to its check with an unexpected status is excluded, because it has declined traffic explicitly.
+    private func lastResorts(
+        of keys: [BackendKey], _ records: [BackendKey: BackendRecord], _ hasQuorum: Bool
+    ) -> [BackendKey] {
+        let unresponsive = keys.filter { key in
+            let agreed = hasQuorum ? records[key]?.agreedVerdict : nil
+            return avoidanceReasons[key]?.isUnresponsive == true && agreed?.hasUnexpectedStatus != true
+        }
+        // After a network outage, a node may hold the virtual addresses before its own checks succeed again, so prefer
+        // the backends that other nodes reach.
+        let reachedByOthers = unresponsive.filter { hasQuorum && records[$0]?.agreedVerdict.status == .up }
+        return reachedByOthers.isEmpty ? unresponsive : reachedByOthers
+    }
+
+    /// The backends that are in use despite a reason to avoid them.
+    package var lastResortBackends: Set<BackendKey> { usable.filter { avoidanceReasons[$0] != nil } }
+
+    package func usability(of key: BackendKey) -> Usability {
+        guard let reason = avoidanceReasons[key] else { return .available }
+        return usable.contains(key) ? .lastResort(reason) : .unavailable(reason)
+    }
+
+    /// Returns the backends whose usability has changed, sorted by key, for reporting to the operator. A change of only
+    /// the reason is not included.
+    package func changes(since previous: BackendAvailability) -> [(backend: BackendKey, standing: Usability)] {
+        if self == previous { return [] }
+        return Set(avoidanceReasons.keys).union(previous.avoidanceReasons.keys).sorted().compactMap { key in
+            let isConfigured = usable.contains(key) || avoidanceReasons[key] != nil
+            let isUnchanged =
+                (avoidanceReasons[key] == nil) == (previous.avoidanceReasons[key] == nil)
+                && usable.contains(key) == previous.usable.contains(key)
+            return isConfigured && !isUnchanged ? (key, usability(of: key)) : nil
+        }
+    }
+}
+
+extension BackendAvailability.AvoidanceReason {
+    /// Whether the backend is down because its health checks failed for a reason other than an unexpected HTTP status.
+    fileprivate var isUnresponsive: Bool {
+        switch self {
+        case .mode: false
+        case .localVerdict(let verdict), .clusterVerdict(let verdict, _, _): !verdict.hasUnexpectedStatus
+        }
+    }
+}
+
+extension HealthVerdict {
+    /// Whether the backend is down because it responded to its health checks with an unexpected status. This relies on
+    /// the wording of `ProbeResult.description`.
+    fileprivate var hasUnexpectedStatus: Bool { status == .down && reason.hasPrefix("status ") }
+}

@@ -1,0 +1,54 @@
+import Model
+
+/// Turns a backend's probe results into a health verdict. The first result decides immediately. After that, the verdict
+/// changes after `rise` consecutive successes or `fall` consecutive failures. If a backend stays down for a different
+/// reason, the reason is updated after `fall` such results.
+package struct HealthEvaluator: Sendable {
+    /// The current verdict with the reason from the probe result that caused it, or nil before the first result.
+    package private(set) var verdict: HealthVerdict?
+    private let rise: Int
+    private let fall: Int
+    /// The number of consecutive probe results that contradict the current verdict.
+    private var opposingStreak = 0
+    /// The latest failure of a down backend, if it differs from the verdict's reason. `candidateStreak` counts its
+    /// consecutive occurrences.
+    private var candidateReason: ProbeResult?
+    private var candidateStreak = 0
+
+    package init(rise: Int, fall: Int) {
+        self.rise = rise
+        self.fall = fall
+    }
+
+    /// Records a probe result and returns true if the verdict changed.
+    package mutating func record(_ result: ProbeResult) -> Bool {
+        guard let isSuccess = result.isSuccess else { return false }
+        let status: HealthStatus = isSuccess ? .up : .down
+        if verdict?.status == status {
+            opposingStreak = 0
+            return !isSuccess && updateDownReason(result)
+        }
+        candidateReason = nil
+        opposingStreak += 1
+        if verdict != nil && opposingStreak < (isSuccess ? rise : fall) { return false }
+        opposingStreak = 0
+        verdict = HealthVerdict(status, reason: result.description)
+        return true
+    }
+
+    /// Records a failure of a backend that is already down, and returns true if the failure becomes the verdict's new
+    /// reason.
+    private mutating func updateDownReason(_ result: ProbeResult) -> Bool {
+        let newVerdict = HealthVerdict(.down, reason: result.description)
+        if newVerdict == verdict {
+            candidateReason = nil
+            return false
+        }
+        candidateStreak = result == candidateReason ? candidateStreak + 1 : 1
+        candidateReason = result
+        guard candidateStreak >= fall else { return false }
+        candidateReason = nil
+        verdict = newVerdict
+        return true
+    }
+}

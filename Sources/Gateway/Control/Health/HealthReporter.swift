@@ -1,0 +1,98 @@
+import Model
+import Posix
+import Raft
+import State
+
+/// Compares this node's health verdicts with those in the replicated state, and decides which changes to propose.
+///
+/// Changes are batched briefly into one command and are proposed again until the state reflects them. A verdict that
+/// reverts in the meantime is never proposed.
+package struct HealthReporter: Sendable {
+    /// The delay before a changed verdict is proposed, so that changes close together become one command.
+    package static let batchingDelay = Nanoseconds.milliseconds(20)
+    /// The time after which a change is proposed again if the replicated state does not reflect it yet.
+    package static let retryInterval = Nanoseconds.seconds(1)
+    /// The minimum interval between full comparisons with the replicated state. They are needed because other nodes
+    /// change the state too.
+    package static let sweepInterval = Nanoseconds.seconds(2)
+    /// The maximum number of verdict changes in one command. The rest go into the next command.
+    package static let maximumChanges = 1_000
+
+    package let node: NodeID
+    /// This node's verdict on each backend. A checked backend has no entry until its first verdict, so that the report
+    /// from before a restart remains valid.
+    private var localVerdicts: [BackendKey: HealthVerdict] = [:]
+    private var checked: Set<BackendKey> = []
+    /// The time at which to recheck each backend whose verdict may differ from the replicated state.
+    private var pending: [BackendKey: Instant] = [:]
+    private var nextSweep = Instant.zero
+    /// The caller sets this flag when the replicated state may have changed since the last call to `report`.
+    package var stateHasChanged = true
+    /// False while there is no leader with a quorum that could accept a health report.
+    package var canPropose = true
+
+    package init(node: NodeID) { self.node = node }
+
+    /// The time at which `report` should be called next.
+    package var nextDeadline: Instant {
+        guard canPropose else { return .distantFuture }
+        return pending.values.reduce(stateHasChanged ? nextSweep : .distantFuture) { min($0, $1) }
+    }
+
+    /// Switches to the backends of a new configuration, keeping the verdicts on those that are still checked.
+    package mutating func replaceBackends(of configuration: GatewayConfiguration) {
+        checked = Set(configuration.probeTargets().map(\.backend))
+        let previous = localVerdicts
+        localVerdicts = [:]
+        for backend in configuration.backendKeys {
+            localVerdicts[backend] = checked.contains(backend) ? previous[backend] : .unknown
+        }
+        pending = pending.filter { localVerdicts[$0.key] != nil }
+        nextSweep = .zero
+        stateHasChanged = true
+    }
+
+    /// Records a new local verdict. A late verdict on a backend that is no longer checked is ignored.
+    package mutating func observe(_ verdict: HealthVerdict, on backend: BackendKey, at now: Instant) {
+        if localVerdicts[backend].map({ verdict.isEquivalent(to: $0) }) == true || !checked.contains(backend) { return }
+        localVerdicts[backend] = verdict
+        pending[backend] = now + HealthReporter.batchingDelay
+    }
+
+    /// Returns the verdict changes to propose now, or nil if there are none.
+    package mutating func report(
+        comparedWith state: ClusterState, at now: Instant, stamp: WallTime
+    ) -> HealthReportChange? {
+        if stateHasChanged, nextSweep <= now {
+            stateHasChanged = false
+            nextSweep = now + HealthReporter.sweepInterval
+            for backend in localVerdicts.keys where pending[backend] == nil && differs(backend, from: state) {
+                pending[backend] = now
+            }
+        }
+        let due = pending.filter { $0.value <= now }.keys.sorted()
+        var changes: [HealthReportChange.Change] = []
+        for backend in due {
+            guard let verdict = localVerdicts[backend], differs(backend, from: state) else {
+                pending[backend] = nil
+                continue
+            }
+            if changes.count == HealthReporter.maximumChanges { break }
+            changes.append(HealthReportChange.Change(backend, verdict))
+            pending[backend] = now + HealthReporter.retryInterval
+        }
+        return changes.isEmpty ? nil : HealthReportChange(node: node, changes: changes, at: stamp)
+    }
+
+    private func differs(_ backend: BackendKey, from state: ClusterState) -> Bool {
+        guard let verdict = localVerdicts[backend], let record = state.backends[backend] else { return false }
+        return !verdict.isEquivalent(to: record.verdict(of: node) ?? .unknown)
+    }
+}
+
+extension HealthVerdict {
+    /// Returns true if the two verdicts need no new report. The reason only matters if the backend is down.
+    fileprivate func isEquivalent(to other: HealthVerdict) -> Bool {
+        status == other.status && (status != .down || reason == other.reason)
+    }
+}

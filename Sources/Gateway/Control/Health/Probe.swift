@@ -1,0 +1,119 @@
+import Glibc
+import HTTP
+import Model
+import Posix
+import TLS
+
+/// One health check in flight: a connection, a TLS handshake if the backend uses TLS, and for HTTP a request and the
+/// start of its response.
+struct Probe: ~Copyable {
+    private let socket: HTTPClientSocket
+    private let kind: HealthCheck.Probe
+    private let address: SocketAddress
+    private let version: BackendHTTPVersion
+    private var hasSentRequest = false
+    /// The HTTP/2 state, if the health check request uses HTTP/2.
+    private var http2Probe: HTTP2Probe?
+
+    /// Starts a non-blocking connect to the backend.
+    init(_ target: ProbeTarget) throws(HTTPClientError) {
+        let address = target.backend.address
+        let socket = try HTTPClientSocket(
+            to: address, proxyHeader: target.proxyProtocol.map(ProxyHeaderWriter.localHeader) ?? [])
+        if case .tls(let client) = target.security {
+            let offer = target.check.probe.alpnOffer(target.version)
+            let session: BufferedTLSConnection
+            do throws(TLSError) {
+                session = try BufferedTLSConnection(connectingTo: address.ip.description, as: client, offering: offer)
+            } catch { throw .tlsSetupFailed(error) }
+            try socket.startTLS(session)
+        }
+        self.socket = socket
+        self.address = address
+        kind = target.check.probe
+        version = target.version
+    }
+
+    deinit { http2Probe?.deallocate() }
+
+    var descriptor: Int32 { socket.descriptor }
+
+    /// Makes as much progress as possible without blocking, and returns the result once there is one. Call this
+    /// whenever the socket is ready.
+    mutating func advance() -> ProbeResult? {
+        do throws(HTTPClientError) {
+            if !hasSentRequest {
+                guard try socket.continueConnecting() else { return nil }
+                guard let request = request() else { return .connected }
+                hasSentRequest = true
+                try socket.send(request)
+            }
+            repeat {
+                if let result = try parseResult() { return result }
+                if socket.isAtEOF { return socket.input.isEmpty ? .closedWithoutResponse : .notHTTP }
+            } while try socket.receive()
+            return nil
+        } catch {
+            // A status that arrived before the connection failed still counts as the result.
+            return (hasSentRequest ? try? parseResult() : nil) ?? ProbeResult(error)
+        }
+    }
+
+    /// Builds the request to send after the handshake, or returns nil for a TCP check.
+    private mutating func request() -> [UInt8]? {
+        let host: String
+        switch kind {
+        case .tcp: return nil
+        case .http(let probe):
+            host = probe.host ?? address.description
+            let isHTTP2 = socket.session?.applicationProtocol.map { $0 == .http2 } ?? (version == .http2)
+            if isHTTP2 { break }
+            return HTTPClientRequest.serialized(
+                .get, probe.path, host: host, userAgent: "gwnode-health", fields: [("Accept", "*/*")])
+        case .grpc(let probe): host = probe.host ?? address.description
+        }
+        http2Probe = HTTP2Probe(kind, host: host, isSecure: socket.session != nil)
+        return http2Probe?.takeOutput()
+    }
+
+    /// Parses the received bytes and returns the probe's result, or nil if more bytes are needed.
+    private mutating func parseResult() throws(HTTPClientError) -> ProbeResult? {
+        if http2Probe != nil {
+            defer { socket.input = [] }
+            if let result = http2Probe?.receive(socket.input) { return result }
+            try socket.send(http2Probe?.takeOutput() ?? [])
+            return nil
+        }
+        guard case .http(let probe) = kind else { return nil }
+        return switch StatusLine.final(in: &socket.input) {
+        case .status(let code): .status(code, isExpected: probe.statuses.contains(code))
+        case .invalid: .notHTTP
+        case .incomplete: nil
+        }
+    }
+}
+
+extension ProbeResult {
+    init(_ failure: HTTPClientError) {
+        self =
+            switch failure {
+            case .unreachable(_, let code), .connectionLost(let code): ProbeResult(failure: code)
+            case .system(let error): ProbeResult(failure: error.code)
+            case .tlsSetupFailed: .inconclusive(ENOMEM)
+            case .tlsFailed(let fault): .tlsFailed(fault)
+            case .timedOut(let limit): .timedOut(after: limit)
+            case .closedEarly: .closedWithoutResponse
+            case .unknownHost, .invalidResponse, .responseTooLarge: .notHTTP
+            }
+    }
+}
+
+extension HealthCheck.Probe {
+    fileprivate func alpnOffer(_ version: BackendHTTPVersion) -> ApplicationProtocol.Offer {
+        switch (self, version) {
+        case (.tcp, _), (.http, .http1): .none
+        case (.grpc, _), (.http, .http2): .http2
+        case (.http, .auto): .both
+        }
+    }
+}

@@ -1,0 +1,32 @@
+import Model
+import Raft
+import State
+
+/// Records which nodes can reach at least one backend of each upstream, according to their health reports. Backends
+/// that are not enabled are ignored, as are upstreams that no node reaches or checks.
+package struct UpstreamReachability: Sendable {
+    private struct Nodes: Equatable, Sendable {
+        /// The nodes that have reported on at least one backend of the upstream.
+        var reporting: Set<NodeID> = []
+        var reaching: Set<NodeID> = []
+    }
+
+    private var upstreams: [String: Nodes] = [:]
+
+    package init(_ records: [BackendKey: BackendRecord]) {
+        for (backend, record) in records where record.mode == .enabled && !record.reports.isEmpty {
+            let reaching = record.reports.lazy.filter { $0.verdict.status == .up }.map(\.node)
+            upstreams[backend.upstream, default: Nodes()].reporting.formUnion(record.reports.lazy.map(\.node))
+            upstreams[backend.upstream, default: Nodes()].reaching.formUnion(reaching)
+        }
+        upstreams = upstreams.filter { !$0.value.reaching.isEmpty }
+    }
+
+    /// Returns the upstreams that other nodes can reach but in which `node` has found no reachable backend.
+    package func unreachableUpstreams(from node: NodeID) -> [String] {
+        upstreams.filter { $0.value.reporting.contains(node) && !$0.value.reaching.contains(node) }.keys.sorted()
+    }
+
+    /// Returns true if `node` has not yet checked an upstream that other nodes reach, as happens right after it starts.
+    package func hasPendingChecks(on node: NodeID) -> Bool { upstreams.contains { !$0.value.reporting.contains(node) } }
+}

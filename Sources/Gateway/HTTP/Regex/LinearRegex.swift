@@ -1,0 +1,221 @@
+/// A regular expression that matches whole strings in time linear in their length.
+///
+/// It is a Glushkov automaton, an NFA without epsilon transitions. Each state is a position in the expression together
+/// with the bytes allowed there, and matching tracks all active states at once.
+package struct LinearRegex: Sendable {
+    static let maxPositions = 128
+
+    struct Position: Sendable {
+        var bytes: ByteClass
+        /// The positions that may follow this one.
+        var follow = RegexPositionSet()
+    }
+
+    private(set) var positions: [Position] = []
+    private(set) var first = RegexPositionSet()
+    private(set) var last = RegexPositionSet()
+    private(set) var matchesEmpty = false
+
+    package init(_ source: String) throws(RegexSyntaxError) {
+        let fragment = try add(RegexParser.parse(source))
+        (first, last, matchesEmpty) = (fragment.first, fragment.last, fragment.isOptional)
+    }
+
+    private struct Fragment {
+        var first = RegexPositionSet()
+        var last = RegexPositionSet()
+        var isOptional = true
+    }
+
+    private mutating func add(_ node: RegexNode) throws(RegexSyntaxError) -> Fragment {
+        switch node {
+        case .byte(let bytes):
+            guard positions.count < LinearRegex.maxPositions else { throw .tooLong }
+            let position = RegexPositionSet(positions.count)
+            positions.append(Position(bytes: bytes))
+            return Fragment(first: position, last: position, isOptional: false)
+        case .sequence(let nodes):
+            var result = Fragment()
+            for node in nodes { concatenate(&result, try add(node)) }
+            return result
+        case .alternation(let nodes):
+            var result = Fragment(isOptional: false)
+            for node in nodes {
+                let fragment = try add(node)
+                result.first.formUnion(fragment.first)
+                result.last.formUnion(fragment.last)
+                result.isOptional = result.isOptional || fragment.isOptional
+            }
+            return result
+        case .repeated(let node, let minCount, let maxCount): return try add(node, from: minCount, to: maxCount)
+        }
+    }
+
+    private mutating func add(_ node: RegexNode, from minCount: Int, to maxCount: Int?) throws(RegexSyntaxError)
+        -> Fragment
+    {
+        var result = Fragment()
+        let copies = maxCount ?? max(1, minCount)
+        for copy in 0..<copies {
+            let previousCount = positions.count
+            var fragment = try add(node)
+            // The operand matches only the empty string, so repeating it changes nothing.
+            if positions.count == previousCount { return fragment }
+            if maxCount == nil, copy == copies - 1 { link(fragment.last, to: fragment.first) }
+            fragment.isOptional = fragment.isOptional || copy >= minCount
+            concatenate(&result, fragment)
+        }
+        return result
+    }
+
+    private mutating func concatenate(_ result: inout Fragment, _ next: Fragment) {
+        link(result.last, to: next.first)
+        if result.isOptional { result.first.formUnion(next.first) }
+        if next.isOptional { result.last.formUnion(next.last) } else { result.last = next.last }
+        result.isOptional = result.isOptional && next.isOptional
+    }
+
+    private mutating func link(_ ends: RegexPositionSet, to starts: RegexPositionSet) {
+        var ends = ends
+        while let position = ends.popFirst() { positions[position].follow.formUnion(starts) }
+    }
+}
+
+/// A `LinearRegex` in arena memory, which workers can match without allocating.
+package struct CompiledRegex {
+    fileprivate let positions: UnsafeBufferPointer<LinearRegex.Position>
+    fileprivate let first: RegexPositionSet
+    fileprivate let last: RegexPositionSet
+    fileprivate let matchesEmpty: Bool
+
+    init(_ regex: LinearRegex, in arena: MemoryArena) {
+        positions = arena.copy(regex.positions)
+        first = regex.first
+        last = regex.last
+        matchesEmpty = regex.matchesEmpty
+    }
+
+    /// - Parameter source: A regular expression that configuration validation has already accepted.
+    package init(source: String, in arena: MemoryArena) {
+        guard let regex = try? LinearRegex(source) else { preconditionFailure("the regex was validated earlier") }
+        self.init(regex, in: arena)
+    }
+
+    @inline(__always)
+    package func matches(_ text: some Sequence<UInt8>, ignoringCase: Bool = false) -> Bool {
+        var state = RegexMatchState(self)
+        for byte in text {
+            guard ignoringCase ? state.advance(byte.lowercased, or: byte.uppercased) : state.advance(byte, or: byte)
+            else {
+                return false
+            }
+        }
+        return state.isAccepting
+    }
+}
+
+extension LinearRegex {
+    /// Whether some position accepts an uppercase letter but not its lowercase form. Only then can ignoring case change
+    /// the result for a lowercase string.
+    package var requiresUppercase: Bool {
+        positions.contains { position in
+            (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains {
+                position.bytes.contains($0) && !position.bytes.contains($0.lowercased)
+            }
+        }
+    }
+
+    /// Whether the whole of `text` matches. This allocates, so do not call it on the hot path.
+    package func matches(_ text: String) -> Bool {
+        let arena = MemoryArena()
+        return withExtendedLifetime(arena) { CompiledRegex(self, in: arena).matches(text.utf8) }
+    }
+}
+
+/// The active states of the automaton while it consumes one string.
+private struct RegexMatchState {
+    private let regex: CompiledRegex
+    private var next: RegexPositionSet
+    private var isMatch: Bool
+
+    init(_ regex: CompiledRegex) {
+        self.regex = regex
+        next = regex.first
+        isMatch = regex.matchesEmpty
+    }
+
+    /// Whether the input consumed so far is a match.
+    var isAccepting: Bool { isMatch }
+
+    /// Consumes one input byte, which may match as either `byte` or `other`. Returns false once no continuation can
+    /// match.
+    mutating func advance(_ byte: UInt8, or other: UInt8) -> Bool {
+        var candidates = next
+        next = RegexPositionSet()
+        isMatch = false
+        while let index = candidates.popFirst() {
+            let position = regex.positions[index]
+            guard position.bytes.contains(byte) || position.bytes.contains(other) else { continue }
+            next.formUnion(position.follow)
+            isMatch = isMatch || regex.last.contains(index)
+        }
+        return isMatch || !next.isEmpty
+    }
+}
+
+/// A bit set of up to 128 positions in a `LinearRegex`.
+struct RegexPositionSet: Sendable {
+    private var low: UInt64 = 0
+    private var high: UInt64 = 0
+
+    init() {}
+
+    init(_ position: Int) {
+        if position < 64 { low = 1 << UInt64(position) } else { high = 1 << UInt64(position - 64) }
+    }
+
+    var isEmpty: Bool { low | high == 0 }
+
+    func contains(_ position: Int) -> Bool {
+        (position < 64 ? low >> UInt64(position) : high >> UInt64(position - 64)) & 1 == 1
+    }
+
+    mutating func formUnion(_ other: RegexPositionSet) {
+        low |= other.low
+        high |= other.high
+    }
+
+    mutating func popFirst() -> Int? {
+        if low != 0 {
+            defer { low &= low - 1 }
+            return low.trailingZeroBitCount
+        }
+        if high == 0 { return nil }
+        defer { high &= high - 1 }
+        return 64 + high.trailingZeroBitCount
+    }
+}
+
+/// A set of byte values, used as a character class in regular expressions.
+struct ByteClass: Sendable {
+    private var words: InlineArray<4, UInt64> = [0, 0, 0, 0]
+
+    init() {}
+
+    init(_ bytes: some Sequence<UInt8>) {
+        for byte in bytes { words[Int(byte >> 6)] |= 1 << UInt64(byte & 63) }
+    }
+
+    @inline(__always)
+    func contains(_ byte: UInt8) -> Bool { words[Int(byte >> 6)] >> UInt64(byte & 63) & 1 == 1 }
+
+    mutating func formUnion(_ other: ByteClass) {
+        for index in words.indices { words[index] |= other.words[index] }
+    }
+
+    var inverted: ByteClass {
+        var inverted = self
+        for index in words.indices { inverted.words[index] = ~words[index] }
+        return inverted
+    }
+}

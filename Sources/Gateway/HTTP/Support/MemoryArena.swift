@@ -1,0 +1,50 @@
+/// A bump allocator for compiled route data. Everything in it is freed at once with its owner, usually a routing table.
+///
+/// Consecutive copies are adjacent and equal strings are stored once, because with thousands of routes, CPU cache
+/// misses dominate the time of a lookup.
+package final class MemoryArena {
+    private static let alignment = 16
+
+    private var blocks: [UnsafeMutableRawPointer] = []
+    private var free = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    private var internedStrings: [String: UnsafeRawBufferPointer] = [:]
+    private let blockSize: Int
+
+    /// - Parameter blockSize: The size of each underlying allocation. It wastes least when it is close to the total
+    ///   size of the contents.
+    package init(blockSize: Int = 4096) { self.blockSize = blockSize }
+
+    deinit { for block in blocks { block.deallocate() } }
+
+    /// - Parameter elements: Values of a trivial type, because the arena never releases references.
+    package func copy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
+        precondition(_isPOD(Element.self), "the arena never releases references")
+        if elements.isEmpty { return UnsafeBufferPointer(start: nil, count: 0) }
+        let address = allocate(elements.count * MemoryLayout<Element>.stride)
+        let copy = UnsafeMutableBufferPointer(
+            start: address.bindMemory(to: Element.self, capacity: elements.count), count: elements.count)
+        _ = copy.initialize(from: elements)
+        return UnsafeBufferPointer(copy)
+    }
+
+    package func copy<Value>(_ value: Value) -> UnsafePointer<Value> { copy([value]).baseAddress! }
+
+    package func copy(_ text: String) -> UnsafeRawBufferPointer {
+        if let interned = internedStrings[text] { return interned }
+        let copy = UnsafeRawBufferPointer(copy(Array(text.utf8)))
+        internedStrings[text] = copy
+        return copy
+    }
+
+    private func allocate(_ size: Int) -> UnsafeMutableRawPointer {
+        let size = (size + MemoryArena.alignment - 1) & -MemoryArena.alignment
+        if size > free.count {
+            let count = max(size, blockSize)
+            let block = UnsafeMutableRawPointer.allocate(byteCount: count, alignment: MemoryArena.alignment)
+            blocks.append(block)
+            free = UnsafeMutableRawBufferPointer(start: block, count: count)
+        }
+        defer { free = UnsafeMutableRawBufferPointer(rebasing: free[size...]) }
+        return free.baseAddress!
+    }
+}

@@ -1,0 +1,72 @@
+import Posix
+
+/// The sequence number of a configuration that the cluster has agreed on. The first is 1.
+package struct Revision: Comparable, Sendable, CustomStringConvertible {
+    package var number: UInt64
+    package init(_ number: UInt64) { self.number = number }
+    /// The revision before any configuration has been applied.
+    package static let none = Revision(0)
+    package var next: Revision { Revision(number + 1) }
+    package static func < (left: Revision, right: Revision) -> Bool { left.number < right.number }
+    package var description: String { String(number) }
+}
+
+/// Identifies a backend across the cluster. The same address in two upstreams counts as two backends, each with its own
+/// health and mode.
+package struct BackendKey: Hashable, Comparable, Sendable, CustomStringConvertible {
+    package var upstream: String
+    package var address: SocketAddress
+
+    package init(upstream: String, address: SocketAddress) {
+        self.upstream = upstream.storedUpstreamName
+        self.address = address
+    }
+
+    /// Orders by upstream name, then by the numeric value of the address.
+    package static func < (left: BackendKey, right: BackendKey) -> Bool {
+        if left.upstream != right.upstream { return left.upstream < right.upstream }
+        let (leftAddress, rightAddress) = (left.address, right.address)
+        return (leftAddress.ip.high, leftAddress.ip.low, leftAddress.port) < (
+            rightAddress.ip.high, rightAddress.ip.low, rightAddress.port
+        )
+    }
+
+    package var description: String { "\(upstream) \(address)" }
+}
+
+/// The administrative mode that an operator has set for a backend. The raw value is the name in the API.
+package enum BackendMode: String, Codable, Hashable, Sendable, CaseIterable {
+    case enabled
+    /// The backend gets no new requests, and in-flight requests are allowed to finish.
+    case draining
+    /// The backend gets no requests, and in-flight requests are not waited for.
+    case disabled
+}
+
+/// The health of a backend. The raw value is the name in the API.
+package enum HealthStatus: String, Hashable, Sendable, CaseIterable {
+    /// The backend has no health check or has not been checked yet. It counts as usable.
+    case unknown
+    case up
+    case down
+}
+
+/// A backend's health status and the reason for it, such as `connect refused` or `status 503`.
+package struct HealthVerdict: Equatable, Sendable {
+    package var status: HealthStatus
+    /// The human-readable reason, truncated to `GatewayLimits.reasonBytes`.
+    package var reason: String
+
+    package init(_ status: HealthStatus, reason: String) {
+        self.status = status
+        self.reason = reason.truncated(toBytes: GatewayLimits.reasonBytes)
+    }
+
+    package static let unknown = HealthVerdict(.unknown, reason: "not checked")
+}
+
+extension String {
+    /// This upstream name, truncated to the length that the replicated state can store. A route that gives its backend
+    /// as `host:port` creates an upstream of that name, which can be three bytes too long.
+    package var storedUpstreamName: String { truncated(toBytes: GatewayLimits.nameBytes) }
+}

@@ -1,0 +1,75 @@
+import Posix
+
+/// The replicated public keys of JWT issuers, keyed by the URL that they were fetched from. A node verifies tokens with
+/// them when it has just started or cannot reach the issuer.
+package struct IssuerKeys: Equatable, Sendable {
+    package struct Entry: Equatable, Sendable {
+        package var keys: JWKS
+        /// The last time at which the issuer is known to have published these keys, according to the replicated state.
+        package var at: WallTime
+
+        package init(_ keys: JWKS, at: WallTime) {
+            self.keys = keys
+            self.at = at
+        }
+    }
+
+    package enum Limit {
+        package static let issuers = GatewayConfiguration.Limit.authProviders
+        package static let urlBytes = 2048
+    }
+
+    /// How long keys remain valid after the issuer was last seen to publish them.
+    package static let lifetime = Nanoseconds.seconds(86_400)
+    /// The minimum time between two log entries that only confirm an issuer's unchanged keys.
+    private static let refreshInterval = Nanoseconds.seconds(3600)
+
+    package var entries: [String: Entry] = [:]
+
+    package init() {}
+
+    /// Returns the next change that the leader should propose, or nil if the replicated keys are up to date.
+    ///
+    /// - Parameter fetched: The keys that the leader has fetched from the issuers.
+    package func nextChange(to fetched: [String: Entry], at now: WallTime) -> IssuerKeysChange? {
+        for (url, entry) in entries where entry.at + Self.lifetime <= now {
+            return IssuerKeysChange(url: url, keys: nil, at: now)
+        }
+        for (url, entry) in fetched where entry.at + Self.lifetime > now {
+            if let stored = entries[url] {
+                guard stored.at < entry.at, stored.keys != entry.keys || stored.at + Self.refreshInterval <= entry.at
+                else {
+                    continue
+                }
+            } else if entries.count == Limit.issuers {
+                continue
+            }
+            return IssuerKeysChange(url: url, keys: entry.keys, at: entry.at)
+        }
+        return nil
+    }
+}
+
+/// A command that stores an issuer's keys, or removes its expired keys if `keys` is nil.
+package struct IssuerKeysChange: Equatable, Sendable {
+    package var url: String
+    package var keys: JWKS?
+    package var at: WallTime
+
+    package init(url: String, keys: JWKS?, at: WallTime) {
+        self.url = url
+        self.keys = keys
+        self.at = at
+    }
+}
+
+extension IssuerKeys.Entry: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        self.init(try reader.read(), at: try reader.read())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(keys)
+        writer.write(at)
+    }
+}

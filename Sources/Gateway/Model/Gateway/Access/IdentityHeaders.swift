@@ -1,0 +1,27 @@
+extension AuthProvider {
+    /// The request headers in which this auth provider passes the client's identity to backends.
+    package var identityHeaders: [String] {
+        switch kind {
+        case .key: []
+        case .jwt(let settings): settings.headers.map(\.name)
+        case .forward(let settings): settings.copyHeaders
+        }
+    }
+}
+
+extension RouteBehavior {
+    /// Returns the identity headers that this route's auth providers set.
+    package func ownIdentityHeaders(of providers: [AuthProvider]) -> [String] {
+        providers.filter { auth.contains(.provider($0.name)) }.flatMap(\.identityHeaders)
+    }
+
+    /// Returns the identity headers of the auth providers that this route does not use. A backend cannot tell which
+    /// route a request took, so the route strips these headers too. Credentials are preserved, because backends verify
+    /// them and other routes need them.
+    package func foreignIdentityHeaders(of providers: [AuthProvider]) -> [String] {
+        let names = providers.filter { !auth.contains(.provider($0.name)) }.flatMap(\.identityHeaders)
+        if names.isEmpty { return [] }
+        let preserved = ["authorization", "cookie"] + requestHeaders.keep.map { $0.lowercased() }
+        return names.filter { !preserved.contains($0.lowercased()) }
+    }
+}

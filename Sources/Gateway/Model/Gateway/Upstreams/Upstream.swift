@@ -1,0 +1,172 @@
+import HTTP
+import Posix
+import TLS
+
+/// A named group of backends that serve the same requests.
+package struct Upstream: Equatable, Sendable {
+    package var name: String
+    package var algorithm: BalancingAlgorithm
+    /// The backends with known IP addresses. Addresses are unique within the upstream.
+    package var backends: [Backend]
+    /// The backends that are configured by DNS name. In the routing table, their resolved addresses are added to
+    /// `backends`.
+    package var names: [BackendDNSName]
+    /// The active health check. If nil, backends count as usable until requests to them fail.
+    package var health: HealthCheck?
+    package var timeouts: UpstreamTimeouts
+    /// The number of other backends that a request may be retried on after the first one fails, 0…10. A request is only
+    /// retried if it was never sent, or if it is idempotent and no byte of a response arrived.
+    package var retries: Int
+    package var retry: RetryPolicy
+    package var ejection: EjectionPolicy
+    package var limits: LoadLimits
+    /// The time over which a recovered backend ramps up to its full share of requests. Zero disables slow start.
+    package var slowStart: Nanoseconds
+    /// The sticky session settings. If nil, the balancing algorithm alone picks the backend for each request.
+    package var sticky: StickySessions?
+    /// The autoscaling policy, or nil if autoscaling is off.
+    package var scaling: ScalingPolicy?
+    /// The version of the PROXY header to send to backends, or nil to send none.
+    package var proxyProtocol: ProxyHeaderVersion?
+    /// The TLS settings for backend connections, or nil for plain TCP.
+    package var tls: TLSClientSettings?
+    package var version: BackendHTTPVersion
+
+    package init(
+        name: String, algorithm: BalancingAlgorithm = .roundRobin, backends: [Backend],
+        health: HealthCheck? = .standard, timeouts: UpstreamTimeouts = .standard,
+        retries: Int = Upstream.defaultRetries, retry: RetryPolicy = .standard, ejection: EjectionPolicy = .standard,
+        limits: LoadLimits = .standard, slowStart: Nanoseconds = .zero,
+        sticky: StickySessions? = nil, scaling: ScalingPolicy? = nil, proxyProtocol: ProxyHeaderVersion? = nil,
+        tls: TLSClientSettings? = nil, version: BackendHTTPVersion = .http1, names: [BackendDNSName] = []
+    ) {
+        self.name = name
+        self.algorithm = algorithm
+        self.backends = backends
+        self.names = names
+        self.health = health
+        self.timeouts = timeouts
+        self.retries = retries
+        self.retry = retry
+        self.ejection = ejection
+        self.limits = limits
+        self.slowStart = slowStart
+        self.sticky = sticky
+        self.scaling = scaling
+        self.proxyProtocol = proxyProtocol
+        self.tls = tls
+        self.version = version
+    }
+
+    /// Creates an upstream from the gateway file's backend list, in which IP addresses and DNS names are mixed.
+    package init(
+        name: String, algorithm: BalancingAlgorithm, entries: [BackendEntry], health: HealthCheck?,
+        timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy, limits: LoadLimits,
+        slowStart: Nanoseconds, sticky: StickySessions?, scaling: ScalingPolicy?, proxyProtocol: ProxyHeaderVersion?,
+        tls: TLSClientSettings?, version: BackendHTTPVersion
+    ) {
+        self.init(
+            name: name, algorithm: algorithm, backends: Self.addresses(in: entries), health: health, timeouts: timeouts,
+            retries: retries, retry: retry, ejection: ejection, limits: limits, slowStart: slowStart, sticky: sticky,
+            scaling: scaling, proxyProtocol: proxyProtocol, tls: tls, version: version,
+            names: Self.names(in: entries))
+    }
+
+    package static let defaultRetries = 2
+}
+
+/// The HTTP version used with an upstream's backends. The raw value is the keyword in the gateway file.
+package enum BackendHTTPVersion: String, Hashable, Sendable, CaseIterable {
+    case http1
+    /// Uses HTTP/2, multiplexing many requests over shared connections.
+    case http2
+    /// Uses the version that the backend selects through ALPN, or HTTP/1.1 without TLS.
+    case auto
+}
+
+/// The load-balancing algorithm of an upstream. The raw value is the keyword in the gateway file and the admin API.
+package enum BalancingAlgorithm: String, Hashable, Sendable, CaseIterable {
+    /// Smooth weighted round robin. With equal weights, the backends strictly take turns.
+    case roundRobin = "round-robin"
+    /// Picks a backend at random, with probability proportional to its weight.
+    case random = "random"
+    /// Works like `roundRobin`, but every backend must state its weight so that none is forgotten.
+    case weighted = "weighted"
+    /// Picks the backend with the fewest requests in flight relative to its weight.
+    case leastConnections = "least-connections"
+    /// Draws two backends at random and picks the one with fewer requests in flight relative to its weight.
+    case leastRequestP2C = "least-request-p2c"
+    /// Draws two backends at random and picks the one expected to respond sooner, based on recent latency and requests
+    /// in flight.
+    case peakEWMA = "peak-ewma"
+    /// Hashes the client address consistently, so that a client gets the same backend on every node.
+    case ipHash = "ip-hash"
+}
+
+/// One server of an upstream.
+package struct Backend: Equatable, Sendable {
+    package var address: SocketAddress
+    /// The backend's share of requests relative to the other backends, 1…1000.
+    package var weight: Int
+    /// Whether the backend only gets requests when no regular backend is available.
+    package var isBackup: Bool
+    /// The DNS name that resolved to this backend, or nil if it was specified by IP address.
+    package var name: String?
+
+    package init(address: SocketAddress, weight: Int = 1, isBackup: Bool = false, name: String? = nil) {
+        self.address = address
+        self.weight = weight
+        self.isBackup = isBackup
+        self.name = name
+    }
+}
+
+package struct UpstreamTimeouts: Equatable, Sendable {
+    /// The timeout for establishing the TCP connection, including the TLS handshake.
+    package var connect: Nanoseconds
+    /// The timeout from the last byte of the request to the head of the response.
+    package var response: Nanoseconds
+    /// The maximum time without a byte in either direction while a body is being transferred.
+    package var idle: Nanoseconds
+    /// The time for which an idle backend connection stays in the pool.
+    package var keepAlive: Nanoseconds
+    /// The timeout from the request head to the last byte of the response, including retries and backoff, or nil for no
+    /// limit. It does not apply to tunnels.
+    package var total: Nanoseconds?
+
+    package init(
+        connect: Nanoseconds, response: Nanoseconds, idle: Nanoseconds, keepAlive: Nanoseconds = .seconds(30),
+        total: Nanoseconds? = nil
+    ) {
+        self.connect = connect
+        self.response = response
+        self.idle = idle
+        self.keepAlive = keepAlive
+        self.total = total
+    }
+
+    package static let standard = UpstreamTimeouts(
+        connect: .milliseconds(1500), response: .seconds(60), idle: .seconds(60))
+}
+
+/// One element of an upstream's `backends`: an IP address or a DNS name.
+package enum BackendEntry: Sendable {
+    case address(Backend)
+    case name(BackendDNSName)
+}
+
+extension Upstream {
+    static func names(in entries: [BackendEntry]) -> [BackendDNSName] {
+        entries.compactMap { entry in
+            guard case .name(let name) = entry else { return nil }
+            return name
+        }
+    }
+
+    static func addresses(in entries: [BackendEntry]) -> [Backend] {
+        entries.compactMap { entry in
+            guard case .address(let backend) = entry else { return nil }
+            return backend
+        }
+    }
+}

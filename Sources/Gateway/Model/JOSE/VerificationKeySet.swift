@@ -1,0 +1,130 @@
+import COpenSSL
+import HTTP
+
+/// The parsed keys with which the JWTs of one issuer are verified.
+package struct VerificationKeySet: Sendable {
+    static let maxKeys = 64
+    /// The maximum number of keys that are tried on one token.
+    private static let maxKeysTried = 8
+
+    package let all: [VerificationKey]
+
+    init(_ keys: [VerificationKey]) { all = keys }
+
+    /// Parses a JWK Set (RFC 7517 section 5), a single JWK, or PEM public keys. Invalid keys and keys of other types or
+    /// uses are skipped. If no key remains, the first error is thrown.
+    package init(reading text: [UInt8]) throws(VerificationKeyError) {
+        var (keys, firstError): ([VerificationKey], VerificationKeyError?) = ([], nil)
+        func add(_ make: () throws(VerificationKeyError) -> VerificationKey?) {
+            do throws(VerificationKeyError) { if let key = try make() { keys.append(key) } } catch {
+                firstError = firstError ?? error
+            }
+        }
+        if text.first(where: { $0 > 0x20 }) == UInt8(ascii: "-") {
+            for key in Self.publicKeys(inPEM: text) {
+                add { () throws(VerificationKeyError) in try VerificationKey(publicKey: key, id: nil, algorithm: nil) }
+            }
+        } else {
+            let value: JSON5Value
+            do throws(JSON5SyntaxError) { value = try JSON5Parser.parse(text) } catch {
+                // The parser's own message quotes the text, which may be a secret.
+                throw VerificationKeyError("not a JWK set: invalid JSON at byte \(error.offset)")
+            }
+            let members: [JSON5Value]
+            switch value.member("keys")?.value.content {
+            case .array(let elements): members = elements
+            case nil where value.member("kty") != nil: members = [value]
+            case _: throw VerificationKeyError("not a JWK set: it has no `keys` array")
+            }
+            for member in members.prefix(Self.maxKeys) {
+                add { () throws(VerificationKeyError) in try VerificationKey.parseJWK(member) }
+            }
+        }
+        guard !keys.isEmpty else {
+            throw firstError ?? VerificationKeyError("there is no key that can verify signatures")
+        }
+        all = keys
+    }
+
+    /// Returns the DER encoding of each public key in a PEM text.
+    private static func publicKeys(inPEM text: [UInt8]) -> [[UInt8]] {
+        guard let source = BIO_new_mem_buf(text, Int32(text.count)) else { return [] }
+        defer {
+            BIO_free(source)
+            ERR_clear_error()
+        }
+        var keys: [[UInt8]] = []
+        while keys.count < maxKeys, let key = PEM_read_bio_PUBKEY(source, nil, nil, nil) {
+            defer { EVP_PKEY_free(key) }
+            keys.append(VerificationKey.derEncoding(of: key))
+        }
+        return keys
+    }
+
+    /// Returns whether one of the keys verifies the signature.
+    ///
+    /// - Parameter keyID: The token's `kid`, if it has one. Keys without an ID are tried for any token.
+    package func verify(
+        _ signature: [UInt8], of message: [UInt8], by algorithm: JWTAlgorithm, keyID: String?
+    ) -> Bool {
+        all.lazy.filter { keyID == nil || $0.id == nil || $0.id == keyID }.filter { $0.supports(algorithm) }
+            .prefix(Self.maxKeysTried).contains { $0.verifies(signature, of: message, by: algorithm) }
+    }
+
+    package func hasKey(named id: String) -> Bool { all.contains { $0.id == id } }
+
+    /// Whether this set includes every key of `other`.
+    package func contains(_ other: VerificationKeySet) -> Bool {
+        other.all.allSatisfy { key in all.contains { $0.digest == key.digest && $0.id == key.id } }
+    }
+}
+
+extension VerificationKey {
+    /// Parses a JWK (RFC 7517 section 4). Returns nil if the key is not for signatures or has an unsupported type or
+    /// algorithm.
+    fileprivate static func parseJWK(_ key: JSON5Value) throws(VerificationKeyError) -> VerificationKey? {
+        func text(_ name: String) -> String? {
+            if case .string(let text) = key.member(name)?.value.content { text } else { nil }
+        }
+        func bytes(_ name: String) throws(VerificationKeyError) -> [UInt8] {
+            guard let bytes = text(name).flatMap({ Base64.url.decode($0.utf8) }), !bytes.isEmpty else {
+                throw VerificationKeyError("a key has no valid `\(name)`")
+            }
+            return bytes
+        }
+        if let use = text("use"), use != "sig" { return nil }
+        let algorithm = text("alg").flatMap { JWTAlgorithm(rawValue: $0) }
+        if algorithm == nil, text("alg") != nil { return nil }
+        let id = text("kid")
+        switch text("kty") {
+        case "RSA":
+            let type = DER.sequence(
+                DER.objectIdentifier([0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01]), DER.null)
+            let numbers = DER.sequence(DER.integer(try bytes("n")), DER.integer(try bytes("e")))
+            return try VerificationKey(
+                publicKey: DER.sequence(type, DER.bitString(numbers)), id: id, algorithm: algorithm)
+        case "EC":
+            let curves: [String: (name: [UInt8], bytes: Int)] = [
+                "P-256": ([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07], 32),
+                "P-384": ([0x2b, 0x81, 0x04, 0x00, 0x22], 48), "P-521": ([0x2b, 0x81, 0x04, 0x00, 0x23], 66),
+            ]
+            guard let curve = text("crv").flatMap({ curves[$0] }) else { return nil }
+            let (x, y) = (try bytes("x"), try bytes("y"))
+            guard x.count == curve.bytes, y.count == curve.bytes else {
+                throw VerificationKeyError("`x` or `y` of an EC key has the wrong length")
+            }
+            let type = DER.sequence(
+                DER.objectIdentifier([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01]), DER.objectIdentifier(curve.name))
+            return try VerificationKey(
+                publicKey: DER.sequence(type, DER.bitString([4] + x + y)), id: id, algorithm: algorithm)
+        case "OKP":
+            let types: [String: UInt8] = ["Ed25519": 0x70, "Ed448": 0x71]
+            guard let type = text("crv").flatMap({ types[$0] }) else { return nil }
+            let name = DER.sequence(DER.objectIdentifier([0x2b, 0x65, type]))
+            return try VerificationKey(
+                publicKey: DER.sequence(name, DER.bitString(try bytes("x"))), id: id, algorithm: algorithm)
+        case "oct": return try VerificationKey(secret: try bytes("k"), id: id, algorithm: algorithm)
+        case _: return nil
+        }
+    }
+}

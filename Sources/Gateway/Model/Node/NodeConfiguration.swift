@@ -1,0 +1,181 @@
+import HTTP
+import Posix
+import Raft
+import TLS
+import VirtualIP
+
+/// The parsed node file: the identity, listen addresses and data directory of one node. The file is read once at
+/// startup.
+package struct NodeConfiguration: Equatable, Sendable {
+    /// The cluster name. Nodes with different cluster names reject each other's connections.
+    package var cluster: String
+    package var node: Identity
+    /// The path of the data directory. A relative path has been resolved against the directory of the node file.
+    package var dataDirectory: String
+    /// This node's listen address for each listener of the gateway file, by listener name. A listener without an entry
+    /// binds all addresses of the machine.
+    package var listen: [String: SocketAddress]
+    package var admin: AdminAddress
+    /// The permissions of the admin API's socket file, used only if `admin` is a Unix socket.
+    package var adminSocket: AdminSocketPermissions
+    /// The path of the file with the token that admin API clients must present, or nil if no token is required. It is
+    /// resolved like `dataDirectory`.
+    package var adminToken: String?
+    /// Whether the admin API requires TLS with a client certificate from the cluster's CA. This needs `certificate` to
+    /// be set.
+    package var adminTLS: Bool
+    /// All voters of the cluster, including this node, sorted by ID.
+    package var peers: [Peer]
+    /// Whether this node, instead of bootstrapping a cluster, waits for `gwnode members add` to add it to a running
+    /// one.
+    package var join: Bool
+    /// The files for mutual TLS between nodes, or nil if the nodes trust their network. The paths are resolved like
+    /// `dataDirectory`.
+    package var certificate: NodeCertificateFiles?
+    /// The path of the file with the key that encrypts secrets in the replicated state, resolved like `dataDirectory`.
+    /// If nil, a file in the data directory is used.
+    package var encryptionKey: String?
+    package var virtualAddress: VirtualAddressProvider
+    package var timing: TimingProfile
+    /// The time that requests in flight get to finish before a planned move of the virtual addresses.
+    package var moveTimeout: Nanoseconds
+    /// The time that the old process gets after an upgrade to finish work that the new process cannot take over.
+    package var upgradeTimeout: Nanoseconds
+    /// Whether open client connections migrate with the virtual addresses.
+    package var movesConnections: Bool
+    /// Whether the state of client connections is shared with other nodes, so that the connections can be rebuilt if
+    /// this machine dies.
+    package var rebuildsConnections: Bool
+    /// The path of the gateway file that seeds revision 1 if the cluster has no configuration yet. It is resolved like
+    /// `dataDirectory`.
+    package var gatewayFile: String?
+    /// The number of worker threads, 1…256, or nil for one per processor.
+    package var workers: Int?
+    package var engine: EngineKind
+    package var limits: NodeLimits
+    /// The access log settings, or nil if requests are not logged. A file path is resolved like `dataDirectory`.
+    package var accessLog: AccessLogOptions?
+    /// The program that the leader runs once for each autoscaling decision, if any.
+    package var scalingHook: ScalingHook?
+    /// The DNS servers to query. If the list is empty, the system's name servers are used.
+    package var nameServers: [SocketAddress]
+    package var logLevel: Log.Level
+    package var logFormat: LogFormat
+
+    package struct Identity: Equatable, Sendable {
+        package var id: NodeID
+        package var name: String
+
+        package init(id: NodeID, name: String) {
+            self.id = id
+            self.name = name
+        }
+    }
+
+    package struct Peer: Hashable, Sendable {
+        package var id: NodeID
+        package var name: String
+        /// The address on which the peer's Raft transport listens and which other nodes connect to.
+        package var raft: HostPort
+        /// The address at which the peer's admin API can be reached.
+        package var admin: AdminAddress
+
+        package init(id: NodeID, name: String, raft: HostPort, admin: AdminAddress) {
+            self.id = id
+            self.name = name
+            self.raft = raft
+            self.admin = admin
+        }
+    }
+
+    package init(
+        cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress] = [:],
+        admin: AdminAddress, adminSocket: AdminSocketPermissions = .standard, adminToken: String? = nil,
+        adminTLS: Bool = false, peers: [Peer],
+        join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
+        virtualAddress: VirtualAddressProvider = .none, timing: TimingProfile = .lan,
+        moveTimeout: Nanoseconds = Self.defaultMoveTimeout,
+        upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
+        rebuildsConnections: Bool = true, gatewayFile: String? = nil,
+        workers: Int? = nil, engine: EngineKind = .auto, limits: NodeLimits = .standard,
+        accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
+        logLevel: Log.Level = .info,
+        logFormat: LogFormat = .text
+    ) {
+        self.cluster = cluster
+        self.node = node
+        self.dataDirectory = dataDirectory
+        self.listen = listen
+        self.admin = admin
+        self.adminSocket = adminSocket
+        self.adminToken = adminToken
+        self.adminTLS = adminTLS
+        self.peers = peers
+        self.join = join
+        self.certificate = certificate
+        self.encryptionKey = encryptionKey
+        self.virtualAddress = virtualAddress
+        self.timing = timing
+        self.moveTimeout = moveTimeout
+        self.upgradeTimeout = upgradeTimeout
+        self.movesConnections = movesConnections
+        self.rebuildsConnections = rebuildsConnections
+        self.gatewayFile = gatewayFile
+        self.workers = workers
+        self.engine = engine
+        self.limits = limits
+        self.accessLog = accessLog
+        self.scalingHook = scalingHook
+        self.nameServers = nameServers
+        self.logLevel = logLevel
+        self.logFormat = logFormat
+    }
+
+    /// The maximum number of voters. More voters would slow every write and hardly improve availability.
+    package static let maximumPeers = 7
+    package static let nodeIDRange = 1...65535
+    package static let defaultMoveTimeout = Nanoseconds.seconds(2)
+    package static let defaultUpgradeTimeout = Nanoseconds.seconds(3600)
+    package static let maxMoveTimeout = Nanoseconds.seconds(60)
+
+    package struct ScalingHook: Equatable, Sendable {
+        /// The path of the scaling hook's program, resolved like `dataDirectory`.
+        package var path: String
+        /// The time after which the scaling hook is killed.
+        package var timeout: Nanoseconds
+
+        package init(path: String, timeout: Nanoseconds = .seconds(30)) {
+            self.path = path
+            self.timeout = timeout
+        }
+    }
+
+    package var localPeer: Peer? { peers.first { $0.id == node.id } }
+}
+
+/// The mechanism by which a node claims and releases virtual addresses.
+package enum VirtualAddressProvider: Equatable, Sendable {
+    /// Uses addresses in 127.0.0.0/8, on which only the holder listens. This needs no privileges and suits a cluster on
+    /// one machine.
+    case loopback
+    /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN.
+    case netlink(interface: String)
+    /// Runs a command of the operator to claim and release the virtual addresses.
+    case exec(AddressHookSettings)
+    /// This node never serves the virtual addresses.
+    case none
+}
+
+/// A preset of failure detection timings for a kind of network. The raw value is the keyword in the node file.
+package enum TimingProfile: String, Hashable, Sendable, CaseIterable {
+    /// The timing for nodes on one switch whose hosts allow real-time scheduling.
+    case fast
+    /// The timing for nodes on one switch or in one rack.
+    case lan
+    /// Like `lan` with a quarter of the heartbeats, for clusters that are idle most of the time.
+    case calm
+    /// The timing for machines that are short of CPU time, such as virtual machines with noisy neighbors.
+    case cautious
+    /// The timing for nodes at different sites.
+    case wan
+}

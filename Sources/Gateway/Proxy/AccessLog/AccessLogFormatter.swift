@@ -1,0 +1,137 @@
+import Glibc
+import HTTP
+import Model
+import Posix
+
+enum AccessLogFormatter {
+
+    /// Formats one log line into `buffer`, which must hold `maxLineBytes`, and returns the bytes of the line.
+    static func write(
+        _ entry: AccessLogEntry, client: IPAddress, duration: Nanoseconds, _ timestamp: AccessLogTimestamp,
+        _ content: AccessLogContent, into buffer: UnsafeMutableRawBufferPointer
+    ) -> UnsafeRawBufferPointer {
+        var output = HeadWriter(buffer)
+        switch content.format {
+        case .common: writeCommon(entry, client, timestamp, &output)
+        case .combined:
+            writeCommon(entry, client, timestamp, &output)
+            output.write(" \"")
+            writeText(entry, entry.referer, &output)
+            output.write("\" \"")
+            writeText(entry, entry.userAgent, &output)
+            output.write("\"")
+        case .json: writeJSON(entry, client, duration, timestamp, content.fields, &output)
+        }
+        switch content.format {
+        case .common, .combined:
+            output.write(.space)
+            if let backend = entry.backend { output.write(backend) } else { output.write("-") }
+            output.write(.space)
+            writeSeconds(duration, &output)
+        case .json: break
+        }
+        output.write(.lineFeed)
+        guard let count = output.count else { preconditionFailure("an entry's strings must fit in a log line") }
+        return UnsafeRawBufferPointer(rebasing: buffer[..<count])
+    }
+
+    private static func writeCommon(
+        _ entry: AccessLogEntry, _ client: IPAddress, _ timestamp: AccessLogTimestamp, _ output: inout HeadWriter
+    ) {
+        output.write(client)
+        output.write(" - ")
+        writeText(entry, entry.consumer, &output)
+        output.write(" [")
+        timestamp.write(to: &output)
+        output.write("] \"")
+        writeText(entry, entry.requestLine, &output)
+        output.write("\" ")
+        output.write(decimal: UInt64(entry.status))
+        output.write(.space)
+        if entry.bodyBytes > 0 { output.write(decimal: entry.bodyBytes) } else { output.write("-") }
+    }
+
+    /// Writes one string of the entry, or a hyphen if the string is empty, as web servers do in their logs.
+    private static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter) {
+        if range.isEmpty { output.write("-") } else { output.write(entry.text(range)) }
+    }
+
+    private static func writeJSON(
+        _ entry: AccessLogEntry, _ client: IPAddress, _ duration: Nanoseconds, _ timestamp: AccessLogTimestamp,
+        _ fields: [AccessLogField], _ output: inout HeadWriter
+    ) {
+        var separator: StaticString = "{"
+        for field in fields {
+            output.write(separator)
+            separator = ","
+            switch field {
+            case .time:
+                output.write("\"time\":\"")
+                timestamp.write(to: &output)
+                output.write("\"")
+            case .client:
+                output.write("\"client\":\"")
+                output.write(client)
+                output.write("\"")
+            case .request: writeJSON("\"request\":\"", entry, entry.requestLine, &output)
+            case .host: writeJSON("\"host\":\"", entry, entry.host, &output)
+            case .status:
+                output.write("\"status\":")
+                output.write(decimal: UInt64(entry.status))
+            case .bytes:
+                output.write("\"bytes\":")
+                output.write(decimal: entry.bodyBytes)
+            case .complete: output.write(entry.isComplete ? "\"complete\":true" : "\"complete\":false")
+            case .seconds:
+                output.write("\"seconds\":")
+                writeSeconds(duration, &output)
+            case .backend: writeBackend(entry.backend, &output)
+            case .hedged: output.write(entry.isHedged ? "\"hedged\":true" : "\"hedged\":false")
+            case .referer: writeJSON("\"referer\":\"", entry, entry.referer, &output)
+            case .userAgent: writeJSON("\"userAgent\":\"", entry, entry.userAgent, &output)
+            case .requestId: writeJSON("\"requestId\":\"", entry, entry.requestID, &output)
+            case .traceId: writeJSON("\"traceId\":\"", entry, entry.traceID, &output)
+            case .consumer: writeJSON("\"consumer\":\"", entry, entry.consumer, &output)
+            case .reason: writeReason(entry.failure, &output)
+            }
+        }
+        output.write("}")
+    }
+
+    /// Writes one string member of the JSON line. `start` holds the key, the colon and the opening quote.
+    private static func writeJSON(
+        _ start: StaticString, _ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter
+    ) {
+        output.write(start)
+        output.write(entry.text(range))
+        output.write("\"")
+    }
+
+    private static func writeBackend(_ backend: SocketAddress?, _ output: inout HeadWriter) {
+        guard let backend else { return output.write("\"backend\":null") }
+        output.write("\"backend\":\"")
+        output.write(backend)
+        output.write("\"")
+    }
+
+    /// Writes the JSON member `reason`: null for a complete response from a backend, otherwise the failure reason,
+    /// followed by the HTTP error if a message was malformed.
+    private static func writeReason(_ failure: LocalResponse?, _ output: inout HeadWriter) {
+        guard let failure, let reason = failure.failureReason else { return output.write("\"reason\":null") }
+        output.write("\"reason\":\"")
+        output.write(reason.name)
+        if let httpError = failure.httpError {
+            output.write(": ")
+            output.write(httpError.reason)
+        }
+        output.write("\"")
+    }
+
+    /// Writes the duration in seconds with six decimal places.
+    private static func writeSeconds(_ duration: Nanoseconds, _ output: inout HeadWriter) {
+        let microseconds = duration.count / 1000
+        output.write(decimal: microseconds / 1_000_000)
+        output.write(.period)
+        output.write(decimal: microseconds % 1_000_000, digits: 6)
+    }
+}

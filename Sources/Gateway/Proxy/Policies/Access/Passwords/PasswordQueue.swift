@@ -1,0 +1,57 @@
+import Model
+import Posix
+import TLS
+
+/// A password that a request has presented and that still has to be verified.
+package struct PasswordCheck: Sendable {
+    /// Identifies the check: two checks have the same digest if they are for the same consumer and password.
+    package var digest: SecretDigest
+    package var password: [UInt8]
+    /// The consumer's stored password hash, or nil if the consumer is unknown or has no password.
+    package var hash: PasswordHash?
+    package var client: IPAddress
+
+    package init(digest: SecretDigest, password: [UInt8], hash: PasswordHash?, client: IPAddress) {
+        self.digest = digest
+        self.password = password
+        self.hash = hash
+        self.client = client
+    }
+
+    /// Verifies the password. An unknown consumer is checked against a decoy hash, so that timing does not reveal which
+    /// names exist.
+    package var isCorrect: Bool { (hash ?? .decoy).matches(password) && hash != nil }
+}
+
+/// The queue of passwords that are waiting for the slow hash. Requests that present the same credentials share one
+/// entry.
+package struct PasswordQueue: Sendable {
+    package enum Limit {
+        package static let maxChecks = 64
+        /// Limits the queued checks of one client host, so that a password guesser cannot fill the queue.
+        package static let maxChecksPerClient = 8
+    }
+
+    private var waiting: [(check: PasswordCheck, requests: [SuspendedRequest])] = []
+
+    package init() {}
+
+    package var next: PasswordCheck? { waiting.first?.check }
+
+    /// Queues a check, or joins an identical one. Returns false if the queue or the client's share of it is full.
+    package mutating func add(_ check: PasswordCheck, for request: SuspendedRequest) -> Bool {
+        if let index = waiting.firstIndex(where: { $0.check.digest == check.digest }) {
+            waiting[index].requests.append(request)
+            return true
+        }
+        let client = check.client.hostPrefix
+        guard waiting.count < Limit.maxChecks,
+            waiting.count(where: { $0.check.client.hostPrefix == client }) < Limit.maxChecksPerClient
+        else { return false }
+        waiting.append((check, [request]))
+        return true
+    }
+
+    /// Removes the first check and returns the requests that are waiting for its result.
+    package mutating func removeNext() -> [SuspendedRequest] { waiting.removeFirst().requests }
+}

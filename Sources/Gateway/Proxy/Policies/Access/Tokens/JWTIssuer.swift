@@ -1,0 +1,69 @@
+import Model
+import Posix
+import Synchronization
+
+/// A JWT auth provider together with its current verification keys. It outlives individual routing tables.
+package final class JWTIssuer: @unchecked Sendable {
+    package enum Verdict: Sendable {
+        case valid(AuthenticatedIdentity)
+        case invalid
+        /// No known key verifies the token, but the issuer may have published new keys since the last fetch.
+        case unknownKey
+    }
+
+    private struct State {
+        var keys: VerificationKeySet?
+        /// The time at which the keys were fetched from the issuer.
+        var fetchedAt = WallTime(millisecondsSince1970: 0)
+    }
+
+    package let name: String
+    package let settings: JWTSettings
+    private let state = Lock(State())
+    /// A random number that identifies this issuer and changes whenever a key is withdrawn, which invalidates all
+    /// cached verifications.
+    let epoch: UnsafeMutablePointer<Atomic<UInt64>>
+
+    package init(name: String, _ settings: JWTSettings) {
+        self.name = name
+        self.settings = settings
+        epoch = .allocate(capacity: 1)
+        epoch.initialize(to: Atomic(.random(in: 1 ... .max)))
+        if case .inline(let text) = settings.keys, let keys = try? VerificationKeySet(reading: Array(text.utf8)) {
+            setKeys(keys, fetchedAt: .now())
+        }
+    }
+
+    deinit {
+        epoch.deinitialize(count: 1)
+        epoch.deallocate()
+    }
+
+    package func setKeys(_ keys: VerificationKeySet, fetchedAt: WallTime) {
+        state.withLock { state in
+            if let old = state.keys, !keys.contains(old) {
+                epoch.pointee.store(.random(in: 1 ... .max), ordering: .releasing)
+            }
+            state = State(keys: keys, fetchedAt: fetchedAt)
+        }
+    }
+
+    /// Returns the current keys, or nil if there are none or those fetched from a URL have expired.
+    private func keys(at time: WallTime) -> VerificationKeySet? {
+        let state = state.withLock { $0 }
+        guard case .url = settings.keys else { return state.keys }
+        return time < state.fetchedAt + IssuerKeys.lifetime ? state.keys : nil
+    }
+
+    package func verdict(on token: JWT, at time: WallTime) -> Verdict {
+        guard settings.algorithms.contains(token.algorithm),
+            let identity = try? settings.identity(of: token.claims, by: name, at: time)
+        else { return .invalid }
+        guard let keys = keys(at: time) else { return .unknownKey }
+        if keys.verify(token.signature, of: token.signingInput, by: token.algorithm, keyID: token.keyID) {
+            return .valid(identity)
+        }
+        if case .inline = settings.keys { return .invalid }
+        return token.keyID.map { keys.hasKey(named: $0) } == true ? .invalid : .unknownKey
+    }
+}

@@ -1,0 +1,93 @@
+import HTTP
+import Posix
+
+/// A verified JWT and the consumer that it identifies. It lives as long as a worker's cache or a request refers to it.
+final class VerifiedToken {
+    private let arena = MemoryArena(blockSize: 512)
+    let text: UnsafeRawBufferPointer
+    let consumer: UnsafePointer<CompiledConsumer>
+
+    init(_ text: UnsafeRawBufferPointer, _ identity: AuthenticatedIdentity) {
+        self.text = UnsafeRawBufferPointer(arena.copy(Array(text)))
+        consumer = arena.copy(CompiledConsumer(identity, in: arena))
+    }
+}
+
+/// A worker's set-associative cache of verified JWTs. A token is located by a keyed hash and then compared in full.
+struct VerifiedTokenCache: ~Copyable {
+    struct Hit {
+        var token: Unmanaged<VerifiedToken>
+        /// The issuer's epoch at the time when the token was verified.
+        var epoch: UInt64
+    }
+
+    private struct Entry {
+        var hash: UInt64 = 0
+        var epoch: UInt64 = 0
+        var expiresAt = Instant.zero
+        var token: Unmanaged<VerifiedToken>?
+    }
+
+    private static let capacity = 4096
+    /// The associativity of the cache: the number of entries in which a given token can be stored.
+    private static let ways = 4
+    private static let maxBytes = 16 << 20
+    /// Only this many bytes at the end of a token are hashed, because the signature there is effectively random.
+    private static let hashedBytes = 64
+
+    /// The entries of the cache, which are allocated when the first token is inserted.
+    private var entries = UnsafeMutableBufferPointer<Entry>(start: nil, count: 0)
+    private var bytes = 0
+    private let key = UInt64.random(in: 0 ... .max)
+
+    deinit {
+        for entry in entries { entry.token?.release() }
+        entries.deallocate()
+    }
+
+    @inline(__always)
+    private func hash(_ text: UnsafeRawBufferPointer) -> UInt64 {
+        StableHash.hash(UnsafeRawBufferPointer(rebasing: text.suffix(Self.hashedBytes)), key: key)
+    }
+
+    func find(_ text: UnsafeRawBufferPointer, at now: Instant) -> Hit? {
+        if entries.isEmpty { return nil }
+        let hash = hash(text)
+        let first = Int(truncatingIfNeeded: hash) & (Self.capacity - Self.ways)
+        for entry in entries[first..<first + Self.ways] where entry.hash == hash && entry.expiresAt > now {
+            guard let token = entry.token, token._withUnsafeGuaranteedRef({ $0.text }).equalsExactly(text) else {
+                continue
+            }
+            return Hit(token: token, epoch: entry.epoch)
+        }
+        return nil
+    }
+
+    /// Caches a verified token, evicting the entry of its set that expires first.
+    mutating func insert(_ token: Unmanaged<VerifiedToken>, epoch: UInt64, until expiresAt: Instant) {
+        let text = token._withUnsafeGuaranteedRef { $0.text }
+        if entries.isEmpty {
+            entries = .allocate(capacity: Self.capacity)
+            entries.initialize(repeating: Entry())
+        }
+        if bytes + text.count > Self.maxBytes { evictAll() }
+        let hash = hash(text)
+        let first = Int(truncatingIfNeeded: hash) & (Self.capacity - Self.ways)
+        var oldest = first
+        for index in first..<first + Self.ways where entries[index].expiresAt < entries[oldest].expiresAt {
+            oldest = index
+        }
+        evict(oldest)
+        entries[oldest] = Entry(hash: hash, epoch: epoch, expiresAt: expiresAt, token: token.retain())
+        bytes += text.count
+    }
+
+    private mutating func evict(_ index: Int) {
+        guard let token = entries[index].token else { return }
+        bytes -= token._withUnsafeGuaranteedRef { $0.text.count }
+        token.release()
+        entries[index] = Entry()
+    }
+
+    private mutating func evictAll() { for index in entries.indices { evict(index) } }
+}

@@ -1,0 +1,142 @@
+import HTTP
+import Posix
+
+/// A fetch in flight whose response will be stored in the cache. It acts as the cache lock: other requests for the same
+/// response can wait for it.
+package final class CacheFill: @unchecked Sendable {
+    /// A response with a larger head is not cached.
+    private static let maxHeadBytes = 16 << 10
+    /// How long other requests wait for a fill before they fetch the response themselves.
+    static var lockTimeout: Nanoseconds { .seconds(5) }
+
+    let resource: CachedResource
+    let scope: UInt64
+    private let forwardedURL: [UInt8]
+    let coding: ContentCoding?
+    /// Whether the request identified its client. No other request waits for such a fill, because the response may be
+    /// private.
+    let hasCredentials: Bool
+    /// After this time another request may start its own fill, because this one advances only as fast as its client
+    /// reads.
+    let lockExpiresAt: Instant
+    /// Whether the response is fetched from a peer's cache instead of from the backend.
+    let isFromPeer: Bool
+    /// The request head as the backend receives it.
+    var requestHead: [UInt8]
+    /// The request's values for the fields on which earlier responses for this URL varied.
+    private let varyFields: [VaryField]
+    /// The requests that are waiting for this fill. The cache shard's lock protects the list.
+    var waiters: [SuspendedRequest] = []
+    /// Whether the URL was purged or a newer response was stored during the fill, so that its response must not be
+    /// stored.
+    var isInvalidated = false
+    /// The response received so far. Only the worker that owns the request may access this property and
+    /// `reservedBytes`.
+    private(set) var pending: PendingCachedResponse?
+    var reservedBytes = 0
+
+    init(
+        _ lookup: CacheLookup, of resource: CachedResource, requestHead: UnsafeRawBufferPointer, isFromPeer: Bool,
+        at now: Instant
+    ) {
+        lockExpiresAt = now + Self.lockTimeout
+        self.resource = resource
+        scope = lookup.scope
+        forwardedURL = Array(lookup.forwardedURL)
+        coding = lookup.coding
+        hasCredentials = lookup.hasCredentials
+        self.isFromPeer = isFromPeer
+        self.requestHead = Array(requestHead)
+        let names = Set(resource.responses.flatMap { $0.varyFields.map(\.name) })
+        varyFields = names.map { VaryField($0, inHead: requestHead) }
+    }
+
+    deinit { pending?.body.discard() }
+
+    /// Whether this fill's response is likely to match another request, so that the request can wait for it.
+    func mayServe(
+        _ lookup: CacheLookup, _ headers: inout BackendHeaders, _ fields: borrowing FieldTable
+    ) -> Bool {
+        guard scope == lookup.scope, coding == lookup.coding, forwardedURL.elementsEqual(lookup.forwardedURL)
+        else { return false }
+        for field in varyFields where !field.matches(&headers, fields) { return false }
+        return true
+    }
+
+    /// Starts storing a response, given its head. Returns false if the response is not cacheable.
+    ///
+    /// - Parameters:
+    ///   - seconds: The current time in seconds since the Unix epoch.
+    ///   - maxInitialAge: An older response is rejected, because this node already has a newer one.
+    ///   - keepsLength: Whether the body is stored as received, so that `Content-Length` gives its size.
+    func acceptHead(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        using settings: CacheStorageSettings,
+        _ compression: CompressionEffect = .none, at seconds: Int64, maxInitialAge: Int64 = .max,
+        keepsLength: Bool = true
+    ) -> Bool {
+        let length = Int(clamping: head.contentLength ?? 0)
+        let freshness = CacheFreshness.evaluate(
+            head, source, fields, hasCredentials: hasCredentials, defaultLifetime: settings.defaultLifetime,
+            now: seconds)
+        guard let freshness, freshness.initialAge <= maxInitialAge, length <= settings.maxObjectBytes,
+            head.byteCount <= Self.maxHeadBytes,
+            head.fieldCount + CachedResponse.addedFields <= HeadLimits.maximumFields
+        else { return false }
+        var names = CachedHead.varyFieldNames(settings.keyHeaders, head, source, fields)
+        // Authentication strips the credential before forwarding, so varying on it alone would give all clients one
+        // response. Vary on the identity fields too.
+        if names.contains(where: settings.credentialHeaders.contains) { names += settings.identityHeaders }
+        // The backend may or may not have read `X_Tenant` as `X-Tenant`, so it is unknown which variant the response
+        // is.
+        let isAmbiguous = requestHead.withUnsafeBytes { head in
+            names.contains { VaryField.hasAmbiguousSpelling($0, inHead: head) }
+        }
+        if isAmbiguous { return false }
+        pending = PendingCachedResponse(
+            head: CachedHead.serialize(head, source, fields), status: head.traits.status,
+            body: CachedBodyBuilder(expecting: keepsLength ? length : 0), freshness: freshness,
+            varyFields: requestHead.withUnsafeBytes { head in names.map { VaryField($0, inHead: head) } },
+            compression: compression)
+        return true
+    }
+
+    /// Appends data to the pending body. Returns false if the body exceeds `limit` or the cache has no memory for it.
+    func appendBody(_ data: UnsafeRawBufferPointer, limit: Int, in cache: ResponseCache) -> Bool {
+        pending?.body.append(data, limit: limit) == true && cache.reserveMemory(for: self)
+    }
+
+    /// Returns the response to store once its body is complete, or nil if no head was accepted.
+    func finish(at now: Instant) -> CachedResponse? {
+        guard var pending else { return nil }
+        self.pending = nil
+        return CachedResponse(
+            head: pending.head, status: pending.status, body: pending.body.finish(), freshness: pending.freshness,
+            at: now,
+            scope: scope, forwardedURL: forwardedURL, coding: coding, varyFields: pending.varyFields,
+            compression: pending.compression,
+            isFromPeer: isFromPeer)
+    }
+}
+
+/// The settings of a route that determine whether and how a response is stored.
+struct CacheStorageSettings {
+    var maxObjectBytes: Int
+    /// The freshness lifetime, in seconds, of a response that does not state one.
+    var defaultLifetime: Int64
+    /// The lowercase names of the request fields that are part of the cache key.
+    var keyHeaders: [[UInt8]]
+    /// Authentication removes these request headers, and tells the backend who the client is in `identityHeaders` instead.
+    var credentialHeaders: [[UInt8]] = []
+    var identityHeaders: [[UInt8]] = []
+}
+
+/// A cacheable response whose body is still being received.
+struct PendingCachedResponse {
+    var head: [UInt8]
+    var status: UInt16
+    var body: CachedBodyBuilder
+    var freshness: CacheFreshness
+    var varyFields: [VaryField]
+    var compression: CompressionEffect
+}

@@ -1,0 +1,99 @@
+import HTTP
+import Posix
+
+extension CachedResponse {
+    /// The number of fields that serving from the cache can add: `Content-Range`, `Origin` and `Cache-Status`.
+    static let addedFields = 3
+
+    /// Writes the cached head as a backend would send it, and fills `fields` as the parser would. Returns nil if the
+    /// head does not fit.
+    ///
+    /// - Parameter reason: The `Cache-Status` parameters, such as `hit` (RFC 9211).
+    func writeHead(
+        of part: CachedResponsePart, cacheStatus reason: StaticString, at now: Instant, _ fields: borrowing FieldTable,
+        into buffer: UnsafeMutableRawBufferPointer
+    ) -> ResponseHead? {
+        var (result, output) = (ResponseHead(), HeadWriter(buffer))
+        let linesStart = parsedFields.first?.name.start ?? head.count
+        result.traits.status = writeStatus(of: part, upTo: linesStart, to: &output)
+        result.reason = ByteSlice(from: 4, to: output.end - 2)
+        let shift = UInt32(truncatingIfNeeded: output.end - linesStart)
+        output.write(linesStart..<head.count, of: head)
+        for var field in parsedFields {
+            if field.known == .date { result.hasDate = true }
+            if case .notModified = part, head.equalsIgnoringCase(field.name, "content-type") { field.known = .dropped }
+            field.name.offset &+= shift
+            field.value.offset &+= shift
+            fields[result.fieldCount] = field
+            result.fieldCount += 1
+        }
+        if let field = writeContentRange(of: part, to: &output) {
+            fields[result.fieldCount] = field
+            result.fieldCount += 1
+        }
+        fields[result.fieldCount] = output.writeField("Age") { $0.write(decimal: UInt64(max(age(at: now), 0))) }
+        fields[result.fieldCount + 1] = output.writeField("Cache-Status") { output in
+            let ttl = remainingFreshness(at: now)
+            output.write("gwnode; ")
+            output.write(reason)
+            output.write(ttl < 0 ? "; ttl=-" : "; ttl=")
+            output.write(decimal: ttl.magnitude)
+            if isFromPeer { output.write("; detail=other-node") }
+        }
+        result.fieldCount += 2
+        output.write("\r\n")
+        guard let count = output.count else { return nil }
+        result.byteCount = count
+        return result
+    }
+
+    private func writeStatus(of part: CachedResponsePart, upTo end: Int, to output: inout HeadWriter) -> UInt16 {
+        switch part {
+        case .full:
+            output.write(0..<end, of: head)
+            return status
+        case .notModified:
+            output.write("304 Not Modified\r\n")
+            return 304
+        case .range:
+            output.write("206 Partial Content\r\n")
+            return 206
+        case .unsatisfiableRange:
+            output.write("416 Range Not Satisfiable\r\n")
+            return 416
+        }
+    }
+
+    private func writeContentRange(of part: CachedResponsePart, to output: inout HeadWriter) -> HeaderField? {
+        switch part {
+        case .full, .notModified: nil
+        case .range(let range):
+            output.writeField("Content-Range") { output in
+                output.write("bytes ")
+                output.write(decimal: UInt64(range.lowerBound))
+                output.write("-")
+                output.write(decimal: UInt64(range.upperBound - 1))
+                output.write("/")
+                output.write(decimal: UInt64(body.bytes.count))
+            }
+        case .unsatisfiableRange:
+            output.writeField("Content-Range") { output in
+                output.write("bytes */")
+                output.write(decimal: UInt64(body.bytes.count))
+            }
+        }
+    }
+}
+
+extension HeadWriter {
+    @inline(__always)
+    fileprivate mutating func writeField(_ name: StaticString, _ value: (inout HeadWriter) -> Void) -> HeaderField {
+        let nameSlice = ByteSlice(offset: end, count: name.utf8CodeUnitCount)
+        write(name)
+        write(": ")
+        let start = end
+        value(&self)
+        defer { write("\r\n") }
+        return HeaderField(name: nameSlice, value: ByteSlice(from: start, to: end), known: .unknown)
+    }
+}

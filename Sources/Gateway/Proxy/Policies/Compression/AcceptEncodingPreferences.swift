@@ -1,0 +1,60 @@
+import HTTP
+
+/// The quality values in a request's `Accept-Encoding` fields (RFC 9110 section 12.5.3), in thousandths. A coding that
+/// is not listed has -1.
+struct AcceptEncodingPreferences {
+    private var zstd = -1
+    private var br = -1
+    private var gzip = -1
+    private var identity = -1
+    private var wildcard = -1
+
+    /// Adds the preferences in one `Accept-Encoding` field value.
+    mutating func parse(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
+        let bytes = source.bytes
+        var position = list.start
+        while let element = WeightedListElement.next(bytes, at: &position, to: list.end) {
+            if ContentCoding.gzip.matches(element.name, in: source) {
+                gzip = element.quality
+            } else if ContentCoding.br.matches(element.name, in: source) {
+                br = element.quality
+            } else if ContentCoding.zstd.matches(element.name, in: source) {
+                zstd = element.quality
+            } else if source.equalsIgnoringCase(element.name, "identity") {
+                identity = element.quality
+            } else if source.equalsIgnoringCase(element.name, "*") {
+                wildcard = element.quality
+            }
+        }
+    }
+
+    /// Returns the coding with the highest quality value; the first in `codings` wins a tie. Returns nil if the client
+    /// prefers `identity` or accepts none of them.
+    func best(of codings: UnsafeBufferPointer<ContentCoding>) -> ContentCoding? {
+        var best: (coding: ContentCoding?, quality: Int) = (nil, 0)
+        for coding in codings {
+            let quality = quality(of: coding)
+            if quality > best.quality { best = (coding, quality) }
+        }
+        return identity > best.quality ? nil : best.coding
+    }
+
+    /// A bit for each coding that the client accepts. The lowest bit is set if the client refuses `identity`.
+    var acceptedMask: UInt8 {
+        var bits: UInt8 = identity == 0 || identity < 0 && wildcard == 0 ? 1 : 0
+        if quality(of: .zstd) > 0 { bits |= 2 }
+        if quality(of: .br) > 0 { bits |= 4 }
+        if quality(of: .gzip) > 0 { bits |= 8 }
+        return bits
+    }
+
+    private func quality(of coding: ContentCoding) -> Int {
+        let explicit =
+            switch coding {
+            case .zstd: zstd
+            case .br: br
+            case .gzip: gzip
+            }
+        return explicit >= 0 ? explicit : wildcard
+    }
+}

@@ -1,0 +1,53 @@
+import HTTP
+
+/// A set of header field names. It rejects most other names by their length alone.
+struct FieldNameSet {
+    private let names: UnsafeBufferPointer<UnsafeRawBufferPointer>
+    /// Bit n is set if the set has a name of length n. Bit 63 also covers all longer names.
+    private let lengthMask: UInt64
+
+    init(_ names: [String], in arena: MemoryArena) {
+        self.names = arena.copy(names.map { arena.copy($0) })
+        lengthMask = names.reduce(0) { $0 | FieldNameSet.bit($1.utf8.count) }
+    }
+
+    var lowercased: [[UInt8]] { names.map { $0.map(\.lowercased) } }
+
+    private static func bit(_ length: Int) -> UInt64 { 1 << UInt64(min(length, 63)) }
+
+    /// Whether the set contains `name`, compared as CGI-style backends do: `X_Env` and `X-Env` are the same name.
+    func contains(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+        guard lengthMask & FieldNameSet.bit(Int(name.count)) != 0 else { return false }
+        let name = UnsafeRawBufferPointer(rebasing: source[name.range])
+        return names.contains { FieldNameSet.areEquivalent($0, name) }
+    }
+
+    /// Marks all fields whose names are in the set as dropped, so that they are not forwarded.
+    func drop(from fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer) {
+        if lengthMask == 0 { return }
+        for index in 0..<count where contains(fields[index].name, of: source) { fields.drop(index) }
+    }
+
+    /// Removes the fields whose names are in the set from a trailer section, compacting it in place.
+    ///
+    /// - Returns: The range of the remaining lines.
+    func drop(fromTrailer lines: Range<Int>, of bytes: UnsafeMutableRawBufferPointer) -> Range<Int> {
+        let source = UnsafeRawBufferPointer(bytes)
+        var (start, writeOffset) = (lines.lowerBound, lines.lowerBound)
+        while let lineFeed = source[start..<lines.upperBound].firstIndex(of: UInt8.lineFeed) {
+            let line = UnsafeRawBufferPointer(rebasing: source[start..<lineFeed + 1])
+            if !contains(ByteSlice(offset: 0, count: line.firstIndex(of: UInt8.colon) ?? 0), of: line) {
+                UnsafeMutableRawBufferPointer(rebasing: bytes[writeOffset...]).copyMemory(from: line)
+                writeOffset += line.count
+            }
+            start = lineFeed + 1
+        }
+        return lines.lowerBound..<writeOffset
+    }
+
+    private static func areEquivalent(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
+        guard left.count == right.count else { return false }
+        for index in 0..<left.count where left[index].cgiNormalized != right[index].cgiNormalized { return false }
+        return true
+    }
+}

@@ -1,0 +1,45 @@
+import HTTP
+
+/// The changes that a route makes to the head of one request.
+struct RouteEdits {
+    let plan: UnsafePointer<RoutePlan>
+    let variables: RequestVariables?
+    let consumer: UnsafePointer<CompiledConsumer>?
+    /// The buffer into which the route's `requestHeaders` lines are written.
+    let linesBuffer: UnsafeMutableRawBufferPointer
+
+    /// Applies the route's rewrite, header edits and identity fields to a request.
+    ///
+    /// - Returns: The unused part of `linesBuffer`, or nil if the added lines do not fit.
+    func apply(
+        to head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        into edits: inout RequestEdits
+    ) -> UnsafeMutableRawBufferPointer? {
+        plan.pointee.rewrite?.pointee.apply(head, of: source, fields, to: &edits)
+        var output = HeadWriter(linesBuffer)
+        plan.pointee.requestHeaders?.pointee.apply(
+            to: fields, count: head.fieldCount, of: source, variables, into: &output)
+        guard let count = output.count else { return nil }
+        edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))
+        if let access = plan.pointee.access?.pointee, let consumer {
+            access.addIdentityFields(consumer, of: head, source, fields, to: &edits)
+        }
+        return UnsafeMutableRawBufferPointer(rebasing: linesBuffer[count...])
+    }
+
+    /// Whether `apply` drops the client's fields of this name. `Host` is not covered.
+    func drops(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+        plan.pointee.requestHeaders?.pointee.droppedNames.contains(name, of: source) == true
+            || isIdentity(name, of: source)
+    }
+
+    /// Whether `apply` can add a line of this name. Known fields, such as `X-Forwarded-Prefix`, are not covered.
+    func mayAdd(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+        plan.pointee.requestHeaders?.pointee.addedNames.contains(name, of: source) == true
+            || isIdentity(name, of: source)
+    }
+
+    private func isIdentity(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+        consumer != nil && plan.pointee.access?.pointee.identityFields.contains(name, of: source) == true
+    }
+}

@@ -1,0 +1,205 @@
+import Model
+import Posix
+
+/// The state of one rate limit key, expressed as the time until its bucket is full again because nodes do not share a
+/// clock.
+package struct RateLimitKeyState: Equatable, Sendable {
+    package var key: UInt64
+    package var timeToFull: Nanoseconds
+
+    package init(key: UInt64, timeToFull: Nanoseconds) {
+        self.key = key
+        self.timeToFull = timeToFull
+    }
+}
+
+/// The quota of one key that a node has consumed on its own authority, either as the owner or while there is no owner.
+package struct RateLimitUsage: Equatable, Sendable {
+    package var key: UInt64
+    /// The time until the key's bucket is full again, as the sender sees it.
+    package var timeToFull: Nanoseconds
+    /// The consumption since the sender's last report, expressed as refill time.
+    package var used: Nanoseconds
+
+    package init(key: UInt64, timeToFull: Nanoseconds, used: Nanoseconds) {
+        self.key = key
+        self.timeToFull = timeToFull
+        self.used = used
+    }
+}
+
+/// The role that a node announces to a peer for the cluster's rate limits.
+package enum RateLimitPeerRole: UInt8, Hashable, Sendable {
+    case owner = 1
+    /// The sender borrows quota from the receiver, which it regards as the owner.
+    case borrowerOfReceiver = 2
+    case other = 3
+}
+
+/// A node's request to borrow rate limit quota for one key from the owner, or to return unused quota.
+package struct QuotaRequest: Equatable, Sendable {
+    package var key: UInt64
+    package var settings: GCRAParameters
+    /// The number of client requests that are waiting for the owner's response.
+    package var waitingRequests: UInt32
+    /// The number of requests that the borrower expects soon, estimated from its previous lease.
+    package var expectedDemand: UInt32
+    /// The number of requests that were borrowed earlier and not used.
+    package var returned: UInt32
+
+    package init(
+        key: UInt64, settings: GCRAParameters, waitingRequests: UInt32, expectedDemand: UInt32, returned: UInt32
+    ) {
+        self.key = key
+        self.settings = settings
+        self.waitingRequests = waitingRequests
+        self.expectedDemand = expectedDemand
+        self.returned = returned
+    }
+}
+
+package struct QuotaResponse: Equatable, Sendable {
+    package var key: UInt64
+    package var lent: UInt32
+    /// The time until quota is available again if the owner could not cover all waiting requests, and zero otherwise.
+    package var retryAfter: Nanoseconds
+
+    package init(key: UInt64, lent: UInt32, retryAfter: Nanoseconds) {
+        self.key = key
+        self.lent = lent
+        self.retryAfter = retryAfter
+    }
+}
+
+/// A message between nodes that synchronizes rate limits.
+package enum RateLimitMessage: Equatable, Sendable {
+    case snapshot([RateLimitKeyState])
+    case quotaRequests([QuotaRequest])
+    case quotaResponses([QuotaResponse])
+    case usage([RateLimitUsage])
+    /// Announces the sender's role. It is sent after the sender's final usage report for its previous role.
+    case role(RateLimitPeerRole)
+
+    private static let version: UInt8 = 1
+    /// The maximum number of list entries in one message, which keeps the message within the transport's size limit.
+    static let maxEntries = 30_000
+
+    package func encoded() -> [UInt8] {
+        var writer = BinaryWriter()
+        writer.write(PeerMessageKind.rateLimits.rawValue)
+        writer.write(Self.version)
+        switch self {
+        case .snapshot(let snapshot):
+            writer.write(UInt8(1))
+            writer.write(list: snapshot)
+        case .quotaRequests(let quotaRequests):
+            writer.write(UInt8(2))
+            writer.write(list: quotaRequests)
+        case .quotaResponses(let quotaResponses):
+            writer.write(UInt8(3))
+            writer.write(list: quotaResponses)
+        case .usage(let usage):
+            writer.write(UInt8(4))
+            writer.write(list: usage)
+        case .role(let role):
+            writer.write(UInt8(5))
+            writer.write(role.rawValue)
+        }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
+        var reader = BinaryReader(bytes)
+        try reader.expectVersion(PeerMessageKind.rateLimits.rawValue)
+        try reader.expectVersion(Self.version)
+        switch try reader.read(UInt8.self) {
+        case 1: self = .snapshot(try reader.readList("key states", limit: Self.maxEntries))
+        case 2: self = .quotaRequests(try reader.readList("quota requests", limit: Self.maxEntries))
+        case 3: self = .quotaResponses(try reader.readList("quota responses", limit: Self.maxEntries))
+        case 4: self = .usage(try reader.readList("usage", limit: Self.maxEntries))
+        case 5:
+            guard let role = RateLimitPeerRole(rawValue: try reader.read()) else {
+                throw .invalid(label: "role", offset: reader.offset - 1)
+            }
+            self = .role(role)
+        case _: throw .invalid(label: "message kind", offset: reader.offset - 1)
+        }
+        try reader.finish()
+    }
+}
+
+extension RateLimitKeyState: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        self.init(key: try reader.read(), timeToFull: try reader.readDuration())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(key)
+        writer.write(timeToFull.count)
+    }
+}
+
+extension RateLimitUsage: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        self.init(key: try reader.read(), timeToFull: try reader.readDuration(), used: try reader.readDuration())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(key)
+        writer.write(timeToFull.count)
+        writer.write(used.count)
+    }
+}
+
+extension QuotaRequest: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        key = try reader.read()
+        let interval = try reader.readDuration()
+        let burst = try reader.read(UInt32.self)
+        let (span, overflow) = interval.count.multipliedReportingOverflow(by: UInt64(burst))
+        guard span > 0, !overflow, span <= Nanoseconds.maxTimeToFull.count else {
+            throw .invalid(label: "rate limit parameters", offset: reader.offset)
+        }
+        settings = GCRAParameters(interval: interval, burst: burst)
+        waitingRequests = try reader.read()
+        expectedDemand = try reader.read()
+        returned = try reader.read()
+        guard returned <= burst else { throw .invalid(label: "returned requests", offset: reader.offset) }
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(key)
+        writer.write(settings.interval.count)
+        writer.write(settings.burst)
+        writer.write(waitingRequests)
+        writer.write(expectedDemand)
+        writer.write(returned)
+    }
+}
+
+extension QuotaResponse: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        key = try reader.read()
+        lent = try reader.read()
+        retryAfter = try reader.readDuration()
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(key)
+        writer.write(lent)
+        writer.write(retryAfter.count)
+    }
+}
+
+extension Nanoseconds {
+    /// The upper bound for decoded durations. No rate limit takes a year to refill.
+    fileprivate static let maxTimeToFull = Nanoseconds.seconds(366 * 86_400)
+}
+
+extension BinaryReader {
+    fileprivate mutating func readDuration() throws(BinaryDecodingError) -> Nanoseconds {
+        let duration = Nanoseconds(try read())
+        guard duration <= .maxTimeToFull else { throw .invalid(label: "rate limit duration", offset: offset - 8) }
+        return duration
+    }
+}

@@ -1,0 +1,157 @@
+import Posix
+import Raft
+import Synchronization
+
+/// The state of all rate limits on a node, shared by its workers.
+package final class RateLimiter: Sendable {
+    /// An event for the thread that runs the `RateLimitCoordinator`.
+    package enum Event: Sendable {
+        /// A worker has suspended a request until the owner of the buckets provides quota.
+        case check(PendingRateLimitCheck)
+        /// This node has usage that it has not reported to its peers.
+        case usageChanged
+        case clusterChanged(RateLimitCoordinator.ClusterSnapshot)
+        case message([UInt8], NodeID)
+        case stop
+    }
+
+    package let store: RateLimitStore
+    package let busyKeys = BusyKeyTracker()
+    /// The coordinator's mailbox, or nil if rate limits are not synchronized with other nodes.
+    private let events: Mailbox<Event>?
+    private let isShutDown = Atomic(false)
+
+    package init(events: Mailbox<Event>? = nil) {
+        self.events = events
+        store = RateLimitStore()
+    }
+
+    deinit { store.deallocate() }
+
+    /// The number of keys that currently have a bucket.
+    package var keyCount: Int { store.reduce(0) { $0 + $1.count } }
+    /// The memory that the bucket tables use.
+    package var bytes: Int { store.reduce(0) { $0 + $1.bytes } }
+
+    /// Hands a check to the coordinator. Returns false if there is no coordinator, it has shut down, or its mailbox is
+    /// full.
+    func submit(_ check: PendingRateLimitCheck) -> Bool {
+        guard let events, !isShutDown.load(ordering: .acquiring) else { return false }
+        return events.post(.check(check))
+    }
+
+    /// Marks the coordinator as stopped, so that workers no longer submit checks to it.
+    package func shutDown() { isShutDown.store(true, ordering: .sequentiallyConsistent) }
+
+    func scheduleSync() { events?.post(.usageChanged) }
+}
+
+/// A suspended request that is waiting for rate limit quota from the owner of the buckets.
+package struct PendingRateLimitCheck: Sendable {
+    package var key: UInt64
+    package var settings: GCRAParameters
+    package var waiter: SuspendedRequest
+
+    package init(key: UInt64, settings: GCRAParameters, waiter: SuspendedRequest) {
+        self.key = key
+        self.settings = settings
+        self.waiter = waiter
+    }
+}
+
+/// The buckets of all rate limit keys, in shards that each have their own lock. A `RateLimiter` owns the memory, so
+/// that requests need no reference counting.
+package struct RateLimitStore: @unchecked Sendable {
+    static let shardCount = 64
+    /// With this many slots per shard, the store holds a million keys in 50 MB.
+    private static let maxSlotsPerShard = 1 << 15
+
+    private let shards: UnsafeMutablePointer<Lock<RateLimitShard>>
+    /// Whether there is usage that the coordinator has not drained yet.
+    private let hasUnreportedUsage: UnsafeMutablePointer<Atomic<Bool>>
+    private let multiplier: UInt64
+
+    init() {
+        multiplier = .random(in: 0 ... .max) | 1
+        hasUnreportedUsage = .allocate(capacity: 1)
+        hasUnreportedUsage.initialize(to: Atomic(false))
+        shards = .allocate(capacity: Self.shardCount)
+        for index in 0..<Self.shardCount {
+            let shard = RateLimitShard(seed: .random(in: 0 ... .max), maxCapacity: Self.maxSlotsPerShard)
+            (shards + index).initialize(to: Lock(shard))
+        }
+    }
+
+    func deallocate() {
+        shards.deinitialize(count: Self.shardCount)
+        shards.deallocate()
+        hasUnreportedUsage.deinitialize(count: 1)
+        hasUnreportedUsage.deallocate()
+    }
+
+    @inline(__always)
+    private func shard(of key: UInt64) -> UnsafeMutablePointer<Lock<RateLimitShard>> {
+        shards + Int(truncatingIfNeeded: (key &* multiplier) >> 58)
+    }
+
+    /// Decides whether to admit one request for `key`, and charges it if so.
+    ///
+    /// - Parameter needsSync: Set to true if the caller must notify the coordinator of unreported usage.
+    @inline(__always)
+    package func acquire(_ key: UInt64, _ settings: GCRAParameters, at now: Instant, needsSync: inout Bool)
+        -> RateLimitDecision
+    {
+        let (decision, isChanged) = shard(of: key).pointee.withLock { shard in
+            var isChanged = false
+            let decision = shard.acquire(key, settings, at: now, needsSync: &isChanged)
+            return (decision, isChanged)
+        }
+        needsSync = isChanged && markUnreportedUsage()
+        return decision
+    }
+
+    /// Sets `hasUnreportedUsage`. Returns true only for the first call since the usage was last drained.
+    private func markUnreportedUsage() -> Bool {
+        guard !hasUnreportedUsage.pointee.load(ordering: .relaxed) else { return false }
+        return !hasUnreportedUsage.pointee.exchange(true, ordering: .relaxed)
+    }
+
+    func refund(_ key: UInt64, _ settings: GCRAParameters) {
+        shard(of: key).pointee.withLock { $0.refund(key, settings) }
+    }
+
+    func acquireConcurrent(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool {
+        shard(of: key).pointee.withLock { $0.acquireConcurrent(key, limit: limit, at: now) }
+    }
+
+    func releaseConcurrent(_ key: UInt64) { shard(of: key).pointee.withLock { $0.releaseConcurrent(key) } }
+
+    func reduce<Result: Sendable>(_ initial: Result, _ body: (Result, borrowing RateLimitShard) -> Result) -> Result {
+        (0..<Self.shardCount).reduce(initial) { result, index in shards[index].withLock { body(result, $0) } }
+    }
+
+    func withShard<Result: Sendable>(_ index: Int, _ body: (inout RateLimitShard) -> Result) -> Result {
+        shards[index].withLock { body(&$0) }
+    }
+
+    func withShard<Result: Sendable>(of key: UInt64, _ body: (inout RateLimitShard) -> Result) -> Result {
+        shard(of: key).pointee.withLock { body(&$0) }
+    }
+
+    func drainUsage(at now: Instant) -> [RateLimitUsage] {
+        hasUnreportedUsage.pointee.store(false, ordering: .sequentiallyConsistent)
+        var usages: [RateLimitUsage] = []
+        for index in 0..<Self.shardCount { withShard(index) { $0.drainUsage(at: now, into: &usages) } }
+        return usages
+    }
+
+    /// Switches every shard to `mode`. Returns the unreported usage and the unused borrowed quota.
+    func switchMode(to mode: RateLimitMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [QuotaRequest]) {
+        hasUnreportedUsage.pointee.store(false, ordering: .sequentiallyConsistent)
+        var (usages, returned): ([RateLimitUsage], [QuotaRequest]) = ([], [])
+        for index in 0..<Self.shardCount {
+            withShard(index) { $0.switchMode(to: mode, at: now, into: &usages, &returned) }
+        }
+        return (usages, returned)
+    }
+}

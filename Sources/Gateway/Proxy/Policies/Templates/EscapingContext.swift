@@ -1,0 +1,64 @@
+import HTTP
+
+/// The context into which request data is inserted, which determines how the data must be escaped.
+enum EscapingContext {
+    /// A header field value or a plain-text body.
+    case plain
+    /// The part of a URL after the authority.
+    case url
+    case queryParameter
+    case html
+    case json
+    /// The value of the `grpc-message` field.
+    case grpcMessage
+
+    /// Chooses the escaping for a body from its `Content-Type`.
+    init(contentType: String) {
+        let type = contentType.lowercased()
+        self =
+            type.contains("html") || type.contains("xml")
+            ? .html : type.contains("json") || type.contains("javascript") ? .json : .plain
+    }
+
+    @inline(__always)
+    fileprivate func allowsUnescaped(_ byte: UInt8) -> Bool {
+        switch self {
+        case .plain: byte < 0x80
+        case .url: ByteSet.urlSafe.contains(byte)
+        case .queryParameter: ByteSet.unreserved.contains(byte)
+        case .html, .json: ByteSet.markupSafe.contains(byte)
+        case .grpcMessage: 0x20..<0x7f ~= byte && byte != .percent
+        }
+    }
+}
+
+extension HeadWriter {
+    /// Writes request data, escaped for `context`. The parsers have already rejected control characters, and non-ASCII
+    /// bytes are percent-encoded in every context.
+    mutating func write(_ bytes: UnsafeRawBufferPointer, as context: EscapingContext) {
+        for byte in bytes {
+            if context.allowsUnescaped(byte) {
+                write(byte)
+            } else if byte >= 0x80 {
+                write(.percent, hexadecimal: byte)
+            } else {
+                switch context {
+                case .plain, .url, .queryParameter, .grpcMessage: write(.percent, hexadecimal: byte)
+                case .html:
+                    write("&#")
+                    write(decimal: UInt64(byte))
+                    write(.semicolon)
+                case .json:
+                    write("\\u0")
+                    write(UInt8(ascii: "0"), hexadecimal: byte)
+                }
+            }
+        }
+    }
+
+    private mutating func write(_ first: UInt8, hexadecimal byte: UInt8) {
+        write(first)
+        write((byte >> 4).hexadecimalDigit)
+        write((byte & 15).hexadecimalDigit)
+    }
+}

@@ -1,0 +1,121 @@
+import Model
+import Posix
+import Synchronization
+import TLS
+
+/// The counters and passive health state of one backend, shared by all workers of a node. They live outside the
+/// immutable routing tables, so that counts and ejections survive changes of configuration and health.
+package struct BackendCounters: ~Copyable, Sendable {
+    /// The number of requests that this node has in flight at the backend, including tunnels.
+    package let activeRequests = Atomic<Int>(0)
+    package let requests = Atomic<Int>(0)
+    /// The number of requests that got no response, a late or invalid one, or one whose status indicates a backend
+    /// failure.
+    package let failures = Atomic<Int>(0)
+    package let consecutiveFailures = Atomic<Int>(0)
+    private let failuresByKind = EnumCounters<PassiveFailure.Kind>()
+    package let ejections = Atomic<Int>(0)
+    private let avoidedUntil = Atomic<UInt64>(0)
+    private let ejectedUntil = Atomic<UInt64>(0)
+    /// The start of the backend's current outage, or zero while it is reachable. While this is set,
+    /// `consecutiveFailures` is nonzero.
+    private let unreachableSince = Atomic<UInt64>(0)
+    /// The time at which health checks or an operator put the backend back into service, or zero if it has been usable
+    /// from the start.
+    private let usableSince = Atomic<UInt64>(0)
+    /// The bit pattern of the latency's `PeakEWMA`. Workers may overwrite each other's samples; later samples make up
+    /// for the loss.
+    private let latencyBits = Atomic<UInt64>(0)
+    private let latencyObservedAt = Atomic<UInt64>(0)
+
+    init() {}
+
+    borrowing func recordUsable(since instant: Instant) { usableSince.store(instant.nanoseconds, ordering: .relaxed) }
+
+    /// Returns the time at which the backend last returned to service, after an ejection or otherwise. Slow start is
+    /// measured from it.
+    @inline(__always)
+    package borrowing func availableSince() -> Instant {
+        let (usable, ejected) = (usableSince.load(ordering: .relaxed), ejectedUntil.load(ordering: .relaxed))
+        return Instant(nanoseconds: max(usable, ejected))
+    }
+
+    package borrowing func latency() -> PeakEWMA {
+        PeakEWMA(
+            nanoseconds: Double(bitPattern: latencyBits.load(ordering: .relaxed)),
+            observedAt: Instant(nanoseconds: latencyObservedAt.load(ordering: .relaxed)))
+    }
+
+    package borrowing func observe(_ latency: Nanoseconds, at now: Instant) {
+        var average = self.latency()
+        average.observe(latency, at: now)
+        latencyBits.store(average.nanoseconds.bitPattern, ordering: .relaxed)
+        latencyObservedAt.store(average.observedAt.nanoseconds, ordering: .relaxed)
+    }
+
+    /// Counts a failed request and returns the new number of consecutive failures.
+    package borrowing func countFailure(_ failure: PassiveFailure) -> Int {
+        failures.add(1, ordering: .relaxed)
+        failuresByKind[failure.kind].pointee.add(1, ordering: .relaxed)
+        return consecutiveFailures.add(1, ordering: .relaxed).newValue
+    }
+
+    package borrowing func count(of kind: PassiveFailure.Kind) -> UInt64 {
+        failuresByKind[kind].pointee.load(ordering: .relaxed)
+    }
+
+    /// Whether a success would change the backend's state. Usually it would not, so the caller can skip writing to
+    /// shared memory.
+    @inline(__always)
+    package borrowing func hasRecentFailure() -> Bool { consecutiveFailures.load(ordering: .relaxed) != 0 }
+
+    /// Records a successful request whose attempt started at `instant`.
+    package borrowing func recordSuccess(since instant: Instant) {
+        recordReached(since: instant)
+        consecutiveFailures.store(isReachable() ? 0 : 1, ordering: .relaxed)
+    }
+
+    /// Marks the backend as unreachable, even if its upstream has no other backend.
+    package borrowing func recordUnreachable(at now: Instant) {
+        if consecutiveFailures.load(ordering: .relaxed) == 0 { consecutiveFailures.store(1, ordering: .relaxed) }
+        _ = unreachableSince.compareExchange(expected: 0, desired: now.nanoseconds, ordering: .relaxed)
+    }
+
+    /// Ends the backend's outage because an attempt that started at `instant` got a response. An attempt from before
+    /// the outage proves nothing and is ignored.
+    package borrowing func recordReached(since instant: Instant) {
+        if instant.nanoseconds >= unreachableSince.load(ordering: .relaxed) {
+            unreachableSince.store(0, ordering: .relaxed)
+        }
+    }
+
+    package borrowing func isReachable() -> Bool { unreachableSince.load(ordering: .relaxed) == 0 }
+
+    /// Returns the start of the backend's current outage, or zero while it is reachable.
+    package borrowing func outageStart() -> Instant { Instant(nanoseconds: unreachableSince.load(ordering: .relaxed)) }
+
+    /// Steers new requests away from an unreachable backend until `instant`, provided that its upstream has another
+    /// backend.
+    package borrowing func avoid(until instant: Instant) {
+        avoidedUntil.store(instant.nanoseconds, ordering: .relaxed)
+    }
+
+    /// Stops avoiding the backend because an active health check has reached it. An ejection stays in force, because
+    /// the check does not show that requests succeed.
+    package borrowing func stopAvoiding() { avoidedUntil.store(0, ordering: .relaxed) }
+
+    /// Ejects a backend that fails requests until `instant`, regardless of what the active health checks report.
+    package borrowing func eject(until instant: Instant) {
+        ejectedUntil.store(instant.nanoseconds, ordering: .relaxed)
+        consecutiveFailures.store(isReachable() ? 0 : 1, ordering: .relaxed)
+        ejections.add(1, ordering: .relaxed)
+    }
+
+    @inline(__always)
+    package borrowing func isAvoided(at now: Instant) -> Bool {
+        avoidedUntil.load(ordering: .relaxed) > now.nanoseconds
+            || ejectedUntil.load(ordering: .relaxed) > now.nanoseconds
+    }
+
+    package borrowing func ejectionEnd() -> Instant { Instant(nanoseconds: ejectedUntil.load(ordering: .relaxed)) }
+}

@@ -1,0 +1,120 @@
+import HTTP
+import Model
+
+/// A parsed HTTP request that is built from a method, URL and headers instead of being received from a client.
+package final class SyntheticRequest {
+
+    let source: UnsafeMutableRawBufferPointer
+    let fields = FieldTable()
+    private(set) var head = RequestHead()
+    package let isSecure: Bool
+    /// The port in the URL, or else the default port of its scheme.
+    package let port: UInt16
+
+    /// - Parameters:
+    ///   - url: An absolute URL, such as `https://example.org/api?x=1`.
+    ///   - headers: Complete header lines, such as `X-Beta: 1`.
+    package init(method: String, url: String, headers: [String] = []) throws(RequestToExplainError) {
+        guard let scheme = ["http://", "https://"].first(where: { url.lowercased().hasPrefix($0) }) else {
+            throw .invalidURL(url)
+        }
+        let rest = url.dropFirst(scheme.count)
+        let authority = rest.prefix { $0 != "/" && $0 != "?" && $0 != "#" }
+        let target = rest.dropFirst(authority.count).prefix { $0 != "#" }
+        isSecure = scheme == "https://"
+        port = HostPort(parsing: String(authority))?.port ?? (isSecure ? 443 : 80)
+        let hasHost = headers.contains { $0.lowercased().hasPrefix("host:") }
+        let lines =
+            ["\(method) \(target.hasPrefix("/") ? "" : "/")\(target) HTTP/1.1"]
+            + (hasHost ? [] : ["Host: \(authority)"])
+            + headers + ["", ""]
+        let bytes = Array(lines.joined(separator: "\r\n").utf8)
+        source = .allocate(byteCount: bytes.count, alignment: 1)
+        source.copyBytes(from: bytes)
+        var progress = ParseProgress()
+        switch RequestParser.parse(source, fields: fields, progress: &progress) {
+        case .complete(let head) where head.byteCount == bytes.count: self.head = head
+        case .complete, .incomplete: throw .invalidRequest(.invalidFieldValue)
+        case .invalid(let error): throw .invalidRequest(error)
+        }
+    }
+
+    deinit { source.deallocate() }
+
+    var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(source) }
+}
+
+/// Matches requests to routes exactly as the workers do, but without a routing table.
+package final class RouteFinder {
+    /// The index of a route and the index of the path of that route that matched.
+    package struct Match: Sendable {
+        package var route: Int
+        package var path: Int
+        /// An ambiguity in the request's path. If it is set, the request is refused.
+        package var conflict: Conflict?
+
+        package init(route: Int, path: Int) {
+            self.route = route
+            self.path = path
+        }
+    }
+
+    /// An alternative interpretation of a request that matches a route with access rules that the request's own route
+    /// lacks.
+    package struct Conflict: Sendable {
+        /// The index of the route that the alternative interpretation matches.
+        package var route: Int
+        /// The request's path under the alternative interpretation.
+        package var path: String
+        /// The behaviors that a backend must combine to arrive at the alternative path.
+        package var interpretations: [PathInterpretationKind]
+    }
+
+    private let arena = MemoryArena()
+    private let router: Router
+    private let matches: [Match]
+
+    package init(_ routes: [Route], rateLimits: [RateLimit] = []) {
+        router = Router(routes, rateLimits: rateLimits, in: arena)
+        matches = routes.enumerated().flatMap { index, route in
+            route.paths.indices.map { Match(route: index, path: $0) }
+        }
+    }
+
+    /// Returns nil if no route matches the request.
+    package func find(_ request: SyntheticRequest, listener: String = "") -> Match? {
+        let (head, source) = (request.head, request.bytes)
+        guard let decision = router.route(head, of: source, request.fields, listener: StableHash.hash(listener)) else {
+            return nil
+        }
+        var match = matches[Int(decision.planIndex)]
+        match.conflict = decision.conflict.map { conflict in
+            Conflict(
+                route: matches[Int(conflict.planIndex)].route,
+                path: conflict.interpretation.interpretedPath(
+                    of: UnsafeRawBufferPointer(rebasing: source[head.path.range])),
+                interpretations: PathInterpretationKind.allCases.filter {
+                    !conflict.interpretation.isDisjoint(with: PathInterpretation($0))
+                })
+        }
+        return match
+    }
+}
+
+extension RouteFinder.Conflict {
+    /// Explains why the request is refused and how the operator can allow it.
+    func description(among routes: [Route]) -> String {
+        let behaviors = interpretations.map { interpretation in
+            switch interpretation {
+            case .slashes: "decodes slashes"
+            case .parameters: "drops ;parameters"
+            case .letterCase: "ignores letter case"
+            case .newline: "ignores a final newline"
+            }
+        }
+        let names = interpretations.map { quoted($0.rawValue) }.joined(separator: " or ")
+        return "a backend that \(behaviors.joined(separator: " and ")) reads \(path), which belongs to the route "
+            + "\(quoted(routes[route].label)) with other access rules; if your backends do not, remove \(names) from "
+            + "this route's pathReadings"
+    }
+}

@@ -1,0 +1,56 @@
+import HTTP
+import Model
+
+/// Detects routes that no request can reach. Such routes are harmless but almost certainly a mistake.
+extension GatewayConfiguration {
+    package var unreachableRouteWarnings: [String] {
+        let mayCollide = routes.contains { !PathInterpretation(affectingPathsOf: $0).isEmpty }
+        let finder = mayCollide ? RouteFinder(routes, rateLimits: rateLimits) : nil
+        return routes.enumerated().compactMap { index, route in
+            let problem =
+                reasonForNoRequests(route).map { "gets no requests: \($0)" }
+                ?? finder.flatMap { rejectedPathWarning(of: index, $0) }
+            return problem.map { "routes[\(index)] (\(route.label)) \($0)" }
+        }
+    }
+
+    /// Returns a warning if the route rejects requests for its own path, as an unprotected `/Docs` does next to a
+    /// protected `/docs`.
+    private func rejectedPathWarning(of index: Int, _ finder: RouteFinder) -> String? {
+        let route = routes[index]
+        let host =
+            switch route.hosts[0] {
+            case .exact(let name): name
+            case .wildcard(let suffix): "host.\(suffix)"
+            case .any: "host.invalid"
+            }
+        let (method, listener) = (route.match.methods.first ?? "GET", route.listeners.first ?? "")
+        for path in route.paths {
+            guard let request = try? SyntheticRequest(method: method, url: "http://\(host)\(path)"),
+                let match = finder.find(request, listener: listener), match.route == index,
+                let conflict = match.conflict
+            else { continue }
+            return "refuses requests for \(path): \(conflict.description(among: routes))"
+        }
+        return nil
+    }
+
+    private func reasonForNoRequests(_ route: Route) -> String? {
+        let routeListeners = listeners.filter { route.listeners.isEmpty || route.listeners.contains($0.name) }
+        if routeListeners.allSatisfy({ $0.redirectTo != nil }) {
+            return "\(routeListeners.map(\.name).joined(separator: " and ")) redirects all requests"
+        }
+        let unsupported: Set = ["CONNECT", "TRACE"]
+        if !route.match.methods.isEmpty, unsupported.isSuperset(of: route.match.methods) {
+            return "the gateway rejects \(route.match.methods.joined(separator: " and ")) with 501"
+        }
+        if route.pathType == .exact, let source = route.match.path, let pattern = try? LinearRegex(source),
+            !route.paths.contains(where: {
+                pattern.matches(String(decoding: PathNormalizer.normalizedForm(of: $0), as: UTF8.self))
+            })
+        {
+            return "its path does not match \(source)"
+        }
+        return nil
+    }
+}

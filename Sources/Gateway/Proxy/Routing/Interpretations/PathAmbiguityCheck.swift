@@ -1,0 +1,115 @@
+import HTTP
+import Model
+
+/// Detects requests that could bypass access rules because a backend interprets the path as that of a better-protected
+/// route.
+///
+/// A backend that transforms request paths treats its own paths the same way, so each interpretation is matched against
+/// routes whose paths have been transformed likewise.
+struct PathAmbiguityCheck {
+    struct Conflict {
+        var interpretation: PathInterpretation
+        /// The index of the route plan that the request matches under this interpretation.
+        var planIndex: Int32
+    }
+
+    private struct RouteAccess {
+        var requirements: UnsafePointer<AccessRequirements>
+        /// The path transformations that the route's backends may apply, according to its `pathReadings`.
+        var transformations: PathInterpretation
+    }
+
+    private let accessByPlan: UnsafeBufferPointer<RouteAccess>
+    /// The transformations that change the path of at least one route.
+    private let routeTransformations: PathInterpretation
+    /// The transformations that change the path of a protected route. Under these, even an ordinary request path can
+    /// match that route.
+    private let protectedTransformations: PathInterpretation
+    /// A route matcher for each subset of `routeTransformations`, indexed by the subset's raw value.
+    private let matchers: UnsafeBufferPointer<RouteMatcher>
+
+    /// Returns nil if no request can have a conflict, as in a configuration without access rules.
+    ///
+    /// - Parameter matcher: The matcher for the untransformed `routes`.
+    init?(_ routes: [Route], rateLimits: [RateLimit], matcher: RouteMatcher, in arena: MemoryArena) {
+        let dryRuns = Set(rateLimits.filter(\.isDryRun).map(\.name))
+        let sources = routes.map { AccessRequirements.Settings($0, dryRuns: dryRuns) }
+        guard sources.contains(where: { !$0.isUnrestricted }), sources.contains(where: { $0 != sources[0] }) else {
+            return nil
+        }
+        var compiler = AccessRequirements.Compiler(in: arena)
+        var accessByPlan: [RouteAccess] = []
+        var (routeTransformations, protectedTransformations): (PathInterpretation, PathInterpretation) = ([], [])
+        for (route, source) in zip(routes, sources) {
+            let kinds = route.upstreams.isEmpty ? [] : route.behavior.pathReadings
+            let access = RouteAccess(
+                requirements: compiler.compile(source),
+                transformations: PathInterpretation(kinds.map { PathInterpretation($0) }))
+            accessByPlan += repeatElement(access, count: route.paths.count)
+            let transformations = PathInterpretation(affectingPathsOf: route)
+            routeTransformations.formUnion(transformations)
+            if source.isUnrestricted { continue }
+            protectedTransformations.formUnion(transformations)
+            if let regex = route.match.path, (try? LinearRegex(regex))?.requiresUppercase == true {
+                protectedTransformations.insert(.pathCase)
+            }
+        }
+        var matchers = [RouteMatcher](repeating: matcher, count: Int(routeTransformations.rawValue) + 1)
+        for interpretation in routeTransformations.combinations {
+            matchers[Int(interpretation.rawValue)] = RouteMatcher(routes.map(interpretation.applied), in: arena)
+        }
+        self.accessByPlan = arena.copy(accessByPlan)
+        self.routeTransformations = routeTransformations
+        self.protectedTransformations = protectedTransformations
+        self.matchers = arena.copy(matchers)
+    }
+
+    /// Returns an interpretation under which the request matches a stricter route, or nil if there is none.
+    ///
+    /// - Parameter matched: The index of the route plan that the request matches under the gateway's own
+    ///   interpretation.
+    @inline(__always)
+    func conflict(of request: RouteMatchInput, _ fields: borrowing FieldTable, with matched: Int32) -> Conflict? {
+        var transformations = protectedTransformations.union(PathInterpretation(affecting: request.path.bytes))
+        if request.head.traits.method == .other, request.method.contains(where: { $0 != $0.uppercased }) {
+            transformations.insert(.methodCase)
+        }
+        return transformations.isEmpty ? nil : search(transformations, request, fields, accessByPlan[Int(matched)])
+    }
+
+    /// Whether the request should go to the conflicting route instead of being refused. Servlet containers append
+    /// `;jsessionid=…` to their own links, so a parameter in the last segment is ordinary traffic.
+    @inline(never)
+    func shouldReroute(
+        to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput, _ fields: borrowing FieldTable
+    ) -> Bool {
+        let parameters = request.source[request.head.path.range].drop { $0 != .semicolon }
+        return conflict.interpretation == .rawParameters && !parameters.isEmpty && !parameters.contains(.slash)
+            && accessByPlan[Int(conflict.planIndex)].requirements.pointee.implies(
+                accessByPlan[Int(matched)].requirements.pointee)
+            && self.conflict(of: request, fields, with: conflict.planIndex) == nil
+    }
+
+    @inline(never)
+    private func search(
+        _ transformations: PathInterpretation, _ request: RouteMatchInput, _ fields: borrowing FieldTable,
+        _ matched: RouteAccess
+    ) -> Conflict? {
+        let rawPath = UnsafeRawBufferPointer(rebasing: request.source[request.head.path.range])
+        func isStricter(_ planIndex: Int32) -> Bool {
+            let other = accessByPlan[Int(planIndex)].requirements
+            return other != matched.requirements && !matched.requirements.pointee.implies(other.pointee)
+        }
+        var request = request
+        for interpretation in transformations.intersection(matched.transformations).combinations {
+            let count = interpretation.write(rawPath, into: fields.interpretedPath)
+            request.path = UnsafeRawBufferPointer(rebasing: fields.interpretedPath[..<count])
+            request.interpretation = interpretation
+            let matcher = matchers[Int(interpretation.intersection(routeTransformations).rawValue)]
+            if let planIndex = matcher.planIndex(of: request, fields, preferring: isStricter), isStricter(planIndex) {
+                return Conflict(interpretation: interpretation, planIndex: planIndex)
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,36 @@
+import HTTP
+
+/// Lazily decodes the name or value of a query parameter: percent escapes are resolved and `+` becomes a space.
+struct DecodedQueryComponent: Sequence, IteratorProtocol {
+    private let bytes: UnsafeRawBufferPointer
+    private var position = 0
+
+    private init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
+
+    /// Returns the value of the first query parameter called `name`, or nil if there is none. A parameter without `=`
+    /// has an empty value.
+    static func value(of name: UnsafeRawBufferPointer, in query: UnsafeRawBufferPointer) -> DecodedQueryComponent? {
+        var start = 0
+        while start < query.count {
+            let end = query[start...].firstIndex(of: UInt8(ascii: "&")) ?? query.count
+            let nameEnd = query[start..<end].firstIndex(of: UInt8(ascii: "=")) ?? end
+            if DecodedQueryComponent(UnsafeRawBufferPointer(rebasing: query[start..<nameEnd])).elementsEqual(name) {
+                return DecodedQueryComponent(UnsafeRawBufferPointer(rebasing: query[Swift.min(nameEnd + 1, end)..<end]))
+            }
+            start = end + 1
+        }
+        return nil
+    }
+
+    mutating func next() -> UInt8? {
+        guard position < bytes.count else { return nil }
+        let byte = bytes[position]
+        position += 1
+        if byte == UInt8(ascii: "+") { return UInt8(ascii: " ") }
+        guard byte == .percent, position + 2 <= bytes.count, let high = bytes[position].hexadecimalValue,
+            let low = bytes[position + 1].hexadecimalValue
+        else { return byte }
+        position += 2
+        return high << 4 | low
+    }
+}

@@ -1,0 +1,185 @@
+import HTTP
+import Model
+import Posix
+import Synchronization
+
+/// The compiled policies of one path of a route. Every request reads a plan, so it holds no reference-counted objects.
+///
+/// A route that only names an upstream has no features, so its requests skip all policies with one test. Each policy is
+/// allocated separately: with thousands of routes CPU cache misses dominate, so a request touches only the policies of
+/// its route.
+struct RoutePlan {
+    struct Features: OptionSet {
+        let rawValue: UInt32
+
+        static let addresses = Features(rawValue: 1 << 0)
+        static let cors = Features(rawValue: 1 << 1)
+        static let localResponse = Features(rawValue: 1 << 2)
+        static let split = Features(rawValue: 1 << 3)
+        static let rewrite = Features(rawValue: 1 << 4)
+        static let requestHeaders = Features(rawValue: 1 << 5)
+        static let responseHeaders = Features(rawValue: 1 << 6)
+        static let securityHeaders = Features(rawValue: 1 << 7)
+        static let errorPages = Features(rawValue: 1 << 8)
+        static let skipsAccessLog = Features(rawValue: 1 << 9)
+        static let mirror = Features(rawValue: 1 << 10)
+        /// At least one of the route's policies needs `RequestVariables`.
+        static let variables = Features(rawValue: 1 << 11)
+        static let rateLimits = Features(rawValue: 1 << 12)
+        static let access = Features(rawValue: 1 << 13)
+        static let compression = Features(rawValue: 1 << 14)
+        static let cache = Features(rawValue: 1 << 15)
+        /// The route is served even on a listener that redirects all other requests; see `Route.precedesRedirects`.
+        static let bypassesListenerRedirect = Features(rawValue: 1 << 16)
+
+        /// The features that affect the request that is sent to the backend.
+        static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache]
+        static let affectingResponses: Features = [
+            .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache,
+        ]
+        /// The features that process the body of the backend's response.
+        static let affectingBodies: Features = [.compression, .cache]
+    }
+
+    private(set) var features: Features
+    /// The index of the route's upstream in `RoutingTable.targets`, or -1 if the gateway responds itself. For a split,
+    /// it is the first upstream.
+    private(set) var target: Int32
+    /// The maximum size of a request body.
+    let maxBodyBytes: UInt64
+    /// The start of the route's per-worker counters; see `RouteCounters`.
+    let counters: UnsafeMutablePointer<Atomic<UInt64>>
+    /// The number of segments in the route's path.
+    let segmentCount: Int
+
+    private(set) var addresses: UnsafePointer<ClientAddressRules>?
+    private(set) var cors: UnsafePointer<CORSRules>?
+    private(set) var localResponse: UnsafePointer<RouteLocalResponse>?
+    let split: UnsafePointer<WeightedSplit>?
+    let rewrite: UnsafePointer<PathRewrite>?
+    let requestHeaders: UnsafePointer<HeaderRules>?
+    private(set) var responseHeaders: UnsafePointer<HeaderRules>?
+    private(set) var securityHeaders: UnsafePointer<SecurityHeaders>?
+    private(set) var errorPages: UnsafePointer<ErrorPages>?
+    private(set) var mirror: UnsafePointer<MirrorRules>?
+    private(set) var limits: UnsafePointer<RateLimitRules>?
+    let access: UnsafePointer<AccessRules>?
+    let compression: UnsafePointer<CompressionRules>?
+    let cache: UnsafePointer<CacheRules>?
+
+    /// - Parameters:
+    ///   - path: The path of the route that this plan is for.
+    ///   - targets: The indices of the route's upstreams in `RoutingTable.targets`.
+    ///   - limits: All configured rate limits, by name.
+    ///   - providers: All configured auth providers.
+    ///   - issuers: The JWT issuers, by auth provider name.
+    init(
+        _ route: Route, path: String, targets: RouteTargetMap.RouteTargets, clients: ClientRules, runtime: RouteRuntime,
+        limits: [String: RateLimitWithStats], providers: [AuthProvider], issuers: [String: JWTIssuer],
+        in arena: MemoryArena
+    ) {
+        let behavior = route.behavior
+        var features: Features = behavior.accessLog ? [] : .skipsAccessLog
+        if route.precedesRedirects { features.insert(.bypassesListenerRedirect) }
+        /// Compiles a policy into the arena and sets its feature flag. Returns nil if the route does not use the
+        /// policy.
+        func compile<Policy>(
+            _ feature: Features, if isEnabled: Bool, needsVariables: (Policy) -> Bool = { _ in false },
+            _ make: () -> Policy
+        ) -> UnsafePointer<Policy>? {
+            guard isEnabled else { return nil }
+            let policy = make()
+            features.insert(needsVariables(policy) ? [feature, .variables] : feature)
+            return arena.copy(policy)
+        }
+        addresses = compile(.addresses, if: !behavior.allow.isEmpty || !behavior.deny.isEmpty) {
+            ClientAddressRules(allow: behavior.allow, deny: behavior.deny, in: arena)
+        }
+        cors = behavior.cors.flatMap { cors in
+            compile(.cors, if: true, needsVariables: { _ in true }) { CORSRules(cors, in: arena) }
+        }
+        localResponse = RouteLocalResponse(route.action, in: arena).map { arena.copy($0) }
+        if localResponse != nil { features.formUnion([.localResponse, .variables]) }
+        split = route.action.shares.flatMap { shares in
+            compile(.split, if: shares.count > 1) { WeightedSplit(shares, targets: targets.upstreams, in: arena) }
+        }
+        rewrite = compile(.rewrite, if: behavior.rewrite != .none) {
+            PathRewrite(behavior.rewrite, of: path, in: arena)
+        }
+        var requestEdits = behavior.requestHeaders
+        // On a route with `auth`, the access rules strip these identity headers instead.
+        if behavior.auth.isEmpty { requestEdits.remove += behavior.foreignIdentityHeaders(of: providers) }
+        requestHeaders = compile(.requestHeaders, if: requestEdits != .none, needsVariables: \.needsVariables) {
+            HeaderRules(requestEdits, in: arena)
+        }
+        responseHeaders = compile(
+            .responseHeaders, if: behavior.responseHeaders != .none, needsVariables: \.needsVariables
+        ) {
+            HeaderRules(behavior.responseHeaders, in: arena)
+        }
+        securityHeaders = compile(.securityHeaders, if: behavior.securityHeaders) {
+            SecurityHeaders(excluding: behavior.responseHeaders, in: arena)
+        }
+        errorPages = compile(.errorPages, if: !behavior.errors.isEmpty, needsVariables: { !$0.areConstant }) {
+            ErrorPages(behavior.errors, in: arena)
+        }
+        mirror = behavior.mirror.flatMap { mirror in
+            compile(.mirror, if: true) { MirrorRules(target: targets.mirror, percent: UInt32(mirror.percent)) }
+        }
+        access = compile(.access, if: !behavior.auth.isEmpty, needsVariables: { $0.forwardAuth != nil }) {
+            AccessRules(behavior, providers, issuers, forwardTarget: targets.forwardAuth, in: arena)
+        }
+        compression = behavior.compression.flatMap { compression in
+            compile(.compression, if: true) { CompressionRules(compression, in: arena) }
+        }
+        cache = behavior.cache.flatMap { cache in
+            compile(.cache, if: !route.upstreams.isEmpty, needsVariables: { _ in true }) {
+                CacheRules(cache, of: route, targets: targets.upstreams, in: arena)
+            }
+        }
+        let routeLimits = behavior.rateLimits.compactMap { limits[$0] }
+        // A concurrency limit requests variables, because only requests with variables get the cleanup that releases
+        // the limit at their end.
+        self.limits = compile(.rateLimits, if: !routeLimits.isEmpty, needsVariables: \.limitsConcurrency) {
+            RateLimitRules(routeLimits, route: route.label, in: arena)
+        }
+        self.features = features
+        target = targets.upstreams.first ?? -1
+        maxBodyBytes = behavior.bodyBytes ?? clients.maxBodyBytes
+        counters = runtime.counters
+        segmentCount = PathSegments.count(of: path)
+    }
+
+    static let peerRefusalStatus: UInt16 = 421
+    /// The response to a peer fetch that this node does not serve. It is never deallocated.
+    private nonisolated(unsafe) static let peerRefusal = allocateCopy([RouteLocalResponse.fixed(peerRefusalStatus, nil)]
+    ).baseAddress
+
+    /// The plan for peer cache fetches, which only fetches and stores responses. The node that the client connected to
+    /// applies access rules and per-client response changes.
+    var forPeers: RoutePlan {
+        var plan = self
+        (plan.addresses, plan.cors, plan.responseHeaders, plan.securityHeaders) = (nil, nil, nil, nil)
+        (plan.mirror, plan.limits) = (nil, nil)
+        if cache != nil, access == nil {
+            // Error pages stay enabled, because a response that they replace must not enter the cache.
+            plan.features.formIntersection([
+                .split, .rewrite, .requestHeaders, .errorPages, .variables, .compression, .cache,
+            ])
+            plan.features.formUnion([.skipsAccessLog, .bypassesListenerRedirect])
+        } else {
+            plan.features = [.localResponse, .skipsAccessLog, .bypassesListenerRedirect]
+            (plan.localResponse, plan.target, plan.errorPages) = (Self.peerRefusal, -1, nil)
+        }
+        return plan
+    }
+}
+
+extension RouteAction {
+    fileprivate var shares: [WeightedUpstream]? {
+        switch self {
+        case .split(let shares): shares
+        case .upstream, .redirect, .respond: nil
+        }
+    }
+}

@@ -1,0 +1,59 @@
+import HTTP
+import Model
+
+/// Selects the route for a request, and detects requests that must be refused because a backend could interpret them as
+/// being for a better-protected route. Workers and `gwnode explain` both use it.
+struct Router {
+    struct Decision {
+        /// The index in `RoutingTable.plans` of the matching route and path.
+        var planIndex: Int32
+        /// An ambiguity in the request's path. If it is set, the request is refused.
+        var conflict: PathAmbiguityCheck.Conflict?
+    }
+
+    private let matcher: RouteMatcher
+    private let ambiguityCheck: PathAmbiguityCheck?
+    /// For each route plan, whether the gateway responds to CORS preflights itself.
+    private let hasCORS: UnsafeBufferPointer<Bool>
+
+    init(_ routes: [Route], rateLimits: [RateLimit], in arena: MemoryArena) {
+        matcher = RouteMatcher(routes, in: arena)
+        ambiguityCheck = PathAmbiguityCheck(routes, rateLimits: rateLimits, matcher: matcher, in: arena)
+        hasCORS = arena.copy(routes.flatMap { repeatElement($0.behavior.cors != nil, count: $0.paths.count) })
+    }
+
+    /// Returns nil if no route matches the request.
+    ///
+    /// - Parameters:
+    ///   - source: The message that was parsed into `head` and `fields`.
+    ///   - listener: The hash of the listener's name.
+    func route(
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
+    ) -> Decision? {
+        let request = RouteMatchInput(
+            head: head, source: source, listener: listener, path: head.normalizedPath(of: source, fields))
+        if head.traits.method == .options, let planIndex = preflightPlanIndex(of: request, fields) {
+            return Decision(planIndex: planIndex)
+        }
+        guard let planIndex = matcher.planIndex(of: request, fields) else { return nil }
+        guard let conflict = ambiguityCheck?.conflict(of: request, fields, with: planIndex) else {
+            return Decision(planIndex: planIndex)
+        }
+        let shouldReroute = ambiguityCheck?.shouldReroute(to: conflict, insteadOf: planIndex, request, fields) == true
+        return shouldReroute
+            ? Decision(planIndex: conflict.planIndex) : Decision(planIndex: planIndex, conflict: conflict)
+    }
+
+    /// Matches a CORS preflight as the actual request that will follow it, but only if the gateway responds to
+    /// preflights on that route. Any client can send a preflight, so it must not reach a backend without meeting the
+    /// route's conditions itself.
+    @inline(never)
+    private func preflightPlanIndex(of request: RouteMatchInput, _ fields: borrowing FieldTable) -> Int32? {
+        var actualRequest = request
+        actualRequest.preflightMethod = CORSRequestFields.preflightMethod(request.head, of: request.source, fields)
+        guard actualRequest.preflightMethod != nil, let planIndex = matcher.planIndex(of: actualRequest, fields) else {
+            return nil
+        }
+        return hasCORS[Int(planIndex)] ? planIndex : nil
+    }
+}

@@ -1,0 +1,216 @@
+import HTTP
+import Model
+import Posix
+import Synchronization
+import TLS
+
+/// Everything that a worker needs to route a request: the routes, the upstreams and the backends that currently accept
+/// requests.
+///
+/// A table is immutable. The control thread builds a new one when the configuration, an administrative mode or a health
+/// verdict changes, and each worker adopts it between two turns of its loop.
+package final class RoutingTable: @unchecked Sendable {
+    /// A number that increases with each routing table that this process builds.
+    package let generation: UInt64
+    package let upstreams: UnsafeBufferPointer<UpstreamTable>
+    /// The destinations of routes: all upstreams, followed by copies for routes that override timeouts or retries.
+    let targets: UnsafeBufferPointer<UpstreamTable>
+    /// One plan for each path of each route, in configuration order.
+    let plans: UnsafeBufferPointer<RoutePlan>
+    package let upstreamNames: [String]
+    let clients: ClientRules
+    let tracing: TracingRules
+    let consumers: ConsumerDirectory
+    let cacheOwners: CacheOwners
+    /// One past the highest `BackendSlot.runtimeID` in use, for a worker's array of connection pools.
+    package let runtimeIDBound: Int
+    private let router: Router
+    /// Retains the runtimes that the backend slots point to without a reference count.
+    private let runtimes: [BackendRuntime]
+    private let upstreamRuntimes: [UpstreamRuntime]
+    private let tlsClients: [TLSClientContext]
+    private let routeRuntimes: [RouteRuntime]
+    private let limits: [String: RateLimitWithStats]
+    let issuers: [String: JWTIssuer]
+    private let arena = MemoryArena()
+    /// The number of workers for which counters are allocated.
+    let workers: Int
+
+    /// - Parameters:
+    ///   - oldestAdopted: The generation of the oldest table that a worker still uses.
+    ///   - now: The time at which recovered backends return to service.
+    ///   - securityTable: The TLS clients for upstreams. A TLS upstream without an entry is unusable.
+    ///   - lastResortBackends: The usable backends that health checks cannot reach.
+    ///   - consumers: The consumers that can authenticate on protected routes.
+    ///   - cachePeers: The nodes that fetch cached responses from each other.
+    ///   - isUsable: Whether a backend accepts requests, given its administrative mode and health verdict.
+    package init(
+        _ configuration: GatewayConfiguration, generation: UInt64, registry: inout RuntimeRegistry,
+        oldestAdopted: UInt64, now: Instant = .now(), securityTable: BackendSecurityTable = .none,
+        lastResortBackends: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, cachePeers: CachePeers = .none,
+        isUsable: (BackendKey) -> Bool
+    ) {
+        var runtimes: [BackendRuntime] = []
+        var upstreamRuntimes: [UpstreamRuntime] = []
+        var tlsClients: [TLSClientContext] = []
+        var bound = 0
+        let tables = configuration.upstreams.enumerated().map { index, upstream in
+            let isNew = registry.stats(upstream: upstream.name) == nil
+            let upstreamRuntime = registry.upstream(upstream.name, generation: generation)
+            upstreamRuntimes.append(upstreamRuntime)
+            let slots = upstream.backends.map { backend -> BackendSlot in
+                let key = BackendKey(upstream: upstream.name, address: backend.address)
+                let security = securityTable.security(of: upstream, named: backend.name)
+                if let client = security.client, tlsClients.last != client { tlsClients.append(client) }
+                let (runtime, id) = registry.backend(key, generation: generation)
+                runtimes.append(runtime)
+                bound = max(bound, Int(id) + 1)
+                // The backends of a new upstream count as usable since time zero, so that they skip slow start.
+                let isUsable = isUsable(key) && security.isUsable
+                runtime.record(
+                    !isUsable ? .unusable : lastResortBackends.contains(key) ? .lastResort : .healthy,
+                    since: isNew && !lastResortBackends.contains(key) ? .zero : now)
+                return BackendSlot(
+                    address: backend.address, weight: Int32(backend.weight),
+                    isUsable: isUsable, isBackup: backend.isBackup, counters: runtime.counters,
+                    security: security.client.map(Unmanaged.passUnretained), version: upstream.version,
+                    runtimeID: id)
+            }
+            return UpstreamTable(
+                upstream, index: Int32(index), backends: slots, runtime: upstreamRuntime,
+                emptySince: upstreamRuntime.recordBackendCount(
+                    slots.count, areExpected: !upstream.names.isEmpty, at: now))
+        }
+        let routeRuntimes = configuration.routes.map { registry.route($0.label, generation: generation) }
+        let limits = configuration.rateLimits.map { limit in
+            (limit.name, RateLimitWithStats(limit: limit, stats: registry.limit(limit.name, generation: generation)))
+        }
+        let issuers = configuration.authProviders.compactMap { provider in
+            registry.issuer(of: provider, generation: generation).map { (provider.name, $0) }
+        }
+        cacheOwners = CacheOwners(cachePeers, of: configuration, in: arena) { key in
+            let (runtime, id) = registry.backend(key, generation: generation)
+            runtimes.append(runtime)
+            bound = max(bound, Int(id) + 1)
+            return (runtime.counters, id)
+        }
+        tlsClients += cachePeers.members.map(\.tlsClient)
+        registry.sweep(oldestAdopted: oldestAdopted)
+        self.generation = generation
+        self.consumers = consumers
+        self.runtimes = runtimes
+        self.upstreamRuntimes = upstreamRuntimes
+        self.tlsClients = tlsClients
+        self.routeRuntimes = routeRuntimes
+        self.limits = Dictionary(limits) { first, _ in first }
+        self.issuers = Dictionary(issuers) { first, _ in first }
+        workers = registry.workers
+        runtimeIDBound = bound
+        upstreamNames = configuration.upstreams.map(\.name)
+        let targetMap = RouteTargetMap(configuration)
+        targets = allocateCopy(tables + targetMap.overrides.map { tables[Int($0.upstream)].overridden(by: $0.policy) })
+        upstreams = UnsafeBufferPointer(rebasing: targets[..<tables.count])
+        clients = ClientRules(configuration.clients)
+        tracing = TracingRules(configuration.tracing)
+        var plans: [RoutePlan] = []
+        for (index, route) in configuration.routes.enumerated() {
+            for path in route.paths {
+                plans.append(
+                    RoutePlan(
+                        route, path: path, targets: targetMap.targets[index], clients: clients,
+                        runtime: routeRuntimes[index], limits: self.limits,
+                        providers: configuration.authProviders, issuers: self.issuers, in: arena))
+            }
+        }
+        self.plans = allocateCopy(plans)
+        router = Router(configuration.routes, rateLimits: configuration.rateLimits, in: arena)
+    }
+
+    deinit {
+        for upstream in upstreams { upstream.deallocate() }
+        targets.deallocate()
+        plans.deallocate()
+        clients.deallocate()
+        tracing.deallocate()
+    }
+
+    /// Returns a backend's runtime, given the indices of its upstream and of the backend within it. This is too slow
+    /// for the hot path.
+    func runtime(upstream: Int32, backend: Int32) -> BackendRuntime {
+        let earlier = upstreams[..<Int(upstream)].reduce(0) { $0 + $1.backends.count }
+        return runtimes[earlier + Int(backend)]
+    }
+
+    /// Returns the runtime of the upstream at this index in `upstreams`. Do not call this on the hot path.
+    func runtime(upstream: Int32) -> UpstreamRuntime { upstreamRuntimes[Int(upstream)] }
+
+    /// Maps a target of an older routing table to an index in `targets`: the copy of the named upstream with the same
+    /// timeouts and retries, or else the upstream itself. Returns nil if the upstream no longer exists. This is too
+    /// slow for the hot path.
+    func target(matching previous: UpstreamTable, of name: String) -> Int32? {
+        guard let upstream = upstreamNames.firstIndex(of: name) else { return nil }
+        let equivalent = targets.firstIndex { target in
+            target.index == Int32(upstream) && target.timeouts == previous.timeouts
+                && target.retries == previous.retries
+                && target.retry == previous.retry
+        }
+        return Int32(equivalent ?? upstream)
+    }
+
+    /// Selects the plan for a request, or returns nil if no route matches.
+    ///
+    /// - Parameters:
+    ///   - source: The message that was parsed into `head` and `fields`.
+    ///   - listener: The hash of the listener's name.
+    @inline(__always)
+    func route(
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
+    ) -> Router.Decision? {
+        router.route(head, of: source, fields, listener: listener)
+    }
+}
+
+extension UpstreamTable {
+    fileprivate init(
+        _ upstream: Upstream, index: Int32, backends: [BackendSlot], runtime: UpstreamRuntime, emptySince: Instant
+    ) {
+        // Round robin and random choose only among usable backends, so that shares stay even when one is down. The
+        // Maglev table includes unusable backends, so that a client returns to its backend when that recovers.
+        let usableWeights = backends.map { $0.isUsable && !$0.isBackup ? Int($0.weight) : 0 }
+        var slots: [UInt16] = []
+        var cumulative: [UInt32] = []
+        switch upstream.algorithm {
+        case .roundRobin, .weighted: slots = SmoothWeightedRoundRobin.period(weights: usableWeights)
+        case .random:
+            var sum: UInt32 = 0
+            for weight in usableWeights {
+                sum += UInt32(weight)
+                cumulative.append(sum)
+            }
+        case .leastConnections, .leastRequestP2C, .peakEWMA: break
+        case .ipHash:
+            slots = MaglevTable.build(
+                keys: backends.map { StableHash.hash($0.address) },
+                weights: backends.map { $0.isBackup ? 0 : Int($0.weight) })
+        }
+        self.init(
+            index: index, timeouts: upstream.timeouts, proxyProtocol: upstream.proxyProtocol, retries: upstream.retries,
+            retry: upstream.retry,
+            slowStart: upstream.slowStart,
+            sticky: upstream.sticky.flatMap { StickySessionTable($0, upstream: upstream.name, backends: backends) },
+            ejection: upstream.ejection,
+            limits: upstream.limits, maxRequestsPerBackend: upstream.limits.requestsPerBackend ?? .max,
+            gate: runtime.gate,
+            algorithm: upstream.algorithm,
+            backends: allocateCopy(backends), emptySince: emptySince, lookupTable: allocateCopy(slots),
+            cumulativeWeights: allocateCopy(cumulative),
+            cursor: runtime.cursor, counters: runtime.counters)
+    }
+
+    fileprivate func deallocate() {
+        backends.deallocate()
+        lookupTable.deallocate()
+        cumulativeWeights.deallocate()
+        sticky?.deallocate()
+    }
+}

@@ -1,0 +1,128 @@
+import Model
+import Posix
+import Synchronization
+
+/// Owns the state that outlives routing tables: the counters of backends, upstreams, routes and rate limits, and the
+/// JWT issuers.
+///
+/// Workers use this state without retaining it. A runtime is released only when no table refers to it, every worker has
+/// adopted a later table, and it has no request in flight. A worker does not touch a backend's counters after finishing
+/// its last request there.
+package struct RuntimeRegistry: ~Copyable {
+    private struct Entry<Runtime> {
+        let runtime: Runtime
+        let id: UInt32
+        /// The generation of the newest routing table that refers to the runtime.
+        var generation: UInt64
+    }
+
+    private var backends: [BackendKey: Entry<BackendRuntime>] = [:]
+    private var upstreams: [String: Entry<UpstreamRuntime>] = [:]
+    private var routes: [String: Entry<RouteRuntime>] = [:]
+    private var limits: [String: Entry<RateLimitStats>] = [:]
+    private var issuers: [String: Entry<JWTIssuer>] = [:]
+    private var freeIDs: [UInt32] = []
+    private var nextID: UInt32 = 0
+    private let roundRobinOffset: Int
+    let workers: Int
+
+    /// - Parameters:
+    ///   - roundRobinOffset: The position at which round robin starts. A different offset on each node keeps the nodes
+    ///     from sending their first requests to the same backend.
+    ///   - workers: The number of workers that serve clients.
+    package init(roundRobinOffset: Int, workers: Int) {
+        self.roundRobinOffset = roundRobinOffset
+        self.workers = workers
+    }
+
+    mutating func backend(_ key: BackendKey, generation: UInt64) -> (BackendRuntime, UInt32) {
+        if let entry = backends[key] {
+            backends[key]!.generation = generation
+            return (entry.runtime, entry.id)
+        }
+        let id = freeIDs.popLast() ?? nextID
+        if id == nextID { nextID += 1 }
+        let runtime = BackendRuntime()
+        backends[key] = Entry(runtime: runtime, id: id, generation: generation)
+        return (runtime, id)
+    }
+
+    mutating func upstream(_ name: String, generation: UInt64) -> UpstreamRuntime {
+        if let entry = upstreams[name] {
+            upstreams[name]!.generation = generation
+            return entry.runtime
+        }
+        // The peer cache worker needs a block of counters too.
+        let runtime = UpstreamRuntime(roundRobinOffset: roundRobinOffset, workers: workers + 1)
+        upstreams[name] = Entry(runtime: runtime, id: 0, generation: generation)
+        return runtime
+    }
+
+    /// - Parameter label: The route's label, which is unique within a routing table.
+    mutating func route(_ label: String, generation: UInt64) -> RouteRuntime {
+        let runtime = routes[label]?.runtime ?? RouteRuntime(workers: workers)
+        routes[label] = Entry(runtime: runtime, id: 0, generation: generation)
+        return runtime
+    }
+
+    mutating func limit(_ name: String, generation: UInt64) -> RateLimitStats {
+        let stats = limits[name]?.runtime ?? RateLimitStats()
+        limits[name] = Entry(runtime: stats, id: 0, generation: generation)
+        return stats
+    }
+
+    /// Returns the issuer for a JWT auth provider, or nil for any other kind of provider. A change of settings creates
+    /// a new issuer.
+    mutating func issuer(of provider: AuthProvider, generation: UInt64) -> JWTIssuer? {
+        guard case .jwt(let settings) = provider.kind else { return nil }
+        let existing = issuers[provider.name]?.runtime
+        let reusable = existing?.settings == settings ? existing : nil
+        let current = reusable ?? JWTIssuer(name: provider.name, settings)
+        issuers[provider.name] = Entry(runtime: current, id: 0, generation: generation)
+        return current
+    }
+
+    /// Returns the runtime of a backend that is in a current or recent routing table.
+    package func runtime(_ key: BackendKey) -> BackendRuntime? { backends[key]?.runtime }
+
+    /// Returns the statistics of an upstream that is in a current or recent routing table.
+    package func stats(upstream: String) -> UpstreamStats? { upstreams[upstream]?.runtime.stats }
+
+    /// Returns the statistics of a route that is in a current or recent routing table.
+    package func stats(route label: String) -> RouteStats? { routes[label]?.runtime.stats }
+
+    /// Returns the number of requests that a rate limit has refused, or would have refused in a dry run.
+    package func refusals(limit name: String) -> UInt64 {
+        limits[name]?.runtime.refused.pointee.load(ordering: .relaxed) ?? 0
+    }
+
+    func gate(of upstream: String) -> UnsafeMutablePointer<UpstreamGate>? { upstreams[upstream]?.runtime.gate }
+
+    /// Returns the reason why a backend is currently avoided or ejected after failed requests, or nil if it is neither.
+    package func avoidance(_ key: BackendKey, at now: Instant) -> BackendAvoidance? {
+        runtime(key)?.avoidance(at: now)
+    }
+
+    /// Releases the runtimes that no routing table since `oldestAdopted` refers to and no request is using.
+    mutating func sweep(oldestAdopted: UInt64) {
+        for (key, entry) in backends where entry.generation < oldestAdopted {
+            guard entry.runtime.counters.pointee.activeRequests.load(ordering: .acquiring) == 0 else { continue }
+            backends[key] = nil
+            freeIDs.append(entry.id)
+        }
+        for (name, entry) in upstreams where entry.generation < oldestAdopted { upstreams[name] = nil }
+        for (label, entry) in routes where entry.generation < oldestAdopted { routes[label] = nil }
+        for (name, entry) in limits where entry.generation < oldestAdopted { limits[name] = nil }
+        for (name, entry) in issuers where entry.generation < oldestAdopted { issuers[name] = nil }
+    }
+}
+
+extension RuntimeRegistry {
+    /// Returns the status of the upstream's queue, or nil if the queue is empty.
+    package func queue(of upstream: Upstream) -> UpstreamQueueStatus? {
+        guard let gate = gate(of: upstream.name), gate.pointee.queueLength > 0 else { return nil }
+        return UpstreamQueueStatus(
+            upstream: upstream.name, waiting: gate.pointee.queueLength,
+            isUpstreamFull: !gate.pointee.hasCapacity(upstream.limits))
+    }
+}

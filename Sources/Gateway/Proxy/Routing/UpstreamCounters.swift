@@ -1,0 +1,74 @@
+import HTTP
+import Model
+import Posix
+import Synchronization
+
+/// One worker's counters for one upstream. Only that worker writes them, and any thread may read them.
+struct UpstreamCounters {
+    /// The number of counters per worker, rounded up to whole CPU cache lines to avoid false sharing.
+    static let count = (offsetOfFailures + FailureReason.allCases.count + 7) & ~7
+    private static let offsetOfRetries = 5
+    private static let offsetOfAbandoned = 6
+    private static let offsetOfReceived = 7
+    private static let offsetOfSent = 8
+    private static let offsetOfHedges = 9
+    private static let offsetOfHedgesWon = 10
+    private static let offsetOfDurations = 11
+    private static let offsetOfFailures = offsetOfDurations + HistogramCounters.count
+
+    private let counters: UnsafeMutablePointer<Atomic<UInt64>>
+
+    /// - Parameter base: The start of the counters that an `UpstreamRuntime` owns.
+    @inline(__always)
+    init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) {
+        counters = base + worker * UpstreamCounters.count
+    }
+
+    @inline(__always)
+    func countRetry() { counters[UpstreamCounters.offsetOfRetries].increase() }
+
+    func countHedge() { counters[UpstreamCounters.offsetOfHedges].increase() }
+
+    func countHedgeWon() { counters[UpstreamCounters.offsetOfHedgesWon].increase() }
+
+    /// Counts a finished request. `status` is 0 if there was no response.
+    @inline(__always)
+    func count(
+        status: UInt16, _ failure: FailureReason?, duration: Nanoseconds, bytesReceived: UInt64, bytesSent: UInt64
+    ) {
+        counters[UpstreamCounters.offsetOfReceived].increase(by: bytesReceived)
+        counters[UpstreamCounters.offsetOfSent].increase(by: bytesSent)
+        if let failure { counters[UpstreamCounters.offsetOfFailures + failure.rawValue].increase() }
+        switch status / 100 {
+        case 0: return counters[UpstreamCounters.offsetOfAbandoned].increase()
+        case 1: return counters[0].increase()
+        case let digit: counters[min(Int(digit), 5) - 1].increase()
+        }
+        if failure?.reflectsBackendLatency ?? true {
+            HistogramCounters(counters + UpstreamCounters.offsetOfDurations).record(duration)
+        }
+    }
+
+    var finishedRequests: Int {
+        let finished = (0..<5).reduce(counters[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)) {
+            $0 &+ counters[$1].load(ordering: .relaxed)
+        }
+        return Int(finished)
+    }
+
+    var snapshot: UpstreamStats {
+        var stats = UpstreamStats()
+        for index in stats.responses.indices { stats.responses[index] = counters[index].load(ordering: .relaxed) }
+        stats.retries = counters[UpstreamCounters.offsetOfRetries].load(ordering: .relaxed)
+        stats.hedges = counters[UpstreamCounters.offsetOfHedges].load(ordering: .relaxed)
+        stats.hedgesWon = counters[UpstreamCounters.offsetOfHedgesWon].load(ordering: .relaxed)
+        stats.abandoned = counters[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)
+        stats.bytesReceived = counters[UpstreamCounters.offsetOfReceived].load(ordering: .relaxed)
+        stats.bytesSent = counters[UpstreamCounters.offsetOfSent].load(ordering: .relaxed)
+        stats.durations = HistogramCounters(counters + UpstreamCounters.offsetOfDurations).snapshot
+        for index in stats.failures.indices {
+            stats.failures[index] = counters[UpstreamCounters.offsetOfFailures + index].load(ordering: .relaxed)
+        }
+        return stats
+    }
+}

@@ -1,0 +1,37 @@
+import CLinux
+import Glibc
+
+/// Blocking resolution of host names to IP addresses.
+package enum HostResolver {
+    /// A function that returns the addresses of a host in order of preference, or the reason why there are none. It may
+    /// block for many seconds.
+    package typealias LookUp = @Sendable (_ host: String) -> (found: [IPAddress], problem: String)
+
+    /// The default lookup function, which uses getaddrinfo(3) and therefore the machine's configured name sources.
+    package static let system: LookUp = { host in
+        var hints = addrinfo()
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        hints.ai_flags = AI_ADDRCONFIG
+        var list: UnsafeMutablePointer<addrinfo>?
+        let code = getaddrinfo(host, nil, &hints, &list)
+        guard code == 0, list != nil else { return ([], String(cString: gai_strerror(code))) }
+        defer { freeaddrinfo(list) }
+        var found: [IPAddress] = []
+        var next = list
+        while let entry = next {
+            next = entry.pointee.ai_next
+            if let ip = HostResolver.socketAddress(entry.pointee)?.ip, !found.contains(ip) { found.append(ip) }
+        }
+        return (found, found.isEmpty ? "neither IPv4 nor IPv6" : "")
+    }
+
+    private static func socketAddress(_ entry: addrinfo) -> SocketAddress? {
+        var storage = sockaddr_storage()
+        withUnsafeMutableBytes(of: &storage) { target in
+            target.copyMemory(
+                from: UnsafeRawBufferPointer(
+                    start: entry.ai_addr, count: min(Int(entry.ai_addrlen), target.count)))
+        }
+        return SocketAddress(storage)
+    }
+}

@@ -1,5 +1,0 @@
-#if THREAD_SANITIZER
-    import Posix
-
-    typealias Mutex<Value: ~Copyable> = SanitizedMutex<Value>
-#endif

@@ -1,0 +1,90 @@
+import Admin
+import Control
+import Model
+import Posix
+import Raft
+import TLS
+import Testing
+import VirtualIP
+
+@Suite struct ReportExtensionTests {
+    private static func problem(
+        _ subject: String, _ severity: Problem.Severity, since: Int64, summary: String = "it is broken"
+    ) -> Problem {
+        Problem(
+            subject, severity, summary: summary, effect: "clients wait", command: "gwnode status",
+            since: WallTime(millisecondsSince1970: since))
+    }
+
+    @Test func roundTrip() throws {
+        var reportExtension = ReportExtension(pid: 7)
+        (reportExtension.closedPorts, reportExtension.refusedAddresses) = (2, 300)
+        reportExtension.problems.record(Self.problem("listener web", .outage, since: 5))
+        reportExtension.problems.record(Self.problem("disk", .warning, since: 3))
+        #expect(try ReportExtension(decoding: reportExtension.encoded()) == reportExtension)
+        var resolver = DNSResolver(servers: ResolvConf([SocketAddress("10.0.0.53:53")!]))
+        _ = resolver.replaceNames([.host("app.internal"): [DNSEndpoint(SocketAddress("10.0.0.1:0")!)]])
+        reportExtension.dnsReports = resolver.records.map { DNSNameReport($0.key, $0.value, at: .zero) }
+        #expect(reportExtension.dnsReports.count == 1)
+        reportExtension.cacheSecret = .random()
+        (reportExtension.canHoldAddresses, reportExtension.hasSkippedChanges) = (false, true)
+        reportExtension.levelCheckpoint = FeatureLevelCheckpoint(level: .second, index: LogIndex(40))
+        #expect(try ReportExtension(decoding: reportExtension.encoded()) == reportExtension)
+    }
+
+    @Test func aNodeThatOnlyLagsHasMissedNoCheckpoint() {
+        let checkpoint = FeatureLevelCheckpoint(level: .second, index: LogIndex(40))
+        #expect(checkpoint.isMissed(byLevel: .released, applied: LogIndex(40)))
+        #expect(!checkpoint.isMissed(byLevel: .released, applied: LogIndex(39)))
+        #expect(!checkpoint.isMissed(byLevel: .second, applied: LogIndex(40)))
+        #expect(!checkpoint.isMissed(byLevel: .third, applied: LogIndex(90)))
+    }
+
+    @Test func skipsUnknownAttributes() throws {
+        let reportExtension = ReportExtension(pid: 7)
+        let unknown: [UInt8] = [0xFF, 0x7F, 3, 0, 0, 0, 1, 2, 3]
+        let bytes = reportExtension.encoded()
+        #expect(try ReportExtension(decoding: Array(bytes.prefix(1)) + unknown + bytes.dropFirst()) == reportExtension)
+    }
+
+    @Test func truncatedBytesNeverDecodeToOriginal() {
+        var reportExtension = ReportExtension(pid: 7)
+        reportExtension.problems.record(Self.problem("listener web", .outage, since: 5))
+        let bytes = reportExtension.encoded()
+        for end in 0..<bytes.count {
+            let truncated = try? ReportExtension(decoding: Array(bytes[..<end]))
+            #expect(truncated != reportExtension)
+        }
+    }
+
+    /// The first release decodes every peer message as a migration message, and ignores those with an unknown version.
+    @Test func firstReleaseIgnoresExtension() {
+        #expect(throws: BinaryDecodingError.unknownVersion(0xF0)) {
+            try MigrationMessage(decoding: ReportExtension(pid: 7).encoded())
+        }
+    }
+
+    @Test func sortsProblemsBySeverityThenAge() {
+        var list = ProblemList()
+        list.record(Self.problem("a", .warning, since: 1))
+        list.record(Self.problem("b", .outage, since: 9))
+        list.record(Self.problem("c", .outage, since: 4))
+        #expect(list.all.map(\.subject) == ["c", "b", "a"])
+        list.record(Self.problem("b", .warning, since: 20, summary: "less broken"))
+        #expect(list.all.map(\.subject) == ["c", "a", "b"])
+        #expect(list.all.last?.since == WallTime(millisecondsSince1970: 9))
+        list.resolve("c")
+        list.replace("a", with: [])
+        #expect(list.all.map(\.summary) == ["less broken"])
+    }
+
+    @Test func dropsLeastSevereProblemsOverLimit() {
+        var list = ProblemList()
+        for number in 0..<ProblemList.Limit.problems + 5 {
+            list.record(Self.problem("\(number)", .warning, since: Int64(number)))
+        }
+        list.record(Self.problem("worst", .outage, since: 99))
+        #expect(list.all.count == ProblemList.Limit.problems)
+        #expect(list.all.first?.subject == "worst")
+    }
+}

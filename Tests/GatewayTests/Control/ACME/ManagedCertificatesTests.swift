@@ -1,0 +1,180 @@
+import Configuration
+import Model
+import Posix
+import Raft
+import State
+import TLS
+import Testing
+
+/// Tests the replicated state of the certificates that the cluster obtains through ACME.
+@Suite struct ManagedCertificatesTests {
+    private static let timestamp = WallTime(millisecondsSince1970: 1_000_000)
+    private static let directory = "https://ca.test/directory"
+    private let sealingKey = SealingKey.random()
+
+    private func change(_ change: CertificateChange.Change, term: UInt64 = 1) -> ClusterCommand {
+        .changeCertificates(CertificateChange(change, term: Term(term), at: Self.timestamp))
+    }
+
+    private func certificate(from start: Int64 = 1000, to end: Int64 = 4000) throws -> ManagedCertificate {
+        ManagedCertificate(
+            directory: Self.directory, chain: [1, 2], key: try sealingKey.seal([7], for: "certificate a.test"),
+            notBeforeSeconds: start, notAfterSeconds: end)
+    }
+
+    private func managedName(_ name: String, _ directory: String = Self.directory) -> ACMEManagedName {
+        ACMEManagedName(name: name, directory: directory, settings: ACMESettings())
+    }
+
+    @Test func orderLifecycleIsReplicated() throws {
+        var state = ClusterState()
+        _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))
+        let secret = Array("-----BEGIN PRIVATE KEY-----".utf8)
+        let account = ACMEAccount(url: "https://ca.test/1", key: try sealingKey.seal(secret, for: "account"))
+        var order = CertificateOrder(
+            name: "a.test", directory: Self.directory, url: "https://ca.test/2",
+            key: try sealingKey.seal(secret, for: "certificate a.test"))
+        order.challenge = ACMEChallenge(kind: .tls, token: "t", keyAuthorization: "t.x")
+        let failure = ManagedCertificates().failureRecord(
+            .timedOut, of: "b.test", revision: Revision(1), at: Self.timestamp)
+        let changes: [CertificateChange.Change] = [
+            .account(directory: Self.directory, account), .order(order),
+            .failed(name: "b.test", failure, endsOrder: true),
+        ]
+        for step in changes {
+            let command = change(step, term: 2)
+            #expect(try ClusterCommand(decoding: command.encoded()) == command && command.requiredLevel == .second)
+            #expect(state.apply(command) == .applied)
+            #expect(state.apply(command) == .unchanged)
+            #expect(try ClusterState(decoding: state.encoded()) == state)
+        }
+        #expect(state.certificates.order == order, "another name's failure ends no order")
+        #expect(state.certificates.sealingKeyID == sealingKey.id)
+        let text = String(decoding: state.encoded(), as: UTF8.self)
+        #expect(!text.contains("PRIVATE KEY"))
+        let issued = CertificateChange.Change.issued(name: "a.test", try certificate())
+        #expect(
+            state.apply(change(issued)) == .refused(.staleTerm(Term(1), current: Term(2))), "a former leader's word")
+        #expect(state.apply(change(issued, term: 3)) == .applied)
+        #expect(state.certificates.order == nil && state.certificates.entries.count == 1)
+        #expect(state.journal.entries.last?.event.description == "new certificate for a.test")
+        var file = BinaryReader(state.certificates.encoded())
+        try file.expectVersion(1)
+        #expect(try file.read(ManagedCertificates.self) == state.certificates && file.isAtEnd)
+        var restored = ReplicatedState()
+        restored.cluster = state
+        restored.resetForRestore(with: [NodeID(1)])
+        #expect(restored.cluster.apply(change(.remove(["a.test"]))) == .applied, "terms of a new cluster begin again")
+        #expect(state.apply(change(.remove(["a.test", "b.test"]), term: 3)) == .applied)
+        #expect(state.certificates.entries.isEmpty && state.certificates.failures.isEmpty)
+    }
+
+    @Test func ordersOnlyMissingOrExpiringCertificatesWithBackoff() throws {
+        var state = ClusterState()
+        _ = state.apply(change(.issued(name: "a.test", try certificate())))
+        func next(_ names: [ACMEManagedName], atSeconds seconds: Int64, key: UInt64? = nil, revision: UInt64 = 1)
+            -> String?
+        {
+            state.certificates.nextDue(
+                of: names, keyID: key ?? sealingKey.id, revision: Revision(revision),
+                at: WallTime(millisecondsSince1970: seconds * 1000))?.name
+        }
+        #expect(next([managedName("a.test")], atSeconds: 2999) == nil)
+        #expect(next([managedName("a.test")], atSeconds: 3000) == "a.test", "a third of its life is left")
+        #expect(
+            next([managedName("a.test"), managedName("b.test")], atSeconds: 3000) == "b.test",
+            "those without any come first")
+        #expect(next([managedName("a.test", "https://other.test/")], atSeconds: 1000) == "a.test")
+        #expect(next([managedName("a.test")], atSeconds: 1000, key: 1) == "a.test", "nobody has its key any more")
+
+        let refusal = ACMEError.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
+        for backoff in [300, 600, 1200] as [Int64] {
+            let failure = state.certificates.failureRecord(
+                refusal, of: "b.test", revision: Revision(1), at: Self.timestamp)
+            _ = state.apply(change(.failed(name: "b.test", failure, endsOrder: true)))
+            #expect(next([managedName("b.test")], atSeconds: 999 + backoff) == nil)
+            #expect(next([managedName("b.test")], atSeconds: 1000 + backoff) == "b.test")
+        }
+        #expect(next([managedName("b.test")], atSeconds: 1059, revision: 2) == nil)
+        #expect(next([managedName("b.test")], atSeconds: 1060, revision: 2) == "b.test", "a new configuration may help")
+        #expect(state.certificates.obsoleteNames(besides: [managedName("a.test")], at: Self.timestamp) == ["b.test"])
+        let later = WallTime(millisecondsSince1970: 4_000_000)
+        #expect(state.certificates.obsoleteNames(besides: [], at: later) == ["a.test", "b.test"])
+    }
+
+    @Test func sealedSecretOpensOnlyWithItsKeyAndPurpose() throws {
+        let sealed = try sealingKey.seal([1, 2, 3], for: "certificate a.test")
+        #expect(sealingKey.open(sealed, for: "certificate a.test") == [1, 2, 3])
+        #expect(sealingKey.open(sealed, for: "certificate b.test") == nil)
+        #expect(SealingKey.random().open(sealed, for: "certificate a.test") == nil)
+        for index in sealed.bytes.indices {
+            var bytes = sealed.bytes
+            bytes[index] ^= 1
+            #expect(sealingKey.open(SealedSecret(keyID: sealed.keyID, bytes: bytes), for: "certificate a.test") == nil)
+        }
+        #expect(sealingKey.open(SealedSecret(keyID: sealed.keyID, bytes: []), for: "") == nil)
+    }
+
+    private func read(_ tls: String, routes: String = "[]") throws -> LoadedConfiguration<GatewayConfiguration> {
+        let text = """
+            { listeners: [{ name: "http", port: 80, redirectTo: "https" }, { name: "https", port: 443, tls: \(tls) }],
+              routes: \(routes), upstreams: [] }
+            """
+        return try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
+    }
+
+    @Test func namesAreTheHostsOfTheRoutes() throws {
+        let routes = """
+            [{ host: ["shop.gwnode.net", "*.gwnode.net", "example.org", "127.0.0.1"], path: "/", upstream: "10.0.0.1:80" },
+             { host: "http.gwnode.net", listeners: ["http"], path: "/", upstream: "10.0.0.1:80" },
+             { host: ["api.gwnode.net", "app.internal", "intranet", "a.test"], path: "/", upstream: "10.0.0.1:80" }]
+            """
+        let loaded = try read("{ acme: { email: \"ops@example.org\" } }", routes: routes)
+        #expect(loaded.levelRequirement == FeatureLevelRequirement(level: .second, feature: "listeners[1].tls.acme"))
+        let names = loaded.value.managedNames()
+        #expect(names.map(\.name) == ["api.gwnode.net", "shop.gwnode.net"])
+        #expect(names.allSatisfy { $0.directory == ACMESettings.defaultDirectory })
+        #expect(loaded.value.supportedChallenges == [.http, .tls])
+        let customDirectory = "directory: \"https://ca.test/directory\""
+        let explicit = try read("{ acme: { names: [\"App.internal\"], \(customDirectory) } }").value
+        #expect(explicit.managedNames().map(\.name) == ["app.internal"])
+        let privateName = try read("{ acme: { names: [\"app.internal\"] } }").value
+        #expect(privateName.managedNames().isEmpty)
+    }
+
+    @Test func topLevelACMEImpliesDefaultListeners() throws {
+        func read(_ extraKeys: String) throws -> LoadedConfiguration<GatewayConfiguration> {
+            let text = "{ acme: { email: \"ops@example.org\" }, \(extraKeys) routes: [], upstreams: [] }"
+            return try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
+        }
+        let loaded = try read("")
+        let (http, https) = (loaded.value.listeners[0], loaded.value.listeners[1])
+        #expect(http.port == 80 && http.redirectTo == "https" && https.port == 443)
+        #expect(https.tls?.acme == ACMESettings(email: "ops@example.org") && loaded.levelRequirement?.level == .second)
+        #expect(loaded.value.certificateDiagnostics().warnings.first?.contains("there will be no certificate") == true)
+        #expect(throws: ConfigurationProblems.self) { try read("listeners: [{ name: \"web\", port: 80 }],") }
+    }
+
+    @Test(arguments: [
+        ("{}", "listeners[1].tls: there is no certificate; add certificates or acme"),
+        (
+            "{ acme: { names: [\"*.a.org\"] } }",
+            "\"*.a.org\" is a wildcard; list wildcard certificate files in certificates"
+        ),
+        ("{ acme: { names: [\"10.0.0.1\"] } }", "\"10.0.0.1\" is not a host name"),
+        ("{ acme: { directory: \"http://ca.test/\" } }", "\"http://ca.test/\" is not an https URL"),
+        ("{ acme: { email: \"ops\" } }", "\"ops\" is not an email address"),
+        (
+            "{ acme: {}, certificates: [{ certificate: \"/a\", key: \"/b\" }] }",
+            "listeners[1].tls.acme: acme needs names when certificates is also set"
+        ),
+    ])
+    func reportsInvalidSettings(tls: String, problem: String) throws {
+        do {
+            _ = try read(tls)
+            Issue.record("\(tls) is accepted")
+        } catch let error as ConfigurationProblems {
+            #expect(error.problems.contains { $0.description.contains(problem) }, "\(error)")
+        }
+    }
+}

@@ -1,0 +1,274 @@
+import Control
+import Model
+import NameServer
+import Posix
+import Testing
+
+/// A DNS resolver with a simulated name server and a simulated clock.
+private struct ResolverHarness {
+    private static let server = SocketAddress("10.0.0.53:53")!
+    private static let silent = SocketAddress("10.0.0.54:53")!
+
+    var zone = Zone()
+    var isDown = false
+    var resolver: DNSResolver
+    private(set) var now = Instant.zero + .seconds(100)
+    private(set) var queries: [DNSQuestion] = []
+
+    init(search: [String] = [], hosts: String = "", hasSilentServer: Bool = false) {
+        var servers = ResolvConf(hasSilentServer ? [Self.silent, Self.server] : [Self.server])
+        servers.search = search
+        resolver = DNSResolver(servers: servers, hosts: HostsFile(parsing: Array(hosts.utf8)))
+    }
+
+    mutating func watch(_ names: DNSName..., previous: [DNSEndpoint] = []) {
+        _ = resolver.replaceNames(Dictionary(uniqueKeysWithValues: names.map { ($0, previous) }))
+    }
+
+    /// Advances the clock. Each response takes one millisecond.
+    mutating func run(_ time: Nanoseconds) {
+        let end = now + time
+        while true {
+            var due: [(id: UInt64, reply: DNSResponse)] = []
+            for case .send(let query) in resolver.turn(at: now) {
+                queries.append(query.question)
+                if isDown || query.server == Self.silent { continue }
+                let answer = zone.answer(query.question.encoded(id: 1), overTCP: query.usesTCP)!
+                due.append((query.id, DNSResponse(answer, to: query.question, id: 1)!))
+            }
+            if !due.isEmpty { now = now + .milliseconds(1) }
+            for (id, reply) in due { resolver.finish(id, reply, at: now) }
+            if !due.isEmpty { continue }
+            guard resolver.nextDeadline <= end else { break }
+            now = max(now, resolver.nextDeadline)
+        }
+        now = max(now, end)
+    }
+
+    func addresses(_ name: DNSName) -> [String] {
+        (resolver.records[name]?.endpoints ?? []).map { $0.address.port == 0 ? "\($0.address.ip)" : "\($0.address)" }
+    }
+
+    func problem(_ name: DNSName) -> String? { resolver.records[name]?.problem }
+}
+
+private let app = DNSName.host("app.internal")
+
+private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .address("10.0.0.\($0)") } }
+
+@Suite struct DNSResolverTests {
+    @Test func addsAddressesAfterTTLAndRemovesThemAfterThreeAnswers() {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1, 2)
+        harness.zone.ttlSeconds = 5
+        harness.watch(app)
+        harness.run(.milliseconds(10))
+        #expect(harness.addresses(app) == ["10.0.0.1", "10.0.0.2"])
+        harness.zone.records["app.internal"] = addresses(2, 3)
+        harness.run(.milliseconds(5_100))
+        #expect(harness.addresses(app) == ["10.0.0.1", "10.0.0.2", "10.0.0.3"])
+        harness.run(.seconds(5))
+        #expect(harness.addresses(app).count == 3)
+        harness.run(.milliseconds(5_100))
+        #expect(harness.addresses(app) == ["10.0.0.2", "10.0.0.3"])
+    }
+
+    @Test func keepsAllAddressesWhenServerRotatesSubsets() {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1, 2, 3, 4, 5, 6)
+        harness.zone.maxRecordsPerResponse = 2
+        harness.watch(app)
+        harness.run(.seconds(4))
+        for _ in 0..<100 {
+            harness.run(.seconds(1))
+            #expect(harness.addresses(app).count == 6)
+        }
+    }
+
+    @Test(arguments: [true, false]) func anOutageOfAnyLengthChangesNothing(isSilent: Bool) {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1, 2)
+        harness.watch(app)
+        harness.run(.seconds(1))
+        if isSilent { harness.isDown = true } else { harness.zone.responseCode = 2 }
+        harness.run(.seconds(20_000))
+        #expect(harness.addresses(app) == ["10.0.0.1", "10.0.0.2"])
+        #expect(harness.problem(app)?.hasPrefix("name server 10.0.0.53:53: ") == true)
+        (harness.isDown, harness.zone.responseCode) = (false, nil)
+        harness.zone.records["app.internal"] = addresses(2)
+        harness.run(.seconds(6))
+        #expect(harness.problem(app) == nil)
+        // A single answer removes no address, however long the outage lasted.
+        #expect(harness.addresses(app).contains("10.0.0.2"))
+        harness.run(.seconds(4))
+        #expect(harness.addresses(app) == ["10.0.0.2"])
+    }
+
+    @Test func deletedNameKeepsItsAddresses() {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1)
+        harness.watch(app)
+        harness.run(.seconds(1))
+        harness.zone.records["app.internal"] = []
+        harness.run(.seconds(100))
+        #expect(harness.addresses(app) == ["10.0.0.1"] && harness.problem(app) == "the name has no address")
+        harness.zone.records = [:]
+        harness.run(.seconds(100))
+        #expect(harness.addresses(app) == ["10.0.0.1"] && harness.problem(app) == "no such name")
+    }
+
+    @Test func keepsPreviousAddressesUntilFirstAnswer() {
+        var harness = ResolverHarness()
+        harness.isDown = true
+        harness.watch(app, previous: [DNSEndpoint(SocketAddress("10.0.0.9:0")!)])
+        harness.run(.seconds(100))
+        #expect(harness.addresses(app) == ["10.0.0.9"])
+        harness.isDown = false
+        harness.zone.records["app.internal"] = addresses(1)
+        harness.run(.seconds(20))
+        #expect(harness.addresses(app) == ["10.0.0.1"])
+    }
+
+    @Test(arguments: [(UInt32(0), 50...51), (4, 13...14), (600, 5...6)])
+    func clampsTTLToOneToTenSeconds(seconds: UInt32, queryCount: ClosedRange<Int>) {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1)
+        harness.zone.ttlSeconds = seconds
+        harness.watch(app)
+        harness.run(.seconds(50))
+        #expect(queryCount ~= harness.queries.count)
+    }
+
+    @Test func queriesEverySecondWhileBackendsFail() {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1)
+        harness.zone.ttlSeconds = 600
+        harness.watch(app)
+        harness.run(.seconds(2))
+        harness.zone.records["app.internal"] = addresses(2)
+        harness.resolver.expedite([app])
+        harness.run(.milliseconds(10))
+        #expect(harness.addresses(app) == ["10.0.0.1", "10.0.0.2"])
+        harness.run(.milliseconds(2_100))
+        #expect(harness.addresses(app) == ["10.0.0.2"])
+        harness.resolver.expedite([])
+        let count = harness.queries.count
+        harness.run(.seconds(30))
+        #expect(harness.queries.count - count <= 4)
+    }
+
+    @Test func retriesTruncatedResponseOverTCP() {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1, 2, 3)
+        harness.zone.truncates = true
+        harness.watch(app)
+        harness.run(.seconds(20))
+        #expect(harness.addresses(app).count == 3 && harness.problem(app) == nil)
+    }
+
+    @Test func triesNextServerAfterTimeout() {
+        var harness = ResolverHarness(hasSilentServer: true)
+        harness.zone.records["app.internal"] = addresses(1)
+        harness.watch(app)
+        harness.run(.milliseconds(1_100))
+        #expect(harness.addresses(app) == ["10.0.0.1"])
+    }
+
+    @Test func usesIPv6OnlyWithoutIPv4Address() {
+        var harness = ResolverHarness()
+        harness.zone.records["app.internal"] = addresses(1) + [.address("fd00::1")]
+        harness.zone.records["new.internal"] = [.address("fd00::2")]
+        harness.watch(app, .host("new.internal"))
+        harness.run(.milliseconds(10))
+        #expect(harness.addresses(app) == ["10.0.0.1"])
+        #expect(harness.addresses(.host("new.internal")) == ["fd00::2"])
+    }
+
+    @Test func searchDomainsApplyOnlyToSingleLabelNames() {
+        var harness = ResolverHarness(search: ["shop.example"])
+        harness.zone.records["app.shop.example"] = addresses(1)
+        harness.zone.records["app.internal.shop.example"] = addresses(2)
+        harness.watch(app, .host("app"))
+        harness.run(.seconds(1))
+        #expect(harness.addresses(.host("app")) == ["10.0.0.1"])
+        #expect(harness.addresses(app) == [])
+        // The bare name takes precedence over the search domains, because containers address each other that way.
+        harness.zone.records["app"] = addresses(3)
+        harness.run(.seconds(5))
+        #expect(harness.addresses(.host("app")) == ["10.0.0.3"])
+    }
+
+    @Test func hostsFileTakesPrecedenceAndAppliesImmediately() {
+        var harness = ResolverHarness(hosts: "10.0.0.7 app.internal\n10.0.0.8 app.internal")
+        harness.zone.records["app.internal"] = addresses(1)
+        harness.watch(app)
+        harness.run(.seconds(30))
+        #expect(harness.addresses(app) == ["10.0.0.7", "10.0.0.8"] && harness.queries.isEmpty)
+        harness.resolver.replaceFiles(
+            ResolvConf([SocketAddress("10.0.0.53:53")!]), HostsFile(parsing: Array("10.0.0.8 app.internal".utf8)))
+        harness.run(.milliseconds(10))
+        #expect(harness.addresses(app) == ["10.0.0.8"])
+    }
+
+    @Test func aServiceHasPortsWeightsAndBackups() {
+        var harness = ResolverHarness(hosts: "10.0.0.9 c.internal")
+        let service = DNSName.service("_http._tcp.app.internal")
+        harness.zone.records = [
+            "_http._tcp.app.internal": [
+                .service(priority: 10, weight: 60_000, port: 8080, target: "a.internal"),
+                .service(priority: 10, weight: 0, port: 8081, target: "b.internal"),
+                .service(priority: 20, weight: 30_000, port: 8082, target: "c.internal"),
+            ],
+            "a.internal": addresses(1), "b.internal": addresses(2, 3),
+        ]
+        harness.watch(service)
+        harness.run(.milliseconds(10))
+        #expect(
+            harness.resolver.records[service]?.endpoints == [
+                DNSEndpoint(SocketAddress("10.0.0.1:8080")!, weight: 1000),
+                DNSEndpoint(SocketAddress("10.0.0.2:8081")!, weight: 1),
+                DNSEndpoint(SocketAddress("10.0.0.3:8081")!, weight: 1),
+                DNSEndpoint(SocketAddress("10.0.0.9:8082")!, weight: 500, isBackup: true),
+            ])
+        // An SRV target without an address does not remove the other targets.
+        harness.zone.records["a.internal"] = nil
+        harness.run(.seconds(10))
+        #expect(harness.addresses(service) == ["10.0.0.2:8081", "10.0.0.3:8081", "10.0.0.9:8082"])
+        harness.zone.records = [:]
+        harness.run(.seconds(100))
+        #expect(harness.addresses(service).count == 3 && harness.problem(service) == "no such service")
+    }
+
+    @Test func limitsQueriesInFlight() {
+        var harness = ResolverHarness()
+        let names = (0..<500).map { DNSName.host("n\($0).internal") }
+        _ = harness.resolver.replaceNames(Dictionary(uniqueKeysWithValues: names.map { ($0, []) }))
+        #expect(harness.resolver.turn(at: harness.now).count == DNSResolver.maximumQueries)
+        #expect(harness.resolver.turn(at: harness.now).isEmpty)
+        #expect(harness.resolver.replaceNames([:]).count == DNSResolver.maximumQueries)
+        #expect(harness.resolver.nextDeadline == .distantFuture)
+    }
+
+    /// After any sequence of failures and changes, the resolver ends up with exactly the addresses that the server
+    /// returns.
+    @Test(arguments: 0..<40 as Range<UInt64>) func convergesAfterRandomFailures(seed: UInt64) {
+        var random = RandomSource(seed: seed)
+        var harness = ResolverHarness(hasSilentServer: random.below(2) == 0)
+        harness.watch(app)
+        for _ in 0..<60 {
+            let present = (1...6).filter { _ in random.below(2) == 0 }
+            harness.zone.records["app.internal"] = present.map { .address("10.0.0.\($0)") }
+            harness.zone.ttlSeconds = random.below(700)
+            harness.zone.truncates = random.below(4) == 0
+            harness.zone.responseCode = random.below(5) == 0 ? 2 : nil
+            harness.isDown = random.below(5) == 0
+            let previous = harness.addresses(app)
+            harness.run(.seconds(UInt64(random.below(50))))
+            if harness.isDown { #expect(harness.addresses(app) == previous) }
+        }
+        (harness.isDown, harness.zone.responseCode) = (false, nil)
+        harness.zone.records["app.internal"] = addresses(3, 5)
+        harness.run(.seconds(60))
+        #expect(harness.addresses(app) == ["10.0.0.3", "10.0.0.5"])
+    }
+}

@@ -1,0 +1,159 @@
+import CLinux
+import Control
+import Glibc
+import HTTP
+import Model
+import Posix
+import Synchronization
+import Testing
+
+@testable import GatewayTestKit
+
+/// Returns a backend that sends `response` to one request per connection. If it is nil, the backend accepts connections
+/// and sends nothing.
+private func makeBackend(response: String?) throws -> TestBackend {
+    try TestBackend { wire, _ in
+        guard let response else { return _ = try wire.readToEnd() }
+        _ = try wire.readMessage()
+        try wire.send(response)
+    }
+}
+
+/// Collects health observations and lets a test wait for a particular one.
+private final class ObservationCollector: Sendable {
+    private let all = Lock<[HealthObservation]>([])
+    private let mailbox: Mailbox<Void>
+
+    init() throws { mailbox = try Mailbox(capacity: 1) }
+
+    func append(_ observation: HealthObservation) {
+        all.withLock { $0.append(observation) }
+        mailbox.post(())
+    }
+
+    /// Waits for an observation that satisfies `condition`, skipping the first `count`. Returns nil after ten seconds.
+    func first(after count: Int = 0, where condition: (HealthObservation) -> Bool) -> HealthObservation? {
+        let deadline = Instant.now() + .seconds(10)
+        while Instant.now() < deadline {
+            if let match = all.withLock({ $0.dropFirst(count).first(where: condition) }) { return match }
+            var ready = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
+            _ = poll(&ready, 1, 100)
+            _ = mailbox.drain()
+        }
+        return nil
+    }
+
+    var count: Int { all.withLock(\.count) }
+}
+
+private func target(
+    _ address: SocketAddress, _ probe: HealthCheck.Probe, timeout: Nanoseconds = .seconds(5)
+) -> ProbeTarget {
+    let check = HealthCheck(probe: probe, interval: .milliseconds(50), timeout: timeout, rise: 2, fall: 2)
+    return ProbeTarget(backend: BackendKey(upstream: "a", address: address), check: check)
+}
+
+@Suite struct HealthProberTests {
+    private static let http = HealthCheck.Probe.http(HealthCheck.HTTPProbe())
+
+    @Test(arguments: [
+        ("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", HealthStatus.up, "status 200"),
+        ("HTTP/1.1 503 Service Unavailable\r\n\r\n", .down, "status 503"),
+        ("SSH-2.0-OpenSSH_9.2\r\n", .down, "no HTTP response"),
+        ("", .down, "closed without a response"),
+    ])
+    func httpVerdictFollowsStatus(response: String, status: HealthStatus, reason: String) throws {
+        let backend = try makeBackend(response: response)
+        defer { backend.stop() }
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        prober.setTargets([target(backend.address, Self.http)])
+        let observation = observations.first { $0.isChange }
+        #expect(observation?.verdict == HealthVerdict(status, reason: reason))
+    }
+
+    @Test(arguments: ProxyHeaderVersion.allCases, [HealthCheck.Probe.tcp, http])
+    func probesSendLocalProxyHeader(version: ProxyHeaderVersion, probe: HealthCheck.Probe) throws {
+        let expected = ProxyHeaderWriter.localHeader(version)
+        let backend = try TestBackend { wire, backend in
+            guard try wire.readBytes(count: expected.count) == expected else { return }
+            backend.release()
+            if case .tcp = probe { return }
+            _ = try wire.readMessage()
+            try wire.send("HTTP/1.1 204 No Content\r\n\r\n")
+        }
+        defer { backend.stop() }
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        var target = target(backend.address, probe)
+        target.proxyProtocol = version
+        prober.setTargets([target])
+        #expect(observations.first { $0.isChange }?.verdict?.status == .up)
+        #expect(backend.waitForRelease(), "the header came")
+    }
+
+    @Test func silentBackendTimesOutWithoutDelayingOthers() throws {
+        let silent = try makeBackend(response: nil)
+        let responsive = try makeBackend(response: "HTTP/1.1 204 No Content\r\n\r\n")
+        defer {
+            silent.stop()
+            responsive.stop()
+        }
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        prober.setTargets([
+            target(silent.address, Self.http, timeout: .milliseconds(40)), target(responsive.address, Self.http),
+        ])
+        let slow = observations.first { $0.backend.address == silent.address && $0.isChange }
+        #expect(slow?.verdict == HealthVerdict(.down, reason: "timed out after 40 ms"))
+        let quick = observations.first { $0.backend.address == responsive.address && $0.isChange }
+        #expect(quick?.verdict == HealthVerdict(.up, reason: "status 204"))
+    }
+
+    @Test func backendThatDiesIsDownAndTCPNeedsOnlyAConnection() throws {
+        let backend = try makeBackend(response: nil)
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        prober.setTargets([target(backend.address, .tcp)])
+        #expect(observations.first { $0.isChange }?.verdict == HealthVerdict(.up, reason: "connected"))
+        let before = observations.count
+        backend.stop()
+        let change = observations.first(after: before) { $0.isChange }
+        #expect(change?.verdict == HealthVerdict(.down, reason: "connect refused"))
+    }
+
+    @Test func targetsAreReplacedWhileRunning() throws {
+        let first = try makeBackend(response: nil)
+        let second = try makeBackend(response: nil)
+        defer {
+            first.stop()
+            second.stop()
+        }
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        prober.setTargets([target(first.address, .tcp)])
+        #expect(observations.first { $0.backend.address == first.address } != nil)
+        prober.setTargets([target(second.address, .tcp)])
+        #expect(observations.first { $0.backend.address == second.address } != nil)
+    }
+
+    /// Simulates a frozen process: its kernel accepts connections until the accept queue is full, and then stops
+    /// responding.
+    @Test func fullAcceptQueueTimesOut() throws {
+        let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: 0)
+        let address = Socket.localAddress(of: listener.raw)!
+        var queued: [Int32] = []
+        defer { for descriptor in queued { close(descriptor) } }
+        for _ in 0..<4 { queued.append(try Socket.startConnecting(to: address).take()) }
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        prober.setTargets([target(address, .tcp, timeout: .milliseconds(40))])
+        #expect(observations.first { $0.isChange }?.verdict == HealthVerdict(.down, reason: "timed out after 40 ms"))
+    }
+}

@@ -1,0 +1,91 @@
+import Control
+import Glibc
+import Model
+import Posix
+import TLS
+import Testing
+import Waiting
+
+@testable import GatewayTestKit
+
+/// Tests health checks of backends that are configured for TLS.
+@Suite struct SecureProbeTests {
+    private static let name = "api.test"
+
+    /// Runs the prober until every target has a verdict, and returns the verdicts by address.
+    private func verdicts(of targets: [ProbeTarget]) throws -> [SocketAddress: HealthVerdict] {
+        let results = try Mailbox<HealthObservation>(capacity: 64)
+        let prober = try HealthProber(seed: 1) { results.post($0) }
+        defer { prober.stop() }
+        prober.setTargets(targets)
+        var verdicts: [SocketAddress: HealthVerdict] = [:]
+        _ = becomesTrue {
+            for observation in results.drain() { verdicts[observation.backend.address] = observation.verdict }
+            return verdicts.count == targets.count
+        }
+        return verdicts
+    }
+
+    private func upstream(_ backends: [TestBackend], _ settings: TLSClientSettings) -> GatewayConfiguration {
+        var configuration = TestGateway.configuration(backends.map(\.address))
+        configuration.upstreams[0].tls = settings
+        return configuration
+    }
+
+    @Test(arguments: [HealthCheck.Probe.tcp, .http(HealthCheck.HTTPProbe())])
+    func onlyVerifiedBackendsAreUp(probe: HealthCheck.Probe) throws {
+        let secrets = try TestPKI([Self.name])
+        let good = try TestBackend(named: "good", tls: try secrets.server())
+        let impostors = try BadTLSBackend.allCases.map { ($0, try $0.backend(secrets, for: Self.name)) }
+        let settings = TLSClientSettings(authority: secrets.authorityFile, serverName: Self.name)
+        var configuration = upstream([good] + impostors.map(\.1), settings)
+        configuration.upstreams[0].health = HealthCheck(probe: probe, interval: .seconds(5), timeout: .seconds(5))
+        let securities = BackendSecurityTable([settings: .tls(try TLSClientContext(settings))])
+        var targets = configuration.probeTargets(securities)
+        for (impostor, backend) in impostors where impostor == .silent {
+            let index = try #require(targets.firstIndex { $0.backend.address == backend.address })
+            targets[index].check.timeout = .milliseconds(300)
+        }
+        let verdicts = try verdicts(of: targets)
+        #expect(verdicts[good.address]?.status == .up, "\(verdicts)")
+        for (impostor, backend) in impostors {
+            let verdict = verdicts[backend.address]
+            #expect(verdict?.status == .down, "\(impostor): \(verdicts)")
+            let reason = impostor == .silent ? "timed out after 300 ms" : impostor.expectedReason
+            #expect(verdict?.reason.contains(reason) == true, "\(impostor): \(verdicts)")
+        }
+        // A check without a configured host sends the TLS server name as Host.
+        #expect(good.requests.allSatisfy { $0["Host"] == Self.name })
+        #expect(good.requests.isEmpty == (probe == .tcp))
+    }
+
+    @Test func probeUsesBackendDNSNameAsServerName() throws {
+        let secrets = try TestPKI([Self.name])
+        let backend = try TestBackend(named: "good", tls: try secrets.server())
+        let settings = TLSClientSettings(authority: secrets.authorityFile)
+        let client = try TLSClientContext(settings)
+        let named = [Self.name, "other.test"].map { name in
+            (settings.withDefaultServerName(name), BackendSecurity.tls(TLSClientContext(client, serverName: name)))
+        }
+        let securities = BackendSecurityTable(Dictionary(uniqueKeysWithValues: named))
+        var configuration = upstream([backend], settings)
+        configuration.upstreams[0].health = HealthCheck(
+            probe: .http(HealthCheck.HTTPProbe()), interval: .seconds(5), timeout: .seconds(5))
+        for (name, status) in [("other.test", HealthStatus.down), (Self.name, .up)] {
+            configuration.upstreams[0].backends[0].name = name
+            #expect(try verdicts(of: configuration.probeTargets(securities))[backend.address]?.status == status)
+        }
+        #expect(backend.requests.last?["Host"] == Self.name)
+    }
+
+    @Test func withoutUsableFilesNothingIsSent() throws {
+        let backend = try TestBackend(named: "plain")
+        let settings = TLSClientSettings(authority: "/nowhere/ca.crt")
+        var configuration = upstream([backend], settings)
+        configuration.upstreams[0].health = .standard
+        let securities = BackendSecurityTable([settings: .unusable("no such file")])
+        let verdicts = try verdicts(of: configuration.probeTargets(securities))
+        #expect(verdicts[backend.address] == HealthVerdict(.down, reason: "no such file"))
+        #expect(backend.connectionCount == 0)
+    }
+}

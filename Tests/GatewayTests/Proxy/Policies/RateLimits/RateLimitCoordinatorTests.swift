@@ -1,0 +1,97 @@
+import Model
+import Posix
+import Proxy
+import Raft
+import Testing
+
+/// Tests how many requests three nodes admit together, and the messages that they exchange.
+@Suite struct RateLimitCoordinatorTests {
+    private static func rate(_ seed: UInt64) -> RateLimit.Rate {
+        [
+            RateLimit.Rate(requests: 500, period: .seconds(1)),
+            RateLimit.Rate(requests: 50, period: .seconds(1), burst: 5),
+            RateLimit.Rate(requests: 2000, period: .seconds(1), burst: 100),
+            RateLimit.Rate(requests: 60, period: .seconds(60)), RateLimit.Rate(requests: 200, period: .seconds(1)),
+        ][Int(seed % 5)]
+    }
+
+    private func expectLimitsHold(_ cluster: inout RateLimitSimulation) {
+        #expect(cluster.excess <= cluster.tolerance, "\(cluster.excess) more than the limit")
+        #expect(
+            Double(cluster.admittedCount) >= 0.98 * Double(cluster.ideal) - 3,
+            "\(cluster.admittedCount) of \(cluster.ideal)")
+        cluster.settle()
+        #expect(cluster.waiting == 0)
+    }
+
+    @Test(arguments: 0..<20 as Range<UInt64>)
+    func clusterAdmitsConfiguredRate(seed: UInt64) {
+        var cluster = RateLimitSimulation(seed: seed, Self.rate(seed))
+        cluster.run(.seconds(5))
+        expectLimitsHold(&cluster)
+    }
+
+    /// The measured excess excludes the requests that were admitted in the last 100 ms before an owner was killed.
+    @Test(arguments: 0..<20 as Range<UInt64>)
+    func limitHoldsWhenOwnerIsKilledOrMoved(seed: UInt64) {
+        var cluster = RateLimitSimulation(seed: seed, Self.rate(seed))
+        var random = RandomSource(seed: seed ^ 0xabcd)
+        for _ in 0..<7 {
+            cluster.run(.milliseconds(UInt64(500 + random.below(1500))))
+            if let dead = cluster.deadNode {
+                cluster.restart(dead)
+            } else {
+                switch random.below(5) {
+                case 0: cluster.changeLoad()
+                case 1, 2: cluster.moveOwner()
+                case 3: cluster.killOwner(isMachineFailure: false)
+                case _: cluster.killOwner(isMachineFailure: true)
+                }
+            }
+        }
+        cluster.run(.seconds(1))
+        expectLimitsHold(&cluster)
+    }
+
+    @Test func borrowerExpiresRejectionsQuickly() {
+        let (limiter, owner, start) = (RateLimiter(), NodeID(2), Instant(nanoseconds: 1 << 40))
+        let settings = GCRAParameters(RateLimit.Rate(requests: 1, period: .seconds(3600)))
+        var coordinator = RateLimitCoordinator(limiter)
+        let snapshot = RateLimitCoordinator.ClusterSnapshot(
+            role: .borrower(of: owner), voters: 3, connectedPeers: [owner], openedConnections: 1)
+        coordinator.update(snapshot, at: start)
+        let waiter = SuspendedRequest(worker: 0, request: RequestSlot(0), suspensionID: 1)
+        coordinator.check(PendingRateLimitCheck(key: 7, settings: settings, waiter: waiter), at: start)
+        _ = coordinator.turn(at: start)
+        coordinator.handle(
+            .quotaResponses([QuotaResponse(key: 7, lent: 0, retryAfter: .seconds(3600))]), from: owner, at: start)
+        var needsSync = false
+        _ = coordinator.turn(at: start + .seconds(1))
+        let soon = limiter.store.acquire(7, settings, at: start + .seconds(1), needsSync: &needsSync)
+        _ = coordinator.turn(at: start + .seconds(2))
+        let later = limiter.store.acquire(7, settings, at: start + .seconds(2), needsSync: &needsSync)
+        #expect(soon == .refused(.seconds(3599)) && later == .unknown)
+        withExtendedLifetime(limiter) {}
+    }
+
+    @Test func messagesRoundTrip() throws {
+        let settings = GCRAParameters(RateLimit.Rate(requests: 10, period: .seconds(1)))
+        let messages: [RateLimitMessage] = [
+            .snapshot([RateLimitKeyState(key: 1, timeToFull: .seconds(2))]),
+            .quotaRequests([
+                QuotaRequest(key: 2, settings: settings, waitingRequests: 1, expectedDemand: 3, returned: 2)
+            ]),
+            .quotaResponses([QuotaResponse(key: 3, lent: 4, retryAfter: .milliseconds(5))]),
+            .usage([RateLimitUsage(key: 4, timeToFull: .seconds(1), used: .milliseconds(6))]),
+            .role(.borrowerOfReceiver),
+        ]
+        for message in messages {
+            let bytes = message.encoded()
+            #expect(PeerMessageKind(of: bytes) == .rateLimits)
+            #expect(try RateLimitMessage(decoding: bytes) == message)
+            for count in 0..<bytes.count {
+                #expect(throws: BinaryDecodingError.self) { try RateLimitMessage(decoding: Array(bytes[..<count])) }
+            }
+        }
+    }
+}

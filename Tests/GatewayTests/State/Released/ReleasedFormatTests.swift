@@ -1,0 +1,103 @@
+import Admin
+import Control
+import Glibc
+import Model
+import Posix
+import Raft
+import State
+import Testing
+import VirtualIP
+
+/// Tests that data from released versions stays readable, and is written in the same format until the cluster's feature
+/// level rises.
+@Suite struct ReleasedFormatTests {
+    /// The samples in formats.txt, which has one line per message or record: its kind and its bytes in hexadecimal.
+    private static let samples: [(kind: String, bytes: [UInt8])] = {
+        let file = ReleasedFiles.path("formats.txt")
+        guard let text = try? readFile(file, limit: 1 << 20) else { return [] }
+        return String(decoding: text, as: UTF8.self).split(separator: "\n").map { line in
+            let parts = line.split(separator: " ")
+            let digits = Array(parts[1].utf8)
+            let bytes = stride(from: 0, to: digits.count, by: 2).map { index in
+                UInt8(String(decoding: digits[index...index + 1], as: UTF8.self), radix: 16)!
+            }
+            return (String(parts[0]), bytes)
+        }
+    }()
+
+    /// For each kind of sample, a function that decodes the bytes and encodes them again.
+    private static let formats: [String: @Sendable ([UInt8]) throws -> [UInt8]] = [
+        "command": { try ClusterCommand(decoding: $0).encoded() },
+        "change": { try ReplicatedState.Change(decoding: $0).encoded() },
+        "state": { try ReplicatedState(decoding: $0).encoded() },
+        "report": { try NodeReport(decoding: $0).encoded() },
+        "note": { try MigrationMessage(decoding: $0).encoded() },
+        "records": { try ConnectionRecordBatch(decoding: $0).encoded() },
+        "legacy": { try OrphanList(decoding: $0).encoded() },
+        "order": { try GuardCommand(decoding: $0).encoded() },
+        "guard-report": { try GuardReport(decoding: $0).encoded() },
+        "upgrade": { try UpgradeMessage(decoding: $0).encoded() },
+        "notice": { bytes in
+            let key = NoticeSigningKey(first: 1, second: 2)
+            return try #require(AddressReleaseNotice(bytes) { _ in key }).encoded(key: key)
+        },
+        "frame": { bytes in
+            var parser = PeerFrameParser()
+            parser.maxBodyBytes = PeerFrame.maxBodyBytes
+            parser.append(bytes)
+            return try PeerFrameBody.decode(try #require(try parser.next())).encoded()
+        },
+    ]
+
+    @Test(arguments: formats.keys.sorted()) func releasedFormatsRoundTripByteForByte(kind: String) throws {
+        let bytes = Self.samples.filter { $0.kind == kind }.map(\.bytes)
+        #expect(!bytes.isEmpty)
+        let format = try #require(Self.formats[kind])
+        for sample in bytes { #expect(try format(sample) == sample) }
+    }
+
+    @Test func releasedStateKeepsItsMeaning() throws {
+        let state = try ReplicatedState(decoding: try #require(Self.samples.first { $0.kind == "state" }?.bytes))
+        #expect(state.keys.records[KeyName("deploy/lock")!]?.value == [1, 2, 0xff])
+        #expect(state.cluster.configuration?.source == "{}")
+        #expect(state.cluster.history.first?.author == "eva")
+        #expect(state.cluster.level == .released)
+    }
+
+    /// Uses a complete data directory, as a node left it when it was stopped.
+    @Test func replaysReleasedLog() throws {
+        let directory = try ReleasedFiles.unpack("cluster.tar.xz")
+        defer { _ = try? ChildProcess("/bin/rm", ["-r", directory]).wait() }
+        var recovered = NodeStorage<FileSystem>.Recovered()
+        _ = try NodeStorage.open(
+            "\(directory)/data/gw1", disk: FileSystem(),
+            owner: .init(cluster: "three-node", node: NodeID(1), newIncarnation: 1, created: "now"), options: .init(),
+            into: &recovered)
+        var state = ReplicatedState()
+        for entry in recovered.entries {
+            guard case .command(_, let bytes) = entry.payload else { continue }
+            _ = state.apply(try ReplicatedState.Change(decoding: bytes))
+        }
+        let expectedSource = try readFile(ReleasedFiles.path("config-shown.json5"), limit: 1 << 20)
+        #expect(state.cluster.configuration.map { Array($0.source.utf8) } == expectedSource)
+        #expect(state.keys.records[KeyName("flags/checkout")!]?.value == Array("on".utf8))
+        #expect(state.cluster.backends.values.count { $0.mode == .draining } == 1)
+    }
+}
+
+/// Files written by the first release, whose commit is listed in `docs/formats.md`.
+enum ReleasedFiles {
+    static func path(_ name: String) -> String {
+        let tests = #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
+        return "/\(tests)/Corpus/released/55494ed/\(name)"
+    }
+
+    /// Extracts the archive into a new temporary directory and returns its path.
+    static func unpack(_ name: String) throws -> String {
+        var template = Array("/tmp/gwnode-released-XXXXXX".utf8CString)
+        let directory = try #require(mkdtemp(&template).map { String(cString: $0) })
+        let termination = try ChildProcess("/bin/tar", ["-xJf", path(name), "-C", directory]).wait()
+        #expect(termination == .exited(status: 0))
+        return directory
+    }
+}

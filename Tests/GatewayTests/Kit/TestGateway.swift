@@ -105,7 +105,9 @@ final class TestGateway {
         return runtime?.counters.pointee.activeRequests.load(ordering: .acquiring) ?? -1
     }
 
-    var stats: UpstreamStats { registry.stats(upstream: "main") ?? UpstreamStats() }
+    var stats: UpstreamStats { stats(upstream: "main") }
+
+    func stats(upstream name: String) -> UpstreamStats { registry.stats(upstream: name) ?? UpstreamStats() }
 
     func stats(route label: String) -> RouteStats { registry.stats(route: label) ?? RouteStats() }
 

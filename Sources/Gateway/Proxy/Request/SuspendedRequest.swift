@@ -20,6 +20,8 @@ package enum SuspensionResult: Sendable {
     case rateLimit(RateLimitDecision)
     case credential(CredentialVerdict)
     case forwardAuth(ForwardAuthVerdict)
+    /// Another request's cache fill has ended, or the wait for it has timed out.
+    case cacheFill
 }
 
 /// The reason why a forward-auth server did not admit a request.
@@ -36,12 +38,4 @@ package enum CredentialVerdict: Sendable {
     case valid, invalid
     /// The verifier is unreachable or overloaded.
     case unverifiable
-}
-
-/// The parse results that a suspended request needs in order to resume. In the request's buffer, this struct is
-/// followed by the parsed fields, the normalized path and the raw head.
-struct SuspendedHead {
-    var head: RequestHead
-    var trace: RequestTrace
-    var trustedField: ClientAddressField?
 }

@@ -14,7 +14,7 @@ struct RoutePlan {
 
         static let addresses = Features(rawValue: 1 << 0)
         static let cors = Features(rawValue: 1 << 1)
-        static let localResponse = Features(rawValue: 1 << 2)
+        static let responseSource = Features(rawValue: 1 << 2)
         static let split = Features(rawValue: 1 << 3)
         static let rewrite = Features(rawValue: 1 << 4)
         static let requestHeaders = Features(rawValue: 1 << 5)
@@ -54,7 +54,7 @@ struct RoutePlan {
 
     private(set) var addresses: UnsafePointer<ClientAddressRules>?
     private(set) var cors: UnsafePointer<CORSRules>?
-    private(set) var localResponse: UnsafePointer<RouteLocalResponse>?
+    private(set) var responseSource: UnsafePointer<ResponseSource>?
     let split: UnsafePointer<WeightedSplit>?
     let rewrite: UnsafePointer<PathRewrite>?
     let requestHeaders: UnsafePointer<HeaderRules>?
@@ -98,8 +98,8 @@ struct RoutePlan {
         cors = behavior.cors.flatMap { cors in
             compile(.cors, if: true, needsVariables: { _ in true }) { CORSRules(cors, in: arena) }
         }
-        localResponse = RouteLocalResponse(route.action, in: arena).map { arena.copy($0) }
-        if localResponse != nil { features.formUnion([.localResponse, .variables]) }
+        responseSource = ResponseSource(route.action, in: arena).map { arena.copy($0) }
+        if responseSource != nil { features.formUnion([.responseSource, .variables]) }
         split = route.action.shares.flatMap { shares in
             compile(.split, if: shares.count > 1) { WeightedSplit(shares, targets: targets.upstreams, in: arena) }
         }
@@ -152,7 +152,7 @@ struct RoutePlan {
 
     static let peerRefusalStatus: UInt16 = 421
     /// The response to a peer fetch that this node does not serve. It is never deallocated.
-    private nonisolated(unsafe) static let peerRefusal = allocateCopy([RouteLocalResponse.fixed(peerRefusalStatus, nil)]
+    private nonisolated(unsafe) static let peerRefusal = allocateCopy([ResponseSource.fixed(peerRefusalStatus, nil)]
     ).baseAddress
 
     /// The plan for peer cache fetches, which only fetches and stores responses. The node that the client connected to
@@ -168,8 +168,8 @@ struct RoutePlan {
             ])
             plan.features.formUnion([.skipsAccessLog, .bypassesListenerRedirect])
         } else {
-            plan.features = [.localResponse, .skipsAccessLog, .bypassesListenerRedirect]
-            (plan.localResponse, plan.target, plan.errorPages) = (Self.peerRefusal, -1, nil)
+            plan.features = [.responseSource, .skipsAccessLog, .bypassesListenerRedirect]
+            (plan.responseSource, plan.target, plan.errorPages) = (Self.peerRefusal, -1, nil)
         }
         return plan
     }

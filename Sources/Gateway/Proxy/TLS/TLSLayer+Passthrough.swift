@@ -57,4 +57,12 @@ extension TLSLayer where Base: ~Copyable {
     func localAddress(_ slot: ConnectionSlot) -> SocketAddress? { base.localAddress(slot) }
 
     func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64 { base.acknowledgedBytes(slot) }
+
+    @inline(__always)
+    mutating func markReused(_ slot: ConnectionSlot) { base.markReused(slot) }
+
+    func isTainted(_ slot: ConnectionSlot) -> Bool { base.isTainted(slot) }
+
+    @inline(__always)
+    mutating func watchForPeerClose(_ slot: ConnectionSlot) { base.watchForPeerClose(slot) }
 }

@@ -12,12 +12,6 @@ struct BackendConnection {
         case connectingHedge, hedging
         /// The connection speaks HTTP/2. Requests use streams on it, each of which has a slot of its own.
         case http2
-        /// The connection carries a mirrored copy of a request, and its response is discarded.
-        case mirroring
-        /// The connection carries a forward-auth subrequest, for which the client's request is suspended.
-        case forwardAuth
-        /// The connection leads to another node, from which a response is being fetched for the cache.
-        case peerFetch
         /// The connection is closed, but the engine has not released its slot yet.
         case closed
     }
@@ -45,12 +39,7 @@ struct BackendConnection {
     var request = RequestSlot.none
     var body = BodyDecoder(.none)
     var parseProgress = ParseProgress()
-    /// For a forward-auth subrequest, the `SuspendedRequest.suspensionID` of the request that waits for it.
-    var suspensionID: UInt64 = 0
-    /// The peer fetch in progress on this connection, which holds a retained reference to it.
-    var peerFetch: Unmanaged<PeerFetch>?
-    /// The part received so far of a response head that is too long for the engine to buffer. For a subrequest, this
-    /// holds the request until the connection is established.
+    /// The part received so far of a response head that is too long for the engine to buffer.
     var longHead = PooledBuffer.none
     /// Whether the next input is a response head, either the first or one that follows an interim response.
     var awaitsHead = true
@@ -115,5 +104,16 @@ struct BackendConnection {
         awaitsHead = true
         sentBytesBefore = sentBytes
         parseProgress = ParseProgress()
+    }
+
+    /// Records the final response head, whose fields are in `fields`.
+    @inline(__always)
+    mutating func startResponse(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable)
+    {
+        awaitsHead = false
+        isBodiless = head.traits.framing == .none
+        if let idleTimeout = KeepAliveField.idleTimeout(source, fields, count: head.fieldCount) {
+            announcedKeepAlive = idleTimeout
+        }
     }
 }

@@ -22,8 +22,12 @@ extension Worker where E: ~Copyable {
         }
         if actions.contains(.connect) { return connectToBackend(request) }
         if actions.contains(.retry) { return retry(request) }
-        if actions.contains(.forwardRequest) { forwardRequest(request) }
-        if actions.contains(.halfCloseBackend) { engine.finishSending(request.pointee.attempt.connection) }
+        if actions.contains(.forwardRequest) { return forwardRequest(request) }
+        if request.pointee.isSubrequest {
+            if !actions.isDisjoint(with: .terminalActions) { finishSubrequest(request, with: actions) }
+            return
+        }
+        if actions.contains(.halfCloseBackend) { engine.finishSending(request.pointee.backendConnection) }
         if actions.contains(.halfCloseClient) { engine.finishSending(request.pointee.client) }
         if actions.contains(.endResponse) { endResponse(request) }
         if actions.contains(.respond) {
@@ -36,9 +40,12 @@ extension Worker where E: ~Copyable {
     /// Ends the request, and then keeps the client connection alive, closes it or resets it.
     private mutating func finishExchange(_ request: UnsafeMutablePointer<Request>, with actions: ExchangeActions) {
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
-        let next = client.pointee.session.disposition(after: actions, request.pointee.responseFraming)
+        let next = client.pointee.session.disposition(after: actions, request.pointee.response.framing)
         if next != .keepAlive { countIfTruncated(request) }
         if actions.contains(.truncate), request.pointee.isGRPC { abortGRPCResponse(request) }
+        if request.pointee.table != nil { counters.pointee.activeRequests.change(by: -1) }
+        client.pointee.session.isRequestRead = request.pointee.exchange.requestEnded
+        client.pointee.request = .none
         releaseRequest(request)
         switch next {
         case .keepAlive: awaitNextRequest(slot, client)
@@ -50,8 +57,8 @@ extension Worker where E: ~Copyable {
     /// Counts a response whose connection ends before the response is complete. Tunnels are excluded, since they always
     /// end that way.
     private func countIfTruncated(_ request: UnsafeMutablePointer<Request>) {
-        if request.pointee.table != nil, request.pointee.status >= 200,
-            !request.pointee.isResponseEnded
+        if request.pointee.table != nil, request.pointee.response.status >= 200,
+            !request.pointee.response.isEnded
         {
             counters.pointee.truncatedResponses.increase()
         }
@@ -59,14 +66,14 @@ extension Worker where E: ~Copyable {
 
     /// Releases a request and everything that it holds. Its slot is not reused before the next engine completion.
     @inline(__always)
-    private mutating func releaseRequest(_ request: UnsafeMutablePointer<Request>) {
+    mutating func releaseRequest(_ request: UnsafeMutablePointer<Request>) {
         assertInvariant(
-            request.pointee.attempt.connection == .none && request.pointee.hedgeAttempt.connection == .none,
+            request.pointee.backendConnection == .none && request.pointee.attempts.hedged.connection == .none,
             "backend connections must be released before their request")
         releaseReplayBuffer(request)
-        cancelWaiting(request)
-        if let filter = request.pointee.bodyFilter {
-            request.pointee.bodyFilter = nil
+        scheduler.cancelWaiting(&request.pointee.attempts)
+        if let filter = request.pointee.response.filter {
+            request.pointee.response.filter = nil
             bodyFilters.release(filter)
         }
         if let entry = request.pointee.logEntry {
@@ -77,15 +84,14 @@ extension Worker where E: ~Copyable {
         if request.pointee.isAddressCounted { admission.release(from: request.pointee.clientAddress) }
         if let table = request.pointee.table {
             recordRequestStats(request)
-            if request.pointee.variablesBuffer.base != nil || request.pointee.token != nil { releaseStepState(request) }
+            if request.pointee.steps.variablesBuffer.base != nil || request.pointee.steps.authentication.token != nil {
+                releaseStepState(request)
+            }
             if let planTable = request.pointee.planTable, tables.endRequest(planTable) { publishOldestGeneration() }
-            counters.pointee.activeRequests.change(by: -1)
             if tables.endRequest(table) { publishOldestGeneration() }
         }
-        let client = clients[request.pointee.client]
-        client.pointee.session.isRequestRead = request.pointee.exchange.requestEnded
-        client.pointee.request = .none
         request.pointee.client = .none
+        request.pointee.steps.suspensionID = 0
         requestTimers.cancel(request.pointee.slot)
         requests.remove(request.pointee.slot)
     }
@@ -94,21 +100,17 @@ extension Worker where E: ~Copyable {
     private func recordRequestStats(_ request: UnsafeMutablePointer<Request>) {
         if let plan = request.pointee.plan {
             RouteCounters(plan.pointee.counters, worker: index).count(
-                status: request.pointee.status, duration: now - request.pointee.startedAt)
+                status: request.pointee.response.status, duration: now - request.pointee.startedAt)
         }
         guard let upstream = request.pointee.upstream,
-            request.pointee.cacheStatus != .hit || request.pointee.attempts > 0
+            request.pointee.cacheStatus != .hit || request.pointee.attempts.count > 0
         else {
             return
         }
         UpstreamCounters(upstream.pointee.counters, worker: index).count(
-            status: request.pointee.status, request.pointee.exchange.failure?.failureReason,
+            status: request.pointee.response.status, request.pointee.exchange.failure?.failureReason,
             duration: now - request.pointee.startedAt, bytesReceived: request.pointee.receivedBytes,
             bytesSent: request.pointee.sentBytes)
     }
 
-    func countRetry(at upstream: UnsafePointer<UpstreamTable>) {
-        counters.pointee.retries.increase()
-        UpstreamCounters(upstream.pointee.counters, worker: index).countRetry()
-    }
 }

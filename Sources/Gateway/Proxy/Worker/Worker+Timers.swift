@@ -29,7 +29,7 @@ extension Worker where E: ~Copyable {
         }
         while let slot = requestTimers.expire(now: now) { handleRequestTimeout(requests[slot]) }
         if listeners.resumeAt <= now { resumeListeners() }
-        if admissionDeadline <= now { stopAdmittingRequests() }
+        if drain.admissionDeadline <= now { stopAdmittingRequests() }
     }
 
     private mutating func handleClientTimeout(_ slot: ConnectionSlot) {
@@ -72,7 +72,7 @@ extension Worker where E: ~Copyable {
     /// times out.
     private mutating func handleRequestBodyTimeout(_ request: UnsafeMutablePointer<Request>) {
         let minBytes = request.pointee.isGRPC ? 0 : clientTimeouts.minimumBytes(in: clientTimeouts.requestBody)
-        if request.pointee.bodyBytesSinceCheck > minBytes {
+        if request.pointee.body.bytesSinceCheck > minBytes {
             armRequestBodyTimer(request)
         } else {
             handleEvent(.timeout(.request), request)
@@ -114,9 +114,6 @@ extension Worker where E: ~Copyable {
         let connection = backendConnections[slot]
         let timer = connection.pointee.timer
         connection.pointee.timer = .none
-        if connection.pointee.state == .mirroring { return closeBackendConnection(slot) }
-        if connection.pointee.state == .forwardAuth { return endForwardAuth(slot, .unverifiable) }
-        if connection.pointee.state == .peerFetch { return handlePeerFetchTimeout(slot) }
         if connection.pointee.state == .http2 { return handleHTTP2BackendTimeout(slot, timer) }
         switch timer {
         case .none, .ping: break

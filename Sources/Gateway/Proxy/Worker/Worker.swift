@@ -5,160 +5,160 @@ import Posix
 import VirtualIP
 
 /// One event loop thread of the data path. It takes completions from its engine and advances the exchanges of its
-/// clients.
+/// clients. All state here is confined to the worker's thread; other threads see only the `WorkerHandle`.
 ///
-/// All state here is confined to the worker's thread; other threads see only the `WorkerHandle`. `Exchange` decides
-/// what follows each event, and the extensions of this type carry that out.
+/// `Exchange` decides what follows each event, and the extensions of this type carry that out. A request passes through
+/// them in this order, and each function is called by `dispatch` or by the one before it:
+///
+/// 1. `handleAccepted` in Clients/Worker+Accept.swift admits the connection.
+/// 2. `handleClientData`, `readRequestHead`, `startRequest` and `processRequest` in Clients/Worker+Requests.swift parse
+///    and route the request.
+/// 3. `runSteps` in Steps/Worker+Steps.swift applies the route's policies, and may respond or suspend the request.
+/// 4. `connectToBackend` in Backends/Worker+Attempts.swift picks a backend, and `startAttempt` in
+///    Backends/Worker+Connecting.swift gets a connection to it.
+/// 5. `forwardRequest` in Backends/Worker+RequestBodies.swift sends the request.
+/// 6. `handleBackendData` in Backends/Worker+ResponseHeads.swift parses the response, and `forwardResponseHead` in
+///    Clients/Worker+ResponseForwarding.swift sends it to the client.
+/// 7. `finishExchange` in Worker+Actions.swift releases the request and waits for the next one.
 struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let handle: WorkerHandle
-    /// The handles of all workers in the pool, including this one.
-    let allWorkers: [WorkerHandle]
     let counters: UnsafeMutablePointer<WorkerCounters>
     /// The worker's number in the pool, which selects its own counters in each upstream and route.
     let index: Int
     let options: ProxyOptions
     /// Whether this is the peer cache worker, which serves other nodes instead of clients.
     let servesPeers: Bool
-    let admission: ClientConnectionLimiter
-    /// The counters of `options.limiter`, which all workers share.
-    let rateLimitCounts: RateLimitStore
-    let passwords: PasswordChecker
-    let tokenKeys: JWKSFetcher
-    var knownTokens = VerifiedTokenCache()
-    /// The recently verified passwords of `passwords`, which all workers share.
-    let knownPasswords: VerifiedPasswordCache
-    var lastSuspensionID: UInt64 = 0
-    var accessLog: AccessLogger
+
+    // MARK: - The event loop
+
     var engine: HTTP2Layer<E>
-    var clients: Slab<ClientConnection, ConnectionSlot>
-    var backendConnections: Slab<BackendConnection, ConnectionSlot>
-    var requests: Slab<Request, RequestSlot>
-    var idlePool: IdleConnectionPool
-    var http2Pool = HTTP2ConnectionPool()
+    /// The current time, which is read once per turn.
+    var now: Instant
     /// The timers of client and backend connections.
     var timers: TimerWheel<ConnectionSlot>
     var requestTimers: TimerWheel<RequestSlot>
     var tables: WorkerRoutingTables
-    /// The pool for replay buffers, long heads and other bytes that outlive a turn.
-    var buffers: BufferPool
-    let fields = FieldTable()
-    /// The cache state of each request, indexed by request slot. An entry is initialized only while the request's
-    /// `cacheStatus.hasContext` is true.
-    let cacheContexts: UnsafeMutablePointer<CacheContext>
-    var bodyFilters: BodyFilterPool
-    var filterOutput = FilterOutputBuffer()
-    var openClientStreams = 0
-    var mirrorsInFlight = 0
-    var peerFetchesInFlight = 0
-    /// Scratch space for request heads to backends. It grows temporarily for long heads.
-    var headBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: BufferPool.smallCapacity, alignment: 64)
-    /// Scratch space for local responses and the heads of cached responses.
-    let responseBuffer: UnsafeMutableRawBufferPointer
-    /// Scratch space for the header lines that a route adds to a head.
-    let linesBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: HeadEdits.maximumBytes, alignment: 64)
-    /// The Date value for responses that lack one. It is refreshed once a second.
-    var date = HTTPDate(.now())
-    var dateValidUntil = Instant.zero
-    var random: RandomSource
-    var traceRandom: TraceIDGenerator
-    /// The current time, which is read once per turn.
-    var now: Instant
+    var drain = DrainState()
+
+    // MARK: - Clients
+
     var listeners = WorkerListeners()
+    let admission: ClientConnectionLimiter
+    var clients: Slab<ClientConnection, ConnectionSlot>
+    var openClientStreams = 0
     var proxyHeaderLogThrottle = LogThrottle()
-    /// The virtual addresses that are about to move to another node, so that their clients must reconnect.
-    var retiringAddresses: Set<IPAddress> = []
-    /// Whether new connections to `retiringAddresses` still reach this node.
-    var acceptsLateArrivals = false
-    /// The migration of client connections to another node or process, if one is in progress.
-    var departure: DepartingConnections?
-    /// Whether `departure` has advanced from its announcement to actually detaching connections.
-    var isDeparting = false
+    var migration = MigrationState()
     /// The scan that stores idle connections with the guard, or nil if that is disabled.
     var storeScanner: DescriptorStoreScanner?
-    var nextStoreScanAt = Instant.distantFuture
-    /// Whether a connection was accepted or a request was started since the last turn, which makes a scan for the
-    /// descriptor store necessary.
-    var hasNewActivity = false
+    var storeSchedule: StoreScanSchedule
     /// The scan that publishes connections to other nodes, or nil if that is disabled.
     var sharingScanner: ConnectionSharingScanner?
-    var isDraining = false
-    var drainDeadline = Instant.distantFuture
-    var admitsRequests = true
-    var admissionDeadline = Instant.distantFuture
+
+    // MARK: - Requests and their steps
+
+    var requests: Slab<Request, RequestSlot>
+    var subrequests: Subrequests
+    var lastSuspensionID: UInt64 = 0
+    var authenticators: Authenticators
+    /// The counters of `options.limiter`, which all workers share.
+    let rateLimitCounts: RateLimitStore
+    let cacheContexts: CacheContexts
+    var bodyFilters: BodyFilterPool
+    var accessLog: AccessLogger
+    var random: RandomSource
+    var traceRandom: TraceIDGenerator
+
+    // MARK: - Backends
+
+    var scheduler: AttemptScheduler
+    var backendConnections: Slab<BackendConnection, ConnectionSlot>
+    var idlePool: IdleConnectionPool
+    var http2Pool = HTTP2ConnectionPool()
+
+    // MARK: - Buffers
+
+    /// The pool for replay buffers, long heads and other bytes that outlive a turn.
+    var buffers: BufferPool
+    var scratch = ScratchSpace()
+    let fields = FieldTable()
+    var filterOutput = FilterOutputBuffer()
+    var date = CachedDate()
 
     init(
         handle: WorkerHandle, allWorkers: [WorkerHandle], options: ProxyOptions, table: RoutingTable,
-        admission: ClientConnectionLimiter,
-        accessLog: AccessLogQueue?, passwords: PasswordChecker, tokenKeys: JWKSFetcher,
-        seed: UInt64
+        admission: ClientConnectionLimiter, accessLog: AccessLogQueue?, passwords: PasswordChecker,
+        tokenKeys: JWKSFetcher, seed: UInt64
     ) throws(SystemError) {
-        self.handle = handle
-        self.allWorkers = allWorkers
-        self.options = options
-        servesPeers = options.peerCacheServer != nil
-        self.admission = admission
-        self.rateLimitCounts = options.limiter.store
-        self.passwords = passwords
-        self.tokenKeys = tokenKeys
-        knownPasswords = passwords.verified
-        self.accessLog = AccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
-        counters = handle.counters
-        index = handle.index
         let limits = options.limits
         let clientSlots = limits.clients + limits.streams
+        // Each client connection or stream has at most one request at a time, and each request may wait for one
+        // subrequest. The rest is for mirrors and peer fetches, which outlive their requests.
+        let subrequestSlots = clientSlots + 128
+        let requestSlots = clientSlots + subrequestSlots
         // Every request may need a slot for an HTTP/2 stream to its backend.
         let backendSlots = limits.backendConnections + clientSlots
-        let capacity = clientSlots + backendSlots
+        let connectionSlots = clientSlots + backendSlots
+        self.handle = handle
+        self.options = options
+        counters = handle.counters
+        index = handle.index
+        servesPeers = options.peerCacheServer != nil
+
+        now = .now()
+        timers = TimerWheel(capacity: connectionSlots, now: now)
+        requestTimers = TimerWheel(capacity: requestSlots, now: now)
+        tables = WorkerRoutingTables(table, servesPeers: options.peerCacheServer != nil)
+
+        self.admission = admission
         clients = Slab(firstIndex: 0, capacity: clientSlots)
+        storeSchedule = StoreScanSchedule(firstScanAt: options.descriptorStore == nil ? .distantFuture : now)
+        if let store = options.descriptorStore {
+            storeScanner = DescriptorStoreScanner(store, worker: handle.index, of: options.workers)
+        }
+        if let sharing = options.sharing {
+            sharingScanner = ConnectionSharingScanner(sharing, worker: handle.index, of: options.workers, at: now)
+        }
+
+        requests = Slab(firstIndex: 0, capacity: requestSlots)
+        subrequests = Subrequests(capacity: subrequestSlots)
+        authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys)
+        rateLimitCounts = options.limiter.store
+        cacheContexts = CacheContexts(capacity: requestSlots)
+        bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
+        self.accessLog = AccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
+        random = RandomSource(seed: ~seed)
+        traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
+
+        scheduler = AttemptScheduler(
+            worker: handle.index, allWorkers: allWorkers, counters: handle.counters,
+            avoidance: options.timings.avoidance,
+            random: RandomSource(seed: seed))
         backendConnections = Slab(firstIndex: UInt32(clientSlots), capacity: backendSlots)
-        // Each client connection or stream has at most one request at a time.
-        requests = Slab(firstIndex: 0, capacity: clientSlots)
-        cacheContexts = .allocate(capacity: clientSlots)
         idlePool = IdleConnectionPool(maxIdlePerBackend: limits.idlePerBackend)
         idlePool.adopt(table)
         http2Pool.grow(to: table.runtimeIDBound)
-        tables = WorkerRoutingTables(table, servesPeers: options.peerCacheServer != nil)
-        now = .now()
-        timers = TimerWheel(capacity: capacity, now: now)
-        requestTimers = TimerWheel(capacity: clientSlots, now: now)
-        if let descriptorStore = options.descriptorStore {
-            self.storeScanner = DescriptorStoreScanner(descriptorStore, worker: handle.index, of: options.workers)
-            nextStoreScanAt = now
-        }
-        if let sharing = options.sharing {
-            self.sharingScanner = ConnectionSharingScanner(sharing, worker: handle.index, of: options.workers, at: now)
-        }
+
         buffers = BufferPool(options.memory)
-        bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
-        responseBuffer = .allocate(
-            byteCount: LocalResponseWriter.headCapacity + LocalResponseWriter.bodyCapacity, alignment: 64)
-        random = RandomSource(seed: seed)
-        traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
         engine = try HTTP2Layer<E>(
-            capacity: capacity, clients: clientSlots, wake: handle.mailbox.descriptor, memory: options.memory,
+            capacity: connectionSlots, clients: clientSlots, wake: handle.mailbox.descriptor, memory: options.memory,
             counters: counters)
     }
 
     deinit {
-        headBuffer.deallocate()
-        responseBuffer.deallocate()
-        linesBuffer.deallocate()
         listeners.closeAll()
         // Only connections that were cut off by the drain deadline still hold a request.
         for index in clients.touchedSlots { clients[ConnectionSlot(index)].pointee.longHead.base?.deallocate() }
         for index in requests.touchedSlots {
             let request = requests[RequestSlot(index)]
             request.pointee.replayBuffer.base?.deallocate()
-            request.pointee.variablesBuffer.base?.deallocate()
-            request.pointee.token?.release()
+            request.pointee.steps.variablesBuffer.base?.deallocate()
+            request.pointee.steps.authentication.token?.release()
             request.pointee.logEntry?.deallocate()
-            if let filter = request.pointee.bodyFilter { BodyFilterPool.free(filter) }
-            if request.pointee.cacheStatus.hasContext { cacheContexts[Int(index)].release() }
+            if let filter = request.pointee.response.filter { BodyFilterPool.free(filter) }
+            if request.pointee.cacheStatus.hasContext { cacheContexts[request].pointee.release() }
         }
-        cacheContexts.deallocate()
         for index in backendConnections.touchedSlots {
             backendConnections[ConnectionSlot(index)].pointee.longHead.base?.deallocate()
-            backendConnections[ConnectionSlot(index)].pointee.peerFetch?.release()
         }
     }
 
@@ -176,31 +176,30 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
                 return
             }
             now = .now()
-            if now >= dateValidUntil { runHousekeeping() }
+            if date.refresh(at: now) { trimBuffers() }
             while let completion = engine.next() { dispatch(completion) }
             expireTimers()
+            if subrequests.hasTasks { runSubrequestTasks() }
             if storeScanner != nil { storeIdleConnections() }
             if sharingScanner != nil { shareConnections() }
         }
         engine.stop()
     }
 
-    private mutating func runHousekeeping() {
-        date = HTTPDate(.now())
-        dateValidUntil = now + .seconds(1)
+    private mutating func trimBuffers() {
         engine.trim()
         buffers.trim()
-        shrinkHeadBuffer()
+        scratch.trim()
         filterOutput.trim()
     }
 
-    private var isFinished: Bool { isDraining && (clients.count == 0 || now >= drainDeadline) }
+    private var isFinished: Bool { drain.isActive && (clients.count == 0 || now >= drain.deadline) }
 
     private var nextDeadline: Instant {
         var deadline = min(timers.nextDeadline(), requestTimers.nextDeadline(), listeners.resumeAt)
-        if isDraining { deadline = min(deadline, drainDeadline, admissionDeadline) }
+        if drain.isActive { deadline = min(deadline, drain.deadline, drain.admissionDeadline) }
         if let scanAt = sharingScanner?.nextScanAt, clients.count > 0 { deadline = min(deadline, scanAt) }
-        return min(deadline, nextStoreScanAt)
+        return min(deadline, storeSchedule.nextScanAt)
     }
 
     @inline(__always)

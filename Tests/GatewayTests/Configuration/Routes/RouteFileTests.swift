@@ -193,7 +193,7 @@ import Testing
             "routes: a route mirrors to an upstream with proxyProtocol"
         ),
         (
-            "{ path: '/', upstream: 'a', requestHeaders: { remove: ['x-request-id'] } }", upstreams,
+            "{ path: '/', upstream: 'a', requestHeaders: { remove: ['x-request-id'] } }", RouteFile.upstreams,
             "routes: a route changes the request ID header"
         ),
         (
@@ -201,7 +201,7 @@ import Testing
                 let hosts = (0..<100).map { "'h\(route)-\($0).org'" }.joined(separator: ",")
                 let paths = (0..<100).map { "'/\($0)'" }.joined(separator: ",")
                 return "{ host: [\(hosts)], path: [\(paths)], upstream: 'a' }"
-            }.joined(separator: ","), upstreams, "routes: found 110000 pairs of host and path"
+            }.joined(separator: ","), RouteFile.upstreams, "routes: found 110000 pairs of host and path"
         ),
     ])
     func reportsConflictsWithRestOfFile(routes: String, rest: String, expected: String) {

@@ -103,7 +103,7 @@ struct RequestExplainer {
             variables.consumer = consumer.pointee.name
         }
         for limit in limits where limit.keySource != .address { record(limit) }
-        if let response = plan.localResponse { return record(response.pointee, variables) }
+        if let response = plan.responseSource { return record(response.pointee, variables) }
         let upstream = route.upstreams[plan.split.map { Int($0.pointee.target(for: client)) } ?? 0]
         if plan.split != nil { record("split", "\(client) is assigned to \(upstream)") }
         if let mirror = route.behavior.mirror {
@@ -200,7 +200,7 @@ struct RequestExplainer {
         return true
     }
 
-    private mutating func record(_ response: RouteLocalResponse, _ variables: RequestVariables) {
+    private mutating func record(_ response: ResponseSource, _ variables: RequestVariables) {
         switch response {
         case .fixed(let status, _):
             record("respond", "the gateway responds with \(status)")

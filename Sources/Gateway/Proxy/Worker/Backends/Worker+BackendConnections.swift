@@ -12,9 +12,6 @@ extension Worker where E: ~Copyable {
         let connection = backendConnections[slot]
         switch connection.pointee.state {
         case .idle, .quarantined: closeIdleConnection(slot)
-        case .mirroring: closeBackendConnection(slot)
-        case .forwardAuth: endForwardAuth(slot, .unverifiable)
-        case .peerFetch: handlePeerConnectionLost(slot)
         case .http2: handleHTTP2BackendClosed(slot)
         case .serving:
             let request = requests[connection.pointee.request]
@@ -27,19 +24,16 @@ extension Worker where E: ~Copyable {
             }
             let delivery = deliveryState(slot, connection)
             let event: ExchangeEvent = isReset ? .backendLost(delivery) : .backendEOF(delivery)
-            let cost: Request.RetryCost = delivery == .possiblyReceived ? .due : .none
+            let cost: Attempts.RetryCost = delivery == .possiblyReceived ? .due : .none
             if connection.pointee.hasResponded { return handleEvent(event, request) }
             if !connection.pointee.isReused { recordFailure(classifyEarlyClose(slot, connection), of: request) }
             if failOverToHedge(request) { return }
             if connection.pointee.isReused {
-                // A pooled connection that turns out to be closed is not the backend's fault, so the retry may use the
-                // same backend.
                 if delivery == .possiblyReceived, !request.pointee.exchange.request.method.isIdempotent {
-                    logFailure(.closedBeforeResponse, of: request, at: request.pointee.attempt.backendIndex)
+                    let attempts = request.pointee.attempts
+                    scheduler.logFailure(.closedBeforeResponse, of: attempts.current, in: attempts, at: now)
                 }
-                request.pointee.needsFreshConnection = true
-                request.pointee.attempts -= 1
-                request.pointee.retryCost = cost
+                request.pointee.attempts.recordStaleConnection(cost: cost)
                 handleEvent(event, request)
             } else {
                 failAttempt(event, request, cost: cost)
@@ -57,20 +51,6 @@ extension Worker where E: ~Copyable {
         if connection.pointee.sentBytes == connection.pointee.sentBytesBefore { return .unsent }
         return engine.acknowledgedBytes(slot) <= connection.pointee.wireBytesBefore
             ? .unacknowledged : .possiblyReceived
-    }
-
-    /// Fails the current attempt through the backend's fault. The next attempt prefers another backend, unless a sticky
-    /// session ties the client to this one.
-    mutating func failAttempt(
-        _ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>, cost: Request.RetryCost
-    ) {
-        let backend = request.pointee.attempt.backendIndex
-        let staysSticky =
-            backend >= 0 && backend == request.pointee.stickyBackend
-            && request.pointee.upstream?.pointee.keepsAffinity(backend, now) == true
-        request.pointee.retryCost = cost
-        if !staysSticky || cost == .paid { request.pointee.tried.insert(backend) }
-        handleEvent(event, request)
     }
 
     mutating func handleBackendSent(_ slot: ConnectionSlot) {
@@ -94,17 +74,17 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func poolBackendConnection(of request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.connection
-        let timeouts = request.pointee.upstream?.pointee.timeouts ?? .standard
-        endAttempt(request)
+        let slot = request.pointee.backendConnection
+        let keepAlive = request.pointee.upstream?.pointee.timeouts.keepAlive ?? PeerFetch.keepAlive
+        scheduler.endAttempt(&request.pointee.attempts)
         if backendConnections[slot].pointee.isStream { return finishBackendStream(slot, backendConnections[slot]) }
         saveTLSSession(slot, backendConnections[slot])
-        recycleConnection(slot, for: timeouts.keepAlive)
+        recycleConnection(slot, for: keepAlive)
     }
 
     mutating func discardBackendConnection(of request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.connection
-        endAttempt(request)
+        let slot = request.pointee.backendConnection
+        scheduler.endAttempt(&request.pointee.attempts)
         guard slot != .none else { return }
         if backendConnections[slot].pointee.isStream { return closeBackendConnection(slot) }
         let unspliced = engine.unsplicedBytes(slot)
@@ -112,16 +92,6 @@ extension Worker where E: ~Copyable {
             request.pointee.logEntry?.pointee.bodyBytes += backendConnections[slot].pointee.spliceLength - unspliced
         }
         closeBackendConnection(slot)
-    }
-
-    /// Detaches the request from its backend, and releases the capacity that the attempt held.
-    private mutating func endAttempt(_ request: UnsafeMutablePointer<Request>) {
-        if let backend = request.pointee.backend {
-            backend.pointee.counters.pointee.activeRequests.subtract(1, ordering: .releasing)
-        }
-        request.pointee.attempt.backendIndex = -1
-        request.pointee.attempt.connection = .none
-        releaseUpstreamPermit(request)
     }
 
     /// Saves the connection's TLS session for resumption, at most once per connection.
@@ -137,7 +107,6 @@ extension Worker where E: ~Copyable {
     mutating func closeBackendConnection(_ slot: ConnectionSlot) {
         let connection = backendConnections[slot]
         saveTLSSession(slot, connection)
-        if connection.pointee.state == .mirroring { mirrorsInFlight -= 1 }
         connection.pointee.state = .closed
         connection.pointee.timer = .none
         connection.pointee.request = .none

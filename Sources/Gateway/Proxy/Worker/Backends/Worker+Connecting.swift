@@ -5,87 +5,55 @@ import Posix
 import Synchronization
 import TLS
 
-/// Choosing a backend for a request, and getting a connection to it.
+/// Getting a connection to the backend that was chosen for an attempt.
 extension Worker where E: ~Copyable {
     @inline(__always)
     func isServing(_ slot: ConnectionSlot) -> Bool {
         slot != .none && backendConnections[slot].pointee.state == .serving
     }
 
-    /// Picks a backend for the request and starts an attempt on a pooled or new connection. Queues or fails the request
-    /// if no backend can take it.
-    mutating func connectToBackend(_ request: UnsafeMutablePointer<Request>) {
-        guard let upstream = request.pointee.upstream else { return handleEvent(.unroutable, request) }
-        guard acquireUpstreamPermit(request, upstream) else { return }
-        let isHashed = upstream.pointee.algorithm == .ipHash
-        let hash = isHashed ? StableHash.hash(request.pointee.clientAddress) : 0
-        while true {
-            var backendIndex = upstream.pointee.pick(
-                preferred: request.pointee.stickyBackend, clientHash: hash, random: &random,
-                tried: request.pointee.tried, now: now)
-            if backendIndex == nil { backendIndex = pickFallbackBackend(request, upstream) }
-            guard let backendIndex else { return }
-            // The sticky backend was skipped only temporarily. Treat the substitute as sticky, so that the response
-            // sets no new cookie and the next request returns to the original backend.
-            if request.pointee.stickyBackend >= 0, request.pointee.stickyBackend != backendIndex,
-                upstream.pointee.keepsAffinity(request.pointee.stickyBackend, now)
-            {
-                request.pointee.stickyBackend = backendIndex
-            }
-            let counters = upstream.pointee.backends[Int(backendIndex)].counters
-            let active = counters.pointee.activeRequests.add(1, ordering: .relaxed).newValue
-            if active <= upstream.pointee.maxRequestsPerBackend { return startAttempt(backendIndex, request, upstream) }
-            // Another worker has just used up this backend's capacity, so pick again.
-            counters.pointee.activeRequests.subtract(1, ordering: .relaxed)
-        }
-    }
-
-    /// Starts an attempt at the chosen backend, whose `activeRequests` must already include this request.
+    /// Sends the request on a pooled connection to the backend, or starts opening a new one.
     @inline(__always)
-    private mutating func startAttempt(
-        _ backendIndex: Int32, _ request: UnsafeMutablePointer<Request>, _ upstream: UnsafePointer<UpstreamTable>
+    mutating func startAttempt(
+        at backend: BackendSlot, _ timeouts: UpstreamTimeouts, _ request: UnsafeMutablePointer<Request>
     ) {
-        finishWaiting(request)
-        // During an outage, an attempt counts as a retry only if a backend may have received the request before.
-        if request.pointee.exchange.isRetried, !request.pointee.wait.isProbing || request.pointee.retryCost != .none {
-            countRetry(at: upstream)
-        }
-        request.pointee.attempts += 1
-        request.pointee.attempt.startedAt = now
-        request.pointee.attempt.backendIndex = backendIndex
-        let backend = upstream.pointee.backends[Int(backendIndex)]
         request.pointee.logEntry?.pointee.backend = backend.address
-        backend.counters.pointee.requests.add(1, ordering: .relaxed)
-        if !request.pointee.needsFreshConnection, let pooled = takePooledConnection(backend, for: request) {
+        if !request.pointee.attempts.needsFreshConnection, let pooled = takePooledConnection(backend, for: request) {
             attachConnection(pooled, request, isReused: true)
-            handleEvent(.connected, request)
-        } else {
-            openConnection(backend, upstream.pointee.timeouts.connect, request)
+            return handleEvent(.connected, request)
         }
-    }
-
-    private mutating func openConnection(
-        _ backend: BackendSlot, _ timeout: Nanoseconds, _ request: UnsafeMutablePointer<Request>
-    ) {
         do throws(SystemError) {
-            guard let slot = try dial(backend, timeout, for: request) else {
+            guard let slot = try openConnection(to: backend, timeouts, for: request) else {
                 return failAttempt(.connectFailed, request, cost: .none)
             }
-            request.pointee.attempt.connection = slot
+            request.pointee.attempts.current.connection = slot
         } catch {
             failConnect(request, error.code)
         }
     }
 
-    /// Starts connecting to a backend on behalf of a request. Returns nil if the worker's connection limit is reached.
-    ///
-    /// - Parameter preamble: Bytes to send before the TLS handshake. If nil, the upstream's PROXY header is sent, if it
-    ///   uses one.
-    mutating func dial(
-        _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>,
-        after preamble: UnsafeRawBufferPointer? = nil
+    /// Starts opening a connection or HTTP/2 stream for a request. Returns nil if the worker's connection limit is
+    /// reached.
+    mutating func openConnection(
+        to backend: BackendSlot, _ timeouts: UpstreamTimeouts, for request: UnsafeMutablePointer<Request>
     ) throws(SystemError) -> ConnectionSlot? {
-        if usesHTTP2(backend, for: request) { return try dialStream(backend, timeout, for: request) }
+        let slot =
+            usesHTTP2(backend, for: request)
+            ? try dialStream(backend, timeouts)
+            : try dial(backend, tlsPreamble: backend.security == nil ? .empty : preamble(of: request))
+        guard let slot else { return nil }
+        backendConnections[slot].pointee.request = request.pointee.slot
+        setTimer(.connect, backend: slot, timeouts.connect)
+        return slot
+    }
+
+    /// Starts a TCP connection to a backend, with TLS if it uses that. Returns nil if the worker's connection limit is
+    /// reached.
+    ///
+    /// - Parameter tlsPreamble: Bytes to send before the TLS handshake.
+    private mutating func dial(_ backend: BackendSlot, tlsPreamble: UnsafeRawBufferPointer) throws(SystemError)
+        -> ConnectionSlot?
+    {
         guard canOpenConnection, let slot = backendConnections.insert(BackendConnection(to: backend)) else {
             return nil
         }
@@ -97,14 +65,11 @@ extension Worker where E: ~Copyable {
         }
         if let tlsClient = backend.security {
             engine.startTLS(
-                slot, asClient: tlsClient.takeUnretainedValue(), at: backend.address,
-                after: preamble ?? self.proxyHeader(of: request),
+                slot, asClient: tlsClient.takeUnretainedValue(), at: backend.address, after: tlsPreamble,
                 resuming: idlePool.tlsSession(for: backendConnections[slot].pointee))
         }
         counters.pointee.backendConnects.increase()
         counters.pointee.backendConnections.change(by: 1)
-        backendConnections[slot].pointee.request = request.pointee.slot
-        setTimer(.connect, backend: slot, timeout)
         return slot
     }
 
@@ -128,7 +93,7 @@ extension Worker where E: ~Copyable {
         connection.pointee.request = request.pointee.slot
         connection.pointee.isReused = isReused
         connection.pointee.wireBytesBefore = engine.wireBytes(slot, of: connection.pointee.sentBytes)
-        request.pointee.attempt.connection = slot
+        request.pointee.attempts.current.connection = slot
     }
 
     mutating func handleBackendConnected(_ slot: ConnectionSlot) {
@@ -136,14 +101,12 @@ extension Worker where E: ~Copyable {
         case .connecting, .serving, .idle, .quarantined, .hedging, .closed: break
         case .http2: return handleHTTP2BackendConnected(slot)
         case .connectingHedge: return handleHedgeConnected(slot)
-        case .mirroring: return handleMirrorConnected(slot)
-        case .forwardAuth: return handleForwardAuthConnected(slot)
-        case .peerFetch: return handlePeerConnected(slot)
         }
         let request = requests[backendConnections[slot].pointee.request]
-        guard sendProxyHeader(request, to: slot) else { return failConnect(request, ENOBUFS) }
+        guard sendPreamble(request, to: slot) else { return failConnect(request, ENOBUFS) }
         attachConnection(slot, request, isReused: false)
-        if request.pointee.wait.isProbing { recordProbeConnected(request) }
+        if request.pointee.isPeerFetch, poolIfOnlyWarmingUp(request) { return }
+        scheduler.recordConnected(request.pointee.attempts)
         handleEvent(.connected, request)
     }
 
@@ -152,14 +115,11 @@ extension Worker where E: ~Copyable {
         dispatchConnectFailure(slot, code, engine.backendTLSError(slot))
     }
 
-    /// Passes a failed connect on to the request, hedge or subrequest that was waiting for the connection.
+    /// Passes a failed connect on to the request or hedged attempt that was waiting for the connection.
     ///
     /// - Parameter tlsError: The handshake error, if TLS was the cause.
     mutating func dispatchConnectFailure(_ slot: ConnectionSlot, _ code: Int32, _ tlsError: OutboundTLSFailure?) {
         let connection = backendConnections[slot]
-        if connection.pointee.state == .mirroring { return closeBackendConnection(slot) }
-        if connection.pointee.state == .forwardAuth { return endForwardAuth(slot, .unverifiable) }
-        if connection.pointee.state == .peerFetch { return endPeerFetch(slot, .unavailable) }
         let request = requests[connection.pointee.request]
         if let tlsError { recordTLSFailure(tlsError, connection.pointee.address, request) }
         if connection.pointee.state == .connectingHedge {
@@ -174,7 +134,7 @@ extension Worker where E: ~Copyable {
     private mutating func recordTLSFailure(
         _ tlsError: OutboundTLSFailure, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
     ) {
-        engine.handshakes.recordFailure(tlsError, of: address, upstream: upstreamName(of: request))
+        engine.handshakes.recordFailure(tlsError, of: address, upstream: request.pointee.attempts.upstreamName)
     }
 
     mutating func classifyConnectTimeout(

@@ -62,16 +62,11 @@ extension Worker where E: ~Copyable {
 
     /// Opens a stream to a backend, first connecting if no connection has capacity and none is being opened. Returns
     /// nil if the worker's connection limit is reached.
-    mutating func dialStream(
-        _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>
-    ) throws(SystemError) -> ConnectionSlot? {
-        let keepAlive = (request.pointee.upstream?.pointee.timeouts ?? .standard).keepAlive
-        var stream = openBackendStream(to: backend, reportsConnected: true)
-        if stream == nil { stream = try queueStreamForConnection(backend, timeout, keepAlive) }
-        guard let slot = stream else { return nil }
-        backendConnections[slot].pointee.request = request.pointee.slot
-        setTimer(.connect, backend: slot, timeout)
-        return slot
+    mutating func dialStream(_ backend: BackendSlot, _ timeouts: UpstreamTimeouts) throws(SystemError)
+        -> ConnectionSlot?
+    {
+        if let stream = openBackendStream(to: backend, reportsConnected: true) { return stream }
+        return try queueStreamForConnection(backend, timeouts.connect, timeouts.keepAlive)
     }
 
     /// Creates a stream that is queued until an HTTP/2 connection is ready, and starts connecting if necessary.
@@ -175,7 +170,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Handles a backend that chose HTTP/1.1 through ALPN. Queued requests start over on ordinary connections, while
-    /// queued hedges and subrequests fail.
+    /// queued hedges fail.
     private mutating func fallBackToHTTP1(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
     {
         let backend = connection.pointee.backendID
@@ -186,13 +181,10 @@ extension Worker where E: ~Copyable {
             guard let queuedStream = http2Pool.dequeueStream(backend, in: backendConnections) else { return }
             switch backendConnections[queuedStream].pointee.state {
             case .connectingHedge: handleHedgeFailed(queuedStream, nil)
-            case .mirroring: closeBackendConnection(queuedStream)
-            case .forwardAuth: endForwardAuth(queuedStream, .unverifiable)
-            case .peerFetch: endPeerFetch(queuedStream, .unavailable)
             case .connecting, .serving, .idle, .quarantined, .hedging, .http2, .closed:
                 let request = requests[backendConnections[queuedStream].pointee.request]
-                request.pointee.attempts -= 1
-                request.pointee.retryCost = .none
+                request.pointee.attempts.count -= 1
+                request.pointee.attempts.retryCost = .none
                 handleEvent(.connectFailed, request)
             }
         }

@@ -19,64 +19,22 @@ extension Worker where E: ~Copyable {
         let traits = request.pointee.exchange.request
         guard traits.method == .get || traits.method == .head, traits.framing.isEmpty, !traits.wantsUpgrade
         else { return }
-        switch request.pointee.hedge.handle(.primarySent) {
+        switch request.pointee.attempts.hedge.handle(.primarySent) {
         case .arm: setTimer(.hedge, request, delay)
         case .none, .connectHedge, .sendHedge, .cancelHedge, .promoteHedge: break
         }
     }
 
     mutating func handleHedgeTimer(_ request: UnsafeMutablePointer<Request>) {
-        guard request.pointee.hedge.phase == .armed else { return }
-        let backendIndex = reserveHedgeBackend(of: request)
+        guard request.pointee.attempts.hedge.phase == .armed else { return }
+        let (slot, owner) = (request.pointee.backendConnection, request.pointee.attemptOwner)
+        let mayHedge =
+            request.pointee.exchange.canRetrySafely && isServing(slot) && !backendConnections[slot].pointee.hasResponded
+        let backendIndex =
+            mayHedge ? scheduler.reserveHedgeBackend(&request.pointee.attempts, for: owner, at: now) : nil
         _ = performHedgeAction(
-            request.pointee.hedge.handle(.delayElapsed(canHedge: backendIndex != nil)), request,
+            request.pointee.attempts.hedge.handle(.delayElapsed(canHedge: backendIndex != nil)), request,
             backendIndex: backendIndex)
-    }
-
-    /// Picks another backend for the hedged attempt and reserves capacity there. Returns nil if none is available or
-    /// the retry budget is exhausted.
-    private mutating func reserveHedgeBackend(of request: UnsafeMutablePointer<Request>) -> Int32? {
-        guard let upstream = request.pointee.upstream, request.pointee.exchange.canRetrySafely,
-            isServing(request.pointee.attempt.connection),
-            !backendConnections[request.pointee.attempt.connection].pointee.hasResponded,
-            upstream.pointee.hasAlternative(to: request.pointee.attempt.backendIndex, request.pointee.tried, now)
-        else { return nil }
-        var tried = request.pointee.tried
-        tried.insert(request.pointee.attempt.backendIndex)
-        let hash = upstream.pointee.algorithm == .ipHash ? StableHash.hash(request.pointee.clientAddress) : 0
-        let backendIndex = upstream.pointee.pick(clientHash: hash, random: &random, tried: tried, now: now)
-        guard let backendIndex, acquireHedgeCapacity(upstream, backend: backendIndex, request) else { return nil }
-        if chargeRetryBudget(request, upstream) { return backendIndex }
-        releaseHedgeCapacity(request, backend: backendIndex)
-        return nil
-    }
-
-    /// Counts the hedged attempt against the concurrency limits of the backend and the upstream. Returns false if
-    /// either is reached.
-    private func acquireHedgeCapacity(
-        _ upstream: UnsafePointer<UpstreamTable>, backend: Int32, _ request: UnsafeMutablePointer<Request>
-    ) -> Bool {
-        let counters = upstream.pointee.backends[Int(backend)].counters
-        let active = counters.pointee.activeRequests.add(1, ordering: .relaxed).newValue
-        let isLimited = upstream.pointee.limits.isSet
-        if active <= upstream.pointee.maxRequestsPerBackend,
-            !isLimited
-                || (upstream.pointee.gate.pointee.queueLength == 0
-                    && upstream.pointee.gate.pointee.tryAcquire(upstream.pointee.limits))
-        {
-            request.pointee.hedgeAttempt.holdsPermit = isLimited
-            return true
-        }
-        counters.pointee.activeRequests.subtract(1, ordering: .relaxed)
-        return false
-    }
-
-    private mutating func releaseHedgeCapacity(_ request: UnsafeMutablePointer<Request>, backend: Int32) {
-        guard let upstream = request.pointee.upstream else { return }
-        upstream.pointee.backends[Int(backend)].counters.pointee.activeRequests.subtract(1, ordering: .releasing)
-        guard request.pointee.hedgeAttempt.holdsPermit else { return }
-        request.pointee.hedgeAttempt.holdsPermit = false
-        releasePermitAndWake(request, upstream)
     }
 
     /// Performs an action of the hedge state machine. Returns true if the hedged attempt has replaced the primary one.
@@ -101,38 +59,38 @@ extension Worker where E: ~Copyable {
         backend.counters.pointee.requests.add(1, ordering: .relaxed)
         UpstreamCounters(upstream.pointee.counters, worker: index).countHedge()
         request.pointee.logEntry?.pointee.isHedged = true
-        request.pointee.hedgeAttempt.backendIndex = backendIndex
-        request.pointee.hedgeAttempt.startedAt = now
+        request.pointee.attempts.hedged.backendIndex = backendIndex
+        request.pointee.attempts.hedged.startedAt = now
         if let pooled = takePooledConnection(backend, for: request) {
-            request.pointee.hedgeAttempt.connection = pooled
+            request.pointee.attempts.hedged.connection = pooled
             backendConnections[pooled].pointee.request = request.pointee.slot
             backendConnections[pooled].pointee.isReused = true
-            _ = performHedgeAction(request.pointee.hedge.handle(.hedgeConnected), request)
+            _ = performHedgeAction(request.pointee.attempts.hedge.handle(.hedgeConnected), request)
             return
         }
         do throws(SystemError) {
-            if let slot = try dial(backend, upstream.pointee.timeouts.connect, for: request) {
-                request.pointee.hedgeAttempt.connection = slot
+            if let slot = try openConnection(to: backend, upstream.pointee.timeouts, for: request) {
+                request.pointee.attempts.hedged.connection = slot
                 backendConnections[slot].pointee.state = .connectingHedge
                 return
             }
         } catch {
             if !isLocalResourceError(error.code) { recordHedgeFailure(.connect(error.code), request) }
         }
-        _ = performHedgeAction(request.pointee.hedge.handle(.hedgeFailed), request)
+        _ = performHedgeAction(request.pointee.attempts.hedge.handle(.hedgeFailed), request)
     }
 
     // MARK: - Events of the hedged attempt
 
     mutating func handleHedgeConnected(_ slot: ConnectionSlot) {
         let request = requests[backendConnections[slot].pointee.request]
-        let isProxyHeaderSent = sendProxyHeader(request, to: slot)
+        let isPreambleSent = sendPreamble(request, to: slot)
         _ = performHedgeAction(
-            request.pointee.hedge.handle(isProxyHeaderSent ? .hedgeConnected : .hedgeFailed), request)
+            request.pointee.attempts.hedge.handle(isPreambleSent ? .hedgeConnected : .hedgeFailed), request)
     }
 
     private mutating func sendHedge(_ request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.hedgeAttempt.connection
+        let slot = request.pointee.attempts.hedged.connection
         let connection = backendConnections[slot]
         connection.pointee.startExchange(.hedging)
         connection.pointee.wireBytesBefore = engine.wireBytes(slot, of: connection.pointee.sentBytes)
@@ -153,13 +111,13 @@ extension Worker where E: ~Copyable {
     mutating func handleHedgeFailed(_ slot: ConnectionSlot, _ failure: PassiveFailure?) {
         let request = requests[backendConnections[slot].pointee.request]
         if let failure { recordHedgeFailure(failure, request) }
-        _ = performHedgeAction(request.pointee.hedge.handle(.hedgeFailed), request)
+        _ = performHedgeAction(request.pointee.attempts.hedge.handle(.hedgeFailed), request)
     }
 
     private mutating func recordHedgeFailure(_ failure: PassiveFailure, _ request: UnsafeMutablePointer<Request>) {
-        let hedgeAttempt = request.pointee.hedgeAttempt
-        recordFailure(failure, of: request, at: hedgeAttempt.backendIndex, since: hedgeAttempt.startedAt)
-        request.pointee.tried.insert(hedgeAttempt.backendIndex)
+        let hedgeAttempt = request.pointee.attempts.hedged
+        scheduler.recordFailure(failure, of: hedgeAttempt, in: request.pointee.attempts, at: now)
+        request.pointee.attempts.tried.insert(hedgeAttempt.backendIndex)
     }
 
     /// Handles the first response bytes of the hedged attempt. Returns true if it has won, in which case the caller
@@ -168,7 +126,8 @@ extension Worker where E: ~Copyable {
         let request = requests[backendConnections[slot].pointee.request]
         let failure = detectFailure(in: bytes, request)
         if let failure { recordHedgeFailure(failure, request) }
-        return performHedgeAction(request.pointee.hedge.handle(.hedgeResponded(isFailure: failure != nil)), request)
+        return performHedgeAction(
+            request.pointee.attempts.hedge.handle(.hedgeResponded(isFailure: failure != nil)), request)
     }
 
     /// Returns the failure that the start of a response shows, or nil if the response is acceptable or its head is
@@ -194,46 +153,44 @@ extension Worker where E: ~Copyable {
     /// Handles a failure of the primary attempt. Returns true if the hedged attempt has taken over, so that the caller
     /// need not retry.
     mutating func failOverToHedge(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        if request.pointee.hedge.phase == .unused { return false }
-        let failed = request.pointee.attempt.backendIndex
-        guard performHedgeAction(request.pointee.hedge.handle(.primaryFailed), request) else { return false }
-        request.pointee.tried.insert(failed)
+        if request.pointee.attempts.hedge.phase == .unused { return false }
+        let failed = request.pointee.attempts.current.backendIndex
+        guard performHedgeAction(request.pointee.attempts.hedge.handle(.primaryFailed), request) else { return false }
+        request.pointee.attempts.tried.insert(failed)
         return true
     }
 
     /// Cancels the hedged attempt, if there is one, because the primary attempt has started to respond.
     @inline(__always)
     mutating func handlePrimaryResponded(_ request: UnsafeMutablePointer<Request>) {
-        if request.pointee.hedgeAttempt.connection == .none { return }
-        _ = performHedgeAction(request.pointee.hedge.handle(.primaryResponded), request)
+        if request.pointee.attempts.hedged.connection == .none { return }
+        _ = performHedgeAction(request.pointee.attempts.hedge.handle(.primaryResponded), request)
     }
 
     /// Cancels any pending or running hedge, because the request no longer needs a backend.
     @inline(__always)
     mutating func endHedging(_ request: UnsafeMutablePointer<Request>) {
-        if request.pointee.hedge.phase == .unused { return }
-        _ = performHedgeAction(request.pointee.hedge.handle(.ended), request)
+        if request.pointee.attempts.hedge.phase == .unused { return }
+        _ = performHedgeAction(request.pointee.attempts.hedge.handle(.ended), request)
     }
 
     private mutating func cancelHedge(_ request: UnsafeMutablePointer<Request>) {
-        let hedgeAttempt = request.pointee.hedgeAttempt
-        request.pointee.hedgeAttempt.connection = .none
-        request.pointee.hedgeAttempt.backendIndex = -1
-        releaseHedgeCapacity(request, backend: hedgeAttempt.backendIndex)
+        let hedgeAttempt = request.pointee.attempts.hedged
+        request.pointee.attempts.hedged.connection = .none
+        request.pointee.attempts.hedged.backendIndex = -1
+        scheduler.releaseHedgeCapacity(&request.pointee.attempts, backend: hedgeAttempt.backendIndex)
         if hedgeAttempt.connection != .none { closeBackendConnection(hedgeAttempt.connection) }
     }
 
     private mutating func promoteHedge(_ request: UnsafeMutablePointer<Request>) {
         guard let upstream = request.pointee.upstream else { return }
         // The primary backend lost the race, so its latency is at least the time that has elapsed.
-        if upstream.pointee.algorithm == .peakEWMA {
-            observeLatency(request.pointee.backend, since: request.pointee.attempt.startedAt)
-        }
+        scheduler.recordLatency(request.pointee.attempts, at: now)
         UpstreamCounters(upstream.pointee.counters, worker: index).countHedgeWon()
-        let hedgeAttempt = request.pointee.hedgeAttempt
-        request.pointee.hedgeAttempt = BackendAttempt()
+        let hedgeAttempt = request.pointee.attempts.hedged
+        request.pointee.attempts.hedged = BackendAttempt()
         discardBackendConnection(of: request)
-        request.pointee.attempt = hedgeAttempt
+        request.pointee.attempts.current = hedgeAttempt
         request.pointee.logEntry?.pointee.backend = upstream.pointee.backends[Int(hedgeAttempt.backendIndex)].address
         backendConnections[hedgeAttempt.connection].pointee.state = .serving
     }

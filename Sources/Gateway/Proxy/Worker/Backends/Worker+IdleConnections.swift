@@ -30,18 +30,15 @@ extension Worker where E: ~Copyable {
         switch connection.pointee.state {
         case .serving:
             let request = requests[connection.pointee.request]
-            request.pointee.attempt.connection = .none
+            request.pointee.attempts.current.connection = .none
             // Read the input before closing the connection, to find out whether it is excess data or just an EOF.
             quarantineConnection(slot, connection)
             connection.pointee.keepAlive = .zero
             if failOverToHedge(request) { return }
-            request.pointee.needsFreshConnection = true
-            request.pointee.attempts -= 1
-            request.pointee.retryCost = .none
+            request.pointee.attempts.recordStaleConnection(cost: .none)
             handleEvent(.backendEOF(.unsent), request)
         case .hedging: handleHedgeFailed(slot, nil)
-        case .peerFetch: handlePeerConnectionLost(slot)
-        case .connecting, .connectingHedge, .mirroring, .forwardAuth, .idle, .quarantined, .http2, .closed: break
+        case .connecting, .connectingHedge, .idle, .quarantined, .http2, .closed: break
         }
     }
 
@@ -52,7 +49,7 @@ extension Worker where E: ~Copyable {
         connection.pointee.request = .none
         connection.pointee.idleSince = now
         connection.pointee.keepAlive = min(keepAlive, connection.pointee.announcedKeepAlive)
-        if connection.pointee.isBodiless, !isDraining { return quarantineConnection(slot, connection) }
+        if connection.pointee.isBodiless, !drain.isActive { return quarantineConnection(slot, connection) }
         // This receive detects an EOF or unsolicited data, either of which closes the connection.
         if addToIdlePool(slot, connection) { engine.receive(slot, limit: ScratchBuffer.headCapacity) }
     }
@@ -69,7 +66,8 @@ extension Worker where E: ~Copyable {
     /// Adds the connection to the idle pool. If it cannot be pooled, closes it and returns false.
     @discardableResult
     mutating func addToIdlePool(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
-        guard !isDraining, connection.pointee.keepAlive > .zero, idlePool.put(slot, into: backendConnections, at: now)
+        guard !drain.isActive, connection.pointee.keepAlive > .zero,
+            idlePool.put(slot, into: backendConnections, at: now)
         else {
             closeBackendConnection(slot)
             return false
@@ -104,9 +102,7 @@ extension Worker where E: ~Copyable {
         else { return rejectInvalidResponse(error, request) }
         recordExcessData(connection)
         if failOverToHedge(request) { return }
-        request.pointee.needsFreshConnection = true
-        request.pointee.attempts -= 1
-        request.pointee.retryCost = .due
+        request.pointee.attempts.recordStaleConnection(cost: .due)
         handleEvent(.retry(.malformedResponse(error)), request)
     }
 
@@ -119,14 +115,4 @@ extension Worker where E: ~Copyable {
                 + "204 and 304. Reuse is off for \(Int(IdleConnectionPool.reusePenalty.seconds) / 60) minutes."
         )
     }
-}
-
-extension TLSLayer where Base: ~Copyable {
-    @inline(__always)
-    mutating func markReused(_ slot: ConnectionSlot) { base.markReused(slot) }
-
-    func isTainted(_ slot: ConnectionSlot) -> Bool { base.isTainted(slot) }
-
-    @inline(__always)
-    mutating func watchForPeerClose(_ slot: ConnectionSlot) { base.watchForPeerClose(slot) }
 }

@@ -11,7 +11,7 @@ extension Worker where E: ~Copyable {
     mutating func bufferEarlyBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, _ actions: ExchangeActions
     ) -> ExchangeActions {
-        if !bytes.isEmpty { request.pointee.isBodyExpected = true }
+        if !bytes.isEmpty { request.pointee.body.isExpected = true }
         if !fitsInReplayBuffer(bytes.count, request) {
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return actions
@@ -19,21 +19,21 @@ extension Worker where E: ~Copyable {
         do throws(HTTPError) {
             let (part, _) = try decodeRequestBody(request, bytes)
             appendToReplayBuffer(part, request)
-            return request.pointee.isBodyRead ? actions.union(request.pointee.exchange.handle(.requestEnd)) : actions
+            return request.pointee.body.isRead ? actions.union(request.pointee.exchange.handle(.requestEnd)) : actions
         } catch {
             return request.pointee.exchange.handle(.invalidRequest(error))
         }
     }
 
     mutating func readRequestBody(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer) {
-        request.pointee.bodyBytesSinceCheck += bytes.count
-        guard isServing(request.pointee.attempt.connection) else {
+        request.pointee.body.bytesSinceCheck += bytes.count
+        guard isServing(request.pointee.backendConnection) else {
             let actions = bufferEarlyBody(request, bytes, [])
             if request.pointee.isMirrorPending { startMirror(request) }
             perform(actions, request)
             return
         }
-        guard canSendBody(to: request.pointee.attempt.connection) else {
+        guard canSendBody(to: request.pointee.backendConnection) else {
             // This receive was started for a previous backend, which has failed since. Put the bytes back until the new
             // one is ready.
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
@@ -52,19 +52,19 @@ extension Worker where E: ~Copyable {
             if fitsInReplayBuffer(part.count, request) {
                 appendToReplayBuffer(part, request)
             } else {
-                request.pointee.errorFormat = .negotiate(inHead: request.pointee.replayBuffer.bytes)
+                request.pointee.response.errorFormat = .negotiate(inHead: request.pointee.replayBuffer.bytes)
                 releaseReplayBuffer(request)
                 handleEvent(.replayBufferDropped, request)
             }
             if request.pointee.isMirrorPending { startMirror(request) }
         }
-        let event: ExchangeEvent = request.pointee.isBodyRead ? .requestEnd : .requestBody
+        let event: ExchangeEvent = request.pointee.body.isRead ? .requestEnd : .requestBody
         let actions = request.pointee.exchange.handle(event)
         if actions.contains(.forwardRequestBody) && !part.isEmpty { send(part, toBackendOf: request) }
         if request.pointee.isGRPC { restartGRPCIdleTimer(request) }
         perform(actions, request)
         // The partial trailer section was put back and will be counted when it is received again.
-        request.pointee.bodyBytesSinceCheck -= partialTrailerBytes
+        request.pointee.body.bytesSinceCheck -= partialTrailerBytes
         continueRequestBody(request, needsMore: partialTrailerBytes > 0)
     }
 
@@ -74,8 +74,8 @@ extension Worker where E: ~Copyable {
     /// - Returns: The bytes to forward, and the length of an incomplete trailer section that was put back.
     private mutating func decodeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer
-    ) throws(HTTPError) -> (UnsafeRawBufferPointer, cutTrailer: Int) {
-        var progress = try request.pointee.body.decode(bytes)
+    ) throws(HTTPError) -> (UnsafeRawBufferPointer, partialTrailerBytes: Int) {
+        var progress = try request.pointee.body.decoder.decode(bytes)
         if !progress.trailer.isEmpty, let plan = request.pointee.plan {
             // Fields that the route strips from the head must not be smuggled in as trailers.
             if let access = plan.pointee.access {
@@ -85,12 +85,12 @@ extension Worker where E: ~Copyable {
                 progress.trailer = headers.pointee.droppedNames.drop(fromTrailer: progress.trailer, of: bytes)
             }
         }
-        request.pointee.isBodyRead = progress.isComplete
+        request.pointee.body.isRead = progress.isComplete
         engine.unread(request.pointee.client, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
         let isChunked = request.pointee.exchange.request.framing == .chunked
         if isChunked {
-            request.pointee.bodyBytes += UInt64(progress.data.count)
-            if request.pointee.bodyBytes > maxBodyBytes(request) { throw .bodyTooLarge }
+            request.pointee.body.decodedBytes += UInt64(progress.data.count)
+            if request.pointee.body.decodedBytes > maxBodyBytes(request) { throw .bodyTooLarge }
         }
         return (
             InPlaceFraming.frame(bytes, progress, isChunked: isChunked),
@@ -118,8 +118,8 @@ extension Worker where E: ~Copyable {
     /// Receives more of the request body, provided that the backend has accepted everything sent so far.
     mutating func continueRequestBody(_ request: UnsafeMutablePointer<Request>, needsMore: Bool = false) {
         let slot = request.pointee.client
-        guard !request.pointee.isBodyRead, !clients[slot].pointee.session.clientEnded,
-            isServing(request.pointee.attempt.connection), canSendBody(to: request.pointee.attempt.connection)
+        guard !request.pointee.body.isRead, !clients[slot].pointee.session.clientEnded,
+            isServing(request.pointee.backendConnection), canSendBody(to: request.pointee.backendConnection)
         else {
             if request.pointee.timer == .requestBody { request.pointee.timer = .none }
             return
@@ -132,22 +132,22 @@ extension Worker where E: ~Copyable {
     /// timeout.
     mutating func stopAwaitingContinue(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.awaitsContinue else { return }
-        request.pointee.isBodyExpected = true
+        request.pointee.body.isExpected = true
         updateResponseTimer(
-            request.pointee.attempt.connection, backendConnections[request.pointee.attempt.connection], request)
+            request.pointee.backendConnection, backendConnections[request.pointee.backendConnection], request)
     }
 
     /// Arms the timeout for the next part of the request body. In a gRPC call, the client may stay silent as long as
     /// the backend is sending.
     mutating func armRequestBodyTimer(_ request: UnsafeMutablePointer<Request>) {
-        request.pointee.bodyBytesSinceCheck = 0
+        request.pointee.body.bytesSinceCheck = 0
         setTimer(.requestBody, request, grpcIdleTimeout(of: request) ?? clientTimeouts.requestBody)
     }
 
     /// Restarts the backend's idle timer when a gRPC client sends data, because the backend may stay silent as long as
     /// the client is sending.
     private mutating func restartGRPCIdleTimer(_ request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.connection
+        let slot = request.pointee.backendConnection
         guard isServing(slot), backendConnections[slot].pointee.timer == .responseBody,
             let limit = grpcIdleTimeout(of: request)
         else {
@@ -168,7 +168,7 @@ extension Worker where E: ~Copyable {
     /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
     /// into the engine's unread buffer.
     private func bodyReceiveLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
-        guard let remaining = request.pointee.body.remaining else { return ScratchBuffer.unreadCapacity }
+        guard let remaining = request.pointee.body.decoder.remaining else { return ScratchBuffer.unreadCapacity }
         return Int(min(remaining, UInt64(ScratchBuffer.capacity - ScratchBuffer.headCapacity)))
             + ScratchBuffer.headCapacity
     }
@@ -176,19 +176,19 @@ extension Worker where E: ~Copyable {
     /// Sends the request head and any buffered body to the backend, and then streams the rest of the body.
     mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
         // Limit the first receive to a head and a small body, so that the rest of a long body can be spliced.
-        engine.receive(request.pointee.attempt.connection, limit: ScratchBuffer.unreadCapacity)
+        engine.receive(request.pointee.backendConnection, limit: ScratchBuffer.unreadCapacity)
         send(request.pointee.replayBuffer.bytes, toBackendOf: request)
-        if !request.pointee.isBodyRead {
+        if !request.pointee.body.isRead {
             // Flush the head first. A long body cannot be replayed, so none of it is consumed until the connection is
             // known to be usable.
-            engine.flushSends(request.pointee.attempt.connection)
+            engine.flushSends(request.pointee.backendConnection)
             continueRequestBody(request)
         }
         armHedge(request)
     }
 
     private mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {
-        let slot = request.pointee.attempt.connection
+        let slot = request.pointee.backendConnection
         let connection = backendConnections[slot]
         if connection.pointee.isSendBroken { return }
         connection.pointee.sentBytes += UInt64(bytes.count)
@@ -206,8 +206,9 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>
     ) {
         guard connection.pointee.awaitsHead, let upstream = request.pointee.upstream else { return }
-        if request.pointee.isBodyRead || request.pointee.awaitsContinue || engine.unsentBytes(slot) > 0 {
-            if let limit = upstream.pointee.retry.tryTimeout, request.pointee.attempts <= upstream.pointee.retries {
+        if request.pointee.body.isRead || request.pointee.awaitsContinue || engine.unsentBytes(slot) > 0 {
+            if let limit = upstream.pointee.retry.tryTimeout, request.pointee.attempts.count <= upstream.pointee.retries
+            {
                 setTimer(.perTry, backend: slot, limit)
             } else {
                 setTimer(.responseHead, backend: slot, upstream.pointee.timeouts.response)

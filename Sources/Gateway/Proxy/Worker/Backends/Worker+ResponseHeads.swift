@@ -16,13 +16,12 @@ extension Worker where E: ~Copyable {
                 collectLongHead(slot, connection, bytes)
             } else if connection.pointee.awaitsHead {
                 readResponseHeads(slot, connection, bytes)
+            } else if request.pointee.isSubrequest {
+                readSubrequestBody(slot, connection, bytes)
             } else {
                 forwardResponseBody(slot, connection, head: nil, bytes)
             }
         case .idle, .quarantined: handleDataWhileIdle(slot)
-        case .mirroring: engine.receive(slot, limit: ScratchBuffer.headCapacity)
-        case .forwardAuth: handleForwardAuthData(slot, bytes)
-        case .peerFetch: handlePeerData(slot, bytes)
         case .connecting, .connectingHedge, .http2, .closed: break
         }
     }
@@ -70,8 +69,13 @@ extension Worker where E: ~Copyable {
                     } catch { return rejectInvalidResponse(error, request) }
                 }
                 handlePrimaryResponded(request)
-                let actions = request.pointee.exchange.handle(.response(head.traits))
+                let isHeartbeat = head.traits.isInterim && request.pointee.isPeerFetch
+                if isHeartbeat { extendPeerFetch(request) }
+                let actions = isHeartbeat ? [] : request.pointee.exchange.handle(.response(head.traits))
                 if actions.contains(.forwardResponse) {
+                    if request.pointee.isSubrequest {
+                        return handleSubrequestResponse(head, slot, connection, rest, firstBodyPart)
+                    }
                     return forwardResponseHead(head, slot, connection, actions, rest, firstBodyPart)
                 }
                 guard request.pointee.exchange.phase == .awaitingResponse else { return perform(actions, request) }
@@ -80,7 +84,7 @@ extension Worker where E: ~Copyable {
                     stopAwaitingContinue(request)
                     continueRequestBody(request)
                 }
-                if actions.contains(.forwardInterim) {
+                if actions.contains(.forwardInterim), !request.pointee.isSubrequest {
                     switch sendInterimResponse(head, of: source, request) {
                     case .done: break
                     case .pending:

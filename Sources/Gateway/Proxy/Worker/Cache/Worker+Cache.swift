@@ -6,43 +6,52 @@ extension Worker where E: ~Copyable {
     /// Looks the request up in the cache. The request is then a hit, a miss that fills the cache, a pass, or suspended
     /// until another request's fill completes.
     @inline(never)
-    mutating func lookUpCache(
-        _ rules: CacheRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
-    ) {
+    mutating func lookUpCache(_ rules: CacheRules, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
+        -> StepResult
+    {
+        let result = consultCache(rules, parsed, request)
+        return servesPeers ? acknowledgePeerRequest(request, after: result) : result
+    }
+
+    private mutating func consultCache(
+        _ rules: CacheRules, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        let (head, bytes) = (parsed.head, parsed.bytes)
         let mayWait = request.pointee.cacheStatus != .pass
         if request.pointee.timer == .cacheLock { request.pointee.timer = .none }
         let method = head.traits.method
         guard method == .get || method == .head, head.traits.framing.isEmpty, !head.traits.wantsUpgrade,
             !request.pointee.isGRPC, let variables = request.pointee.variables
-        else { return }
+        else { return .next }
         let client = clients[request.pointee.client]
-        var isPersonal = request.pointee.consumer != nil
+        var isPersonal = request.pointee.steps.authentication.consumer != nil
         if client.pointee.isSecure, !engine.subject(request.pointee.client).isEmpty {
             isPersonal = true
         }
-        var headers = backendHeaders(head, request, bytes, trustedField, trace)
+        var headers = backendHeaders(parsed, request)
         var mayFill = method == .get
         for index in 0..<head.fieldCount {
             if rules.isCredential(fields[index], headers, fields) { isPersonal = true }
             if Self.preventsCacheFill(fields[index], of: bytes) { mayFill = false }
         }
-        // Build the key in `responseBuffer`, because `headers` uses `headBuffer` and `linesBuffer`.
+        // Build the key in `scratch.response`, because `headers` uses `scratch.head` and `scratch.lines`.
         let keyBuffer = UnsafeMutableRawBufferPointer(
-            rebasing: responseBuffer[LocalResponseWriter.headCapacity...].prefix(linesBuffer.count))
+            rebasing: scratch.response[LocalResponseWriter.headCapacity...].prefix(scratch.lines.count))
         var output = HeadWriter(keyBuffer)
         rules.writeKey(of: variables, to: &output)
         let keyEnd = output.end
-        guard ForwardedURL.write(&headers, fields, variables, to: &output), let count = output.count else { return }
+        guard ForwardedURL.write(&headers, fields, variables, to: &output), let count = output.count else {
+            return .next
+        }
         let key = UnsafeRawBufferPointer(rebasing: keyBuffer[..<keyEnd])
         var lookup = CacheLookup(
             key: key, hash: options.cache.hash(key), path: head.normalizedPath(of: bytes, fields),
             host: variables.host,
-            scope: rules.scope(of: request.pointee.upstreamIndex), coding: request.pointee.coding,
+            scope: rules.scope(of: request.pointee.attempts.upstreamIndex), coding: request.pointee.response.coding,
             hasCredentials: isPersonal, mayFill: mayFill)
         lookup.forwardedURL = UnsafeRawBufferPointer(rebasing: keyBuffer[keyEnd..<count])
         if servesPeers {
-            guard canFetchForPeer(head, bytes, in: lookup.peerScope) else { return }
+            guard canFetchForPeer(head, bytes, in: lookup.peerScope) else { return .next }
             lookup.isPeerRequest = true
         } else if mayWait, let table = request.pointee.table {
             lookup.owners = table.pointee.owners
@@ -52,28 +61,32 @@ extension Worker where E: ~Copyable {
         var result = options.cache.lookUp(lookup, &headers, fields, at: now)
         if case .fetchFromPeer(let fill, let stale, let node) = result,
             startPeerFetch(
-                lookup.owners.nodes[node], for: fill, insteadOf: stale, rules, lookup.peerScope, headers,
+                lookup.owners.nodes[node], for: fill, insteadOf: stale, rules, lookup.peerScope, parsed, headers,
                 request)
         {
             // The subrequest has overwritten the head buffer.
-            headers = backendHeaders(head, request, bytes, trustedField, trace)
+            headers = backendHeaders(parsed, request)
             // Look up again, so that this request waits for the peer fetch like any other, or gets the stale response.
             result = options.cache.lookUp(lookup, &headers, fields, at: now)
         }
         if case .locked = result, mayWait {
-            lookup.waiter = suspend(request)
+            let suspension = makeSuspension(of: request)
+            lookup.waiter = suspension
             result = options.cache.lookUp(lookup, &headers, fields, at: now)
-            if case .waiting = result { return setTimer(.cacheLock, request, CacheFill.lockTimeout) }
-            request.pointee.wait = Request.WaitState()
+            if case .waiting = result {
+                setTimer(.cacheLock, request, CacheFill.lockTimeout)
+                return .suspend(suspension)
+            }
         }
         applyCacheResult(result, head, request, bytes)
+        return .next
     }
 
     private mutating func applyCacheResult(
         _ result: CacheLookupResult, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer
     ) {
-        let context = cacheContexts + Int(request.pointee.slot.index)
+        let context = cacheContexts[request]
         switch result {
         case .hit(let response):
             context.initialize(
@@ -120,17 +133,17 @@ extension Worker where E: ~Copyable {
 
     /// Resumes a request that has waited too long for another request's cache fill. It bypasses the cache instead.
     mutating func handleCacheLockTimeout(_ request: UnsafeMutablePointer<Request>) {
-        let suspensionID = request.pointee.wait.suspensionID
+        let suspensionID = request.pointee.steps.suspensionID
         if suspensionID == 0 { return }
         request.pointee.cacheStatus = .pass
         resume(
             SuspendedRequest(worker: index, request: request.pointee.slot, suspensionID: suspensionID),
-            .rateLimit(.unknown))
+            .cacheFill)
     }
 
     /// Writes the conditional header fields with which the backend revalidates the stale cached response.
     func writeValidators(_ request: UnsafeMutablePointer<Request>, to output: inout HeadWriter) {
-        guard let response = cacheContexts[Int(request.pointee.slot.index)].response?.takeUnretainedValue() else {
+        guard let response = cacheContexts[request].pointee.response?.takeUnretainedValue() else {
             return
         }
         if let etag = response.value(of: "etag:") {
@@ -154,7 +167,7 @@ extension Worker where E: ~Copyable {
         case .miss: output.write("Cache-Status: gwnode; fwd=uri-miss")
         case .stale: output.write("Cache-Status: gwnode; fwd=stale")
         }
-        output.write(request.pointee.bodyFilter?.pointee.fillsCache == true ? "; stored\r\n" : "\r\n")
+        output.write(request.pointee.response.filter?.pointee.fillsCache == true ? "; stored\r\n" : "\r\n")
     }
 
     /// Releases the cache state of a request that has ended, and abandons its cache fill if that is unfinished.
@@ -172,7 +185,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func releaseCachedResponse(of request: UnsafeMutablePointer<Request>) {
-        let context = cacheContexts + Int(request.pointee.slot.index)
+        let context = cacheContexts[request]
         context.pointee.response?.release()
         context.pointee.response = nil
     }

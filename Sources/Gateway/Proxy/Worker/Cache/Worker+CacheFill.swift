@@ -22,11 +22,12 @@ extension Worker where E: ~Copyable {
         case .get, .head, .options, .connect, .trace: break
         }
         guard request.pointee.cacheStatus == .miss || request.pointee.cacheStatus == .stale,
-            let fill = cacheContexts[Int(request.pointee.slot.index)].fill?.takeUnretainedValue()
+            let fill = cacheContexts[request].pointee.fill?.takeUnretainedValue()
         else { return }
         // Do not cache a response that is uncompressed only because no compressor was free. Later clients should get
         // the smaller one.
-        let isCompressionSkipped = request.pointee.compression == .varies && request.pointee.coding != nil
+        let isCompressionSkipped =
+            request.pointee.response.compression == .varies && request.pointee.response.coding != nil
         let access = request.pointee.plan?.pointee.access?.pointee
         // Do not cache a response whose fields name the backend's address. A cache hit has no backend, so the address
         // could not be rewritten.
@@ -37,16 +38,16 @@ extension Worker where E: ~Copyable {
         let isCacheable =
             !isCompressionSkipped && !namesBackend && !rules.variesByClient(head, source, fields, access)
             && fill.acceptHead(
-                head, source, fields, using: rules.storageSettings(access), request.pointee.compression,
+                head, source, fields, using: rules.storageSettings(access), request.pointee.response.compression,
                 at: unixSeconds,
-                keepsLength: request.pointee.bodyFilter?.pointee.encoder == nil)
+                keepsLength: request.pointee.response.filter?.pointee.encoder == nil)
         guard isCacheable else {
             return endCacheFill(request, passDuration: Self.hitForPassDuration, isFailure: head.traits.status >= 500)
         }
-        if request.pointee.bodyFilter == nil {
-            request.pointee.bodyFilter = bodyFilters.acquire(nil, level: 0, length: nil)
+        if request.pointee.response.filter == nil {
+            request.pointee.response.filter = bodyFilters.acquire(nil, level: 0, length: nil)
         }
-        guard let filter = request.pointee.bodyFilter else { return endCacheFill(request, passDuration: .zero) }
+        guard let filter = request.pointee.response.filter else { return endCacheFill(request, passDuration: .zero) }
         filter.pointee.fillsCache = true
     }
 
@@ -57,10 +58,10 @@ extension Worker where E: ~Copyable {
         _ rules: CacheRules, _ status: UInt16, _ request: UnsafeMutablePointer<Request>
     ) {
         guard 200..<400 ~= status, let variables = request.pointee.variables else { return }
-        var output = HeadWriter(linesBuffer)
+        var output = HeadWriter(scratch.lines)
         rules.writeKey(of: variables, to: &output)
         if let count = output.count {
-            options.cache.invalidate(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]), at: now)
+            options.cache.invalidate(UnsafeRawBufferPointer(rebasing: scratch.lines[..<count]), at: now)
         }
     }
 
@@ -68,9 +69,9 @@ extension Worker where E: ~Copyable {
     mutating func appendToCacheFill(
         _ data: UnsafeRawBufferPointer, isComplete: Bool, _ request: UnsafeMutablePointer<Request>
     ) {
-        guard let filter = request.pointee.bodyFilter, filter.pointee.fillsCache,
+        guard let filter = request.pointee.response.filter, filter.pointee.fillsCache,
             let limit = request.pointee.plan?.pointee.cache?.pointee.maxObjectBytes,
-            let fill = cacheContexts[Int(request.pointee.slot.index)].fill?.takeUnretainedValue()
+            let fill = cacheContexts[request].pointee.fill?.takeUnretainedValue()
         else { return }
         guard fill.appendBody(data, limit: limit, in: options.cache) else {
             filter.pointee.fillsCache = false
@@ -88,7 +89,7 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>, with response: CachedResponse? = nil, passDuration: Nanoseconds,
         isFailure: Bool = false
     ) {
-        let context = cacheContexts + Int(request.pointee.slot.index)
+        let context = cacheContexts[request]
         guard let fill = context.pointee.fill?.takeRetainedValue() else { return }
         context.pointee.fill = nil
         resumeCacheWaiters(
@@ -98,6 +99,6 @@ extension Worker where E: ~Copyable {
     /// Resumes the requests that waited for a cache fill, whether or not it succeeded. If a worker's mailbox is full,
     /// the request resumes when its cache lock times out.
     func resumeCacheWaiters(_ waiters: [SuspendedRequest]) {
-        for waiter in waiters { _ = allWorkers[waiter.worker].mailbox.post(.resume(waiter, .rateLimit(.unknown))) }
+        for waiter in waiters { _ = scheduler.allWorkers[waiter.worker].mailbox.post(.resume(waiter, .cacheFill)) }
     }
 }

@@ -18,15 +18,15 @@ extension Worker where E: ~Copyable {
     private mutating func sendCachedResponse(
         _ request: UnsafeMutablePointer<Request>, because reason: StaticString
     ) {
-        let context = cacheContexts + Int(request.pointee.slot.index)
+        let context = cacheContexts[request]
         guard let response = context.pointee.response?.takeUnretainedValue() else {
             return handleEvent(.clientLost, request)
         }
         request.pointee.cacheStatus = .hit
-        request.pointee.compression = response.compression
+        request.pointee.response.compression = response.compression
         let method = request.pointee.exchange.request.method
         // Leave headroom before the cached head, into which it is rewritten for the client.
-        let buffer = UnsafeMutableRawBufferPointer(rebasing: responseBuffer[LocalResponseWriter.headCapacity...])
+        let buffer = UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...])
         guard
             var head = response.writeHead(of: context.pointee.part, cacheStatus: reason, at: now, fields, into: buffer)
         else {
@@ -39,14 +39,14 @@ extension Worker where E: ~Copyable {
         head.traits.framing = hasBody ? .length(UInt64(content.count)) : .none
         let status = head.traits.status
         counters.pointee.countResponse(status: status)
-        request.pointee.status = status
+        request.pointee.response.status = status
         request.pointee.logEntry?.pointee.status = status
         if hasBody { request.pointee.logEntry?.pointee.bodyBytes += UInt64(content.count) }
         let client = clients[request.pointee.client]
         let responseFraming = client.pointee.session.forward(
             head.traits.framing, to: request.pointee.exchange.request,
             isRequestRead: request.pointee.exchange.requestEnded)
-        request.pointee.responseFraming = responseFraming.framing
+        request.pointee.response.framing = responseFraming.framing
         guard let written = writeResponseHead(head, of: source, responseFraming, request) else {
             return handleEvent(.clientLost, request)
         }
@@ -76,7 +76,7 @@ extension Worker where E: ~Copyable {
     mutating func continueCachedResponse(_ request: UnsafeMutablePointer<Request>) { sendCachedBody(request, .done) }
 
     private mutating func sendCachedBody(_ request: UnsafeMutablePointer<Request>, _ outcome: SendOutcome) {
-        let context = cacheContexts + Int(request.pointee.slot.index)
+        let context = cacheContexts[request]
         var outcome = outcome
         while case .done = outcome, !context.pointee.unsentRange.isEmpty,
             let response = context.pointee.response?.takeUnretainedValue()
@@ -93,7 +93,7 @@ extension Worker where E: ~Copyable {
             client.pointee.afterSend.insert(.resumeResponse)
             return armWriteTimer(request.pointee.client, client)
         }
-        request.pointee.isResponseEnded = true
+        request.pointee.response.isEnded = true
         handleEvent(.responseEnd(isClean: context.pointee.isConnectionReusable), request)
     }
 
@@ -119,7 +119,7 @@ extension Worker where E: ~Copyable {
         connection.pointee.isBodiless = true
         connection.pointee.timer = .none
         releaseReplayBuffer(request)
-        let context = cacheContexts + Int(request.pointee.slot.index)
+        let context = cacheContexts[request]
         context.pointee.isConnectionReusable =
             head.byteCount == source.count && !connection.pointee.isSendBroken
             && engine.unsentBytes(slot) == 0
@@ -135,14 +135,14 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>, by head: ResponseHead,
         _ source: UnsafeRawBufferPointer
     ) {
-        let context = cacheContexts + Int(request.pointee.slot.index)
+        let context = cacheContexts[request]
         guard let rules = request.pointee.plan?.pointee.cache?.pointee,
             let fill = context.pointee.fill?.takeUnretainedValue(),
             let response = context.pointee.response?.takeUnretainedValue()
         else { return }
         // Merge both heads into one. A field in the 304 replaces the stored field of the same name.
         var output = HeadWriter(
-            UnsafeMutableRawBufferPointer(rebasing: responseBuffer[LocalResponseWriter.headCapacity...]))
+            UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...]))
         output.write("HTTP/1.1 ")
         for line in HeadLines(response.head)
         where !CachedHead.isReplaced(line, of: response.head, head, source, fields) {
@@ -157,7 +157,7 @@ extension Worker where E: ~Copyable {
         output.write("\r\n")
         guard let count = output.count, count <= LocalResponseWriter.headCapacity / 2 else { return }
         let merged = UnsafeRawBufferPointer(
-            rebasing: responseBuffer[LocalResponseWriter.headCapacity..<LocalResponseWriter.headCapacity + count])
+            rebasing: scratch.response[LocalResponseWriter.headCapacity..<LocalResponseWriter.headCapacity + count])
         var progress = ParseProgress()
         guard
             case .complete(let mergedHead) = ResponseParser.parse(
@@ -185,7 +185,7 @@ extension Worker where E: ~Copyable {
             allowsStaleIfError(request)
         else { return false }
         endCacheFill(request, passDuration: .seconds(1), isFailure: true)
-        cancelWaiting(request)
+        scheduler.cancelWaiting(&request.pointee.attempts)
         request.pointee.timer = .none
         request.pointee.exchange.serveCachedInstead()
         counters.pointee.cacheHits.increase()
@@ -194,7 +194,7 @@ extension Worker where E: ~Copyable {
     }
 
     private func allowsStaleIfError(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        guard let response = cacheContexts[Int(request.pointee.slot.index)].response?.takeUnretainedValue() else {
+        guard let response = cacheContexts[request].pointee.response?.takeUnretainedValue() else {
             return false
         }
         return response.remainingFreshness(at: now) + response.freshness.staleIfError > 0

@@ -11,7 +11,8 @@ extension Worker where E: ~Copyable {
     ///
     /// - Parameter listener: The name hash of the listener for whose clients the peer fetches.
     mutating func acceptPeerConnection(_ descriptor: Int32, listener: UInt64) {
-        guard let server = options.peerCacheServer, !isDraining, let peer = Socket.peerAddress(of: descriptor) else {
+        guard let server = options.peerCacheServer, !drain.isActive, let peer = Socket.peerAddress(of: descriptor)
+        else {
             return refuseConnection(descriptor)
         }
         guard let slot = admitClient(descriptor, by: ListenerSettings(tlsServer: server), on: ListenerID(0), from: peer)
@@ -38,21 +39,18 @@ extension Worker where E: ~Copyable {
         return false
     }
 
-    /// Notifies the requesting node immediately whether to wait, by sending 102 Processing if the response is being
-    /// fetched.
-    ///
-    /// - Returns: The refusal if the request cannot be cached, and otherwise nil.
-    mutating func acknowledgePeerRequest(_ request: UnsafeMutablePointer<Request>) -> ExchangeEvent? {
+    /// Notifies the requesting node immediately whether to wait: sends 102 Processing if the response is being fetched,
+    /// and refuses a request that cannot be cached.
+    mutating func acknowledgePeerRequest(_ request: UnsafeMutablePointer<Request>, after lookup: StepResult)
+        -> StepResult
+    {
         switch request.pointee.cacheStatus {
-        case .hit: return nil
-        case .none, .pass:
-            if request.pointee.wait.suspensionID == 0 {
-                return .respondedLocally(.directResponse(RoutePlan.peerRefusalStatus))
-            }
+        case .hit: return lookup
+        case .none, .pass: if lookup.isNext { return .respond(with: .directResponse(RoutePlan.peerRefusalStatus)) }
         case .miss, .stale: break
         }
         sendPeerHeartbeat(to: request)
-        return nil
+        return lookup
     }
 
     private mutating func sendPeerHeartbeat(to request: UnsafeMutablePointer<Request>) {
@@ -63,6 +61,6 @@ extension Worker where E: ~Copyable {
 
     /// Sends another 102 Processing to the requesting node if the final response has not started yet.
     mutating func handlePeerHeartbeatTimer(_ client: UnsafeMutablePointer<ClientConnection>) {
-        if let request = request(on: client), request.pointee.status == 0 { sendPeerHeartbeat(to: request) }
+        if let request = request(on: client), request.pointee.response.status == 0 { sendPeerHeartbeat(to: request) }
     }
 }

@@ -27,16 +27,16 @@ extension Worker where E: ~Copyable {
         let completeLength =
             hasBody && firstBodyPart?.isComplete == true ? firstBodyPart.map { UInt64($0.data.count) } : nil
         let length = head.contentLength ?? completeLength
-        let effect = rules.effect(on: head, of: source, fields, length: length, for: request.pointee.coding)
-        request.pointee.compression = effect
+        let effect = rules.effect(on: head, of: source, fields, length: length, for: request.pointee.response.coding)
+        request.pointee.response.compression = effect
         guard case .compresses(let coding) = effect else { return }
         if hasBody {
             guard let filter = bodyFilters.acquire(coding, level: rules.level(of: coding), length: length) else {
                 counters.pointee.compressionsSkipped.increase()
-                request.pointee.compression = .varies
+                request.pointee.response.compression = .varies
                 return
             }
-            request.pointee.bodyFilter = filter
+            request.pointee.response.filter = filter
             head.traits.framing = .chunked
         }
         head.contentLength = nil
@@ -51,24 +51,24 @@ extension Worker where E: ~Copyable {
         behind head: UnsafeMutableRawBufferPointer?, _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeRawBufferPointer? {
         let data = UnsafeRawBufferPointer(rebasing: bytes[progress.data])
-        let isChunked = request.pointee.responseFraming == .chunked
+        let isChunked = request.pointee.response.framing == .chunked
         guard filter.pointee.encoder != nil else {
             appendToCacheFill(data, isComplete: progress.isComplete, request)
             request.pointee.logEntry?.pointee.bodyBytes += UInt64(data.count)
             let body = InPlaceFraming.frame(bytes, progress, isChunked: isChunked)
-            return head.map { Worker.prepend($0, to: body) } ?? body
+            return head.map { Self.prepend($0, to: body) } ?? body
         }
         // While the client is still sending, the request's timer is in use for the body and cannot schedule a flush, so
         // flush every part.
         let step: BodyCompressor.FlushMode =
-            progress.isComplete ? .finish : request.pointee.isBodyRead ? .process : .flush
+            progress.isComplete ? .finish : request.pointee.body.isRead ? .process : .flush
         filterOutput.reset(headroom: head?.count ?? 0)
         guard compress(data, step, filter, request) else { return nil }
         filter.pointee.hasUnflushedData = step == .process && (filter.pointee.hasUnflushedData || !data.isEmpty)
         let message = filterOutput.framed(
             isChunked: isChunked, isComplete: progress.isComplete,
             trailer: UnsafeRawBufferPointer(rebasing: bytes[progress.trailer]))
-        return head.map { Worker.prepend($0, to: message) } ?? message
+        return head.map { Self.prepend($0, to: message) } ?? message
     }
 
     private mutating func compress(
@@ -92,7 +92,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func flushBodyFilter(_ request: UnsafeMutablePointer<Request>) {
-        guard let filter = request.pointee.bodyFilter, filter.pointee.hasUnflushedData else { return }
+        guard let filter = request.pointee.response.filter, filter.pointee.hasUnflushedData else { return }
         // The client still has output to read, so postpone the flush.
         if engine.unsentBytes(request.pointee.client) > 0 { return setTimer(.flush, request, .zero) }
         filter.pointee.hasUnflushedData = false
@@ -100,7 +100,7 @@ extension Worker where E: ~Copyable {
         guard compress(.empty, .flush, filter, request) else {
             return handleEvent(.backendLost(.possiblyReceived), request)
         }
-        let message = filterOutput.framed(isChunked: request.pointee.responseFraming == .chunked, isComplete: false)
+        let message = filterOutput.framed(isChunked: request.pointee.response.framing == .chunked, isComplete: false)
         if case .failed = send(message, to: request) { handleEvent(.clientLost, request) }
     }
 
@@ -116,7 +116,7 @@ extension Worker where E: ~Copyable {
         filterOutput.reset(headroom: 0)
         guard compress(.empty, .finish, filter, request) else { return true }
         _ = send(
-            filterOutput.framed(isChunked: request.pointee.responseFraming == .chunked, isComplete: true), to: request)
+            filterOutput.framed(isChunked: request.pointee.response.framing == .chunked, isComplete: true), to: request)
         return true
     }
 }

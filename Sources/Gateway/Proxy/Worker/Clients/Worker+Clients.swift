@@ -18,14 +18,20 @@ extension Worker where E: ~Copyable {
         _ exchange: Exchange, on slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>
     ) -> UnsafeMutablePointer<Request> {
         assertInvariant(client.pointee.state == .open && client.pointee.request == .none, "one request at a time")
-        guard let requestSlot = requests.insert(Request(exchange, of: client.pointee.peer.ip, on: slot)) else {
-            preconditionFailure("the request slab must have a slot for every connection")
-        }
-        let request = requests[requestSlot]
-        request.pointee.slot = requestSlot
+        let request = insertRequest(Request(exchange, of: client.pointee.peer.ip, on: slot))
         client.pointee.session.startRequest(exchange.request)
-        client.pointee.request = requestSlot
+        client.pointee.request = request.pointee.slot
         client.pointee.timer = .none
+        return request
+    }
+
+    @inline(__always)
+    mutating func insertRequest(_ initial: Request) -> UnsafeMutablePointer<Request> {
+        guard let slot = requests.insert(initial) else {
+            preconditionFailure("the request slab must have a slot for every connection and subrequest")
+        }
+        let request = requests[slot]
+        request.pointee.slot = slot
         return request
     }
 
@@ -36,7 +42,7 @@ extension Worker where E: ~Copyable {
         client.pointee.session.closesAfterResponse = true
         // An idle HTTP/2 connection gets the two-step GOAWAY only during a drain. When its virtual address is moving
         // away, there is no time for that.
-        if client.pointee.state == .http2, client.pointee.openStreams > 0 || isDraining {
+        if client.pointee.state == .http2, client.pointee.openStreams > 0 || drain.isActive {
             return shutDownHTTP2Gracefully(slot, client)
         }
         if client.pointee.request == .none { closeClientGracefully(slot, client) }
@@ -49,7 +55,7 @@ extension Worker where E: ~Copyable {
             armWriteTimer(slot, client)
             return
         }
-        if departure != nil, detachIfDeparting(slot, client) { return }
+        if migration.departure != nil, detachIfDeparting(slot, client) { return }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
         engine.receive(slot, limit: ScratchBuffer.headCapacity)
     }

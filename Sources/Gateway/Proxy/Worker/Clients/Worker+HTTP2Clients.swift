@@ -34,7 +34,9 @@ extension Worker where E: ~Copyable {
         client.pointee.receivedBytes = 0
         // A late arrival that got GOAWAY at once would reconnect for every request. Let it stay until it is briefly
         // idle or the virtual address moves.
-        if client.pointee.isLateArrival, acceptsLateArrivals { client.pointee.session.closesAfterResponse = false }
+        if client.pointee.isLateArrival, migration.acceptsLateArrivals {
+            client.pointee.session.closesAfterResponse = false
+        }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
         let head = tables.current.pointee.clients.requestHeadLimits
         engine.startHTTP2(
@@ -54,7 +56,7 @@ extension Worker where E: ~Copyable {
     /// Gives a stream that a client has opened a slot of its own, or refuses the stream.
     mutating func handleStreamOpened(on connectionSlot: ConnectionSlot) {
         let connection = clients[connectionSlot]
-        guard admitsRequests, openClientStreams < options.limits.streams, connection.pointee.state == .http2,
+        guard drain.admitsRequests, openClientStreams < options.limits.streams, connection.pointee.state == .http2,
             let slot = clients.insert(ClientConnection(streamOn: connectionSlot, connection.pointee))
         else { return engine.refuseStream() }
         openClientStreams += 1

@@ -9,14 +9,14 @@ extension Worker where E: ~Copyable {
             isRequestRead: request.pointee.exchange.requestEnded,
             hasInterim: request.pointee.exchange.interimResponses > 0)
         counters.pointee.countResponse(status: localResponse.status)
-        request.pointee.status = localResponse.status
-        request.pointee.isResponseEnded = true
+        request.pointee.response.status = localResponse.status
+        request.pointee.response.isEnded = true
         logLocalResponse(localResponse.status, request)
         // If the client has not even read the interim response, there is no point in sending it more.
         if engine.unsentBytes(request.pointee.client) > 0 { return }
         var settings = ResponseWriteSettings(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
-            clientVersion: request.pointee.exchange.request.version, date: date)
+            clientVersion: request.pointee.exchange.request.version, date: date.value)
         settings.edits.add(listenerFields(request))
         if localResponse.hasExtraFields { settings.edits.add(request.pointee.replayBuffer.bytes) }
         if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .affectingResponses) {
@@ -31,7 +31,8 @@ extension Worker where E: ~Copyable {
         let response = LocalResponseWriter.write(
             status: localResponse.status, contentType: type,
             body: UnsafeRawBufferPointer(rebasing: localBodyBuffer[..<count]),
-            isHead: isHead, settings: settings, retryAfterSeconds: localResponse.retryAfterSeconds, into: responseBuffer
+            isHead: isHead, settings: settings, retryAfterSeconds: localResponse.retryAfterSeconds,
+            into: scratch.response
         )
         _ = send(response, to: request)
     }
@@ -47,7 +48,7 @@ extension Worker where E: ~Copyable {
         let type = DefaultErrorBody.contentType(.grpc)
         let response = LocalResponseWriter.write(
             status: 200, contentType: UnsafeRawBufferPointer(start: type.utf8Start, count: type.utf8CodeUnitCount),
-            body: .empty, isHead: false, settings: settings, into: responseBuffer)
+            body: .empty, isHead: false, settings: settings, into: scratch.response)
         _ = send(response, to: request)
     }
 
@@ -55,8 +56,8 @@ extension Worker where E: ~Copyable {
     /// as `INTERNAL`, whatever its cause.
     @inline(never)
     mutating func abortGRPCResponse(_ request: UnsafeMutablePointer<Request>) {
-        guard clients[request.pointee.client].pointee.isStream, request.pointee.responseFraming == .chunked,
-            request.pointee.status == 200, let failure = request.pointee.exchange.failure
+        guard clients[request.pointee.client].pointee.isStream, request.pointee.response.framing == .chunked,
+            request.pointee.response.status == 200, let failure = request.pointee.exchange.failure
         else { return }
         var output = HeadWriter(localBodyBuffer)
         output.write(ChunkFraming.lastChunk)
@@ -78,11 +79,11 @@ extension Worker where E: ~Copyable {
     }
 
     private func errorFormat(of request: UnsafeMutablePointer<Request>) -> LocalResponseFormat {
-        request.pointee.errorFormat ?? .negotiate(inHead: request.pointee.replayBuffer.bytes)
+        request.pointee.response.errorFormat ?? .negotiate(inHead: request.pointee.replayBuffer.bytes)
     }
 
     private var localBodyBuffer: UnsafeMutableRawBufferPointer {
-        UnsafeMutableRawBufferPointer(rebasing: responseBuffer[LocalResponseWriter.headCapacity...])
+        UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...])
     }
 
     /// Writes the body of a local response: the route's custom text if it has one, or else the default text in a format
@@ -129,17 +130,11 @@ extension Worker where E: ~Copyable {
         request.pointee.logEntry = entry
     }
 
-    /// The name of the request's upstream. The request must have one.
-    func upstreamName(of request: UnsafeMutablePointer<Request>) -> String {
-        request.pointee.table!.pointee.table.takeUnretainedValue().upstreamNames[
-            Int(request.pointee.upstream!.pointee.index)]
-    }
-
     /// Returns the detail text of an error response. It names the upstream if that caused the error, and is empty
     /// otherwise.
     private func errorDetail(_ localResponse: LocalResponse, _ request: UnsafeMutablePointer<Request>) -> String {
         guard let upstream = request.pointee.upstream else { return "" }
-        let name = upstreamName(of: request)
+        let name = request.pointee.attempts.upstreamName
         switch localResponse {
         case .noBackend:
             let total = upstream.pointee.backends.count
@@ -191,7 +186,7 @@ extension LocalResponse {
 extension RoutePlan {
     /// The body that the operator has configured for this local response, or nil to use the default.
     fileprivate func customBody(for localResponse: LocalResponse) -> ResponseBodyTemplate? {
-        if case .directResponse = localResponse, case .fixed(_, let text?) = self.localResponse?.pointee { return text }
+        if case .directResponse = localResponse, case .fixed(_, let text?) = responseSource?.pointee { return text }
         return localResponse.status >= 400 ? errorPages?.pointee.page(for: localResponse.status) : nil
     }
 }

@@ -36,21 +36,6 @@ extension Worker where E: ~Copyable {
         readResponseHeads(slot, connection, buffer.mutableBytes)
     }
 
-    /// Enlarges `headBuffer` to hold a request head of `count` bytes plus the fields that the gateway adds.
-    @inline(never)
-    mutating func growHeadBuffer(for count: Int) {
-        let needed = count + BufferPool.smallCapacity
-        if headBuffer.count >= needed { return }
-        headBuffer.deallocate()
-        headBuffer = .allocate(byteCount: needed, alignment: 64)
-    }
-
-    /// Returns `headBuffer` to its normal size. Called once a second.
-    mutating func shrinkHeadBuffer() {
-        if headBuffer.count == BufferPool.smallCapacity { return }
-        headBuffer.deallocate()
-        headBuffer = .allocate(byteCount: BufferPool.smallCapacity, alignment: 64)
-    }
 }
 
 extension BufferPool {

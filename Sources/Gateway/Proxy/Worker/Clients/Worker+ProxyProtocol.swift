@@ -77,31 +77,39 @@ extension Worker where E: ~Copyable {
 
     // MARK: - To backends
 
-    /// Sends the PROXY header on a new backend connection if the upstream requires one. On a TLS connection, the TLS
-    /// layer has already sent it. Returns false if the header cannot be sent at once.
-    mutating func sendProxyHeader(_ request: UnsafeMutablePointer<Request>, to slot: ConnectionSlot) -> Bool {
+    /// Returns the bytes that precede the request on a new backend connection: its PROXY header, if the upstream requires
+    /// one, or the preface of a peer cache connection.
+    func preamble(of request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
+        if let subrequest = request.pointee.subrequest { return subrequest.pointee.preamble.bytes }
+        return proxyHeader(request.pointee.upstream?.pointee.proxyProtocol, for: request)
+    }
+
+    /// Sends the preamble on a new backend connection. On a TLS connection, the TLS layer has already sent it. Returns
+    /// false if it cannot be sent at once.
+    mutating func sendPreamble(_ request: UnsafeMutablePointer<Request>, to slot: ConnectionSlot) -> Bool {
         let connection = backendConnections[slot]
         if connection.pointee.tlsClient != nil { return true }
-        let header = proxyHeader(of: request)
-        if header.isEmpty { return true }
-        connection.pointee.sentBytes += UInt64(header.count)
-        switch engine.send(slot, header) {
+        let preamble = preamble(of: request)
+        if preamble.isEmpty { return true }
+        connection.pointee.sentBytes += UInt64(preamble.count)
+        switch engine.send(slot, preamble) {
         case .done: return true
         case .pending, .failed: return false
         }
     }
 
-    /// Writes the PROXY header for the request's backend into `headBuffer`. The result is empty if the upstream does
-    /// not use the PROXY protocol.
-    func proxyHeader(of request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
-        guard let version = request.pointee.upstream?.pointee.proxyProtocol else { return .empty }
+    /// Writes a PROXY header for the client of `request` into `scratch.head`. The result is empty if `version` is nil.
+    func proxyHeader(_ version: ProxyHeaderVersion?, for request: UnsafeMutablePointer<Request>)
+        -> UnsafeRawBufferPointer
+    {
+        guard let version else { return .empty }
         let peer = clients[request.pointee.client].pointee.peer
         let address = request.pointee.clientAddress
         // The port of a client whose address came from a trusted proxy's forwarding field is unknown.
         let port = address == peer.ip ? peer.port : 0
         let local = engine.localAddress(request.pointee.client) ?? SocketAddress(ip: IPAddress(v4: 0), port: 0)
         let count = ProxyHeaderWriter.write(
-            version, client: SocketAddress(ip: address, port: port), server: local, into: headBuffer)
-        return UnsafeRawBufferPointer(rebasing: headBuffer[..<count])
+            version, client: SocketAddress(ip: address, port: port), server: local, into: scratch.head)
+        return UnsafeRawBufferPointer(rebasing: scratch.head[..<count])
     }
 }

@@ -39,7 +39,7 @@ extension Worker where E: ~Copyable {
             if client.pointee.isStream { head.traits.version = .http2 }
             // A head can be long without having gone through `collectLongHead`, because one receive can deliver more
             // than the engine buffers.
-            if head.byteCount > ScratchBuffer.unreadCapacity { growHeadBuffer(for: head.byteCount) }
+            if head.byteCount > ScratchBuffer.unreadCapacity { scratch.growHead(for: head.byteCount) }
             startRequest(head, slot, client, bytes)
         case .incomplete where bytes.count < ScratchBuffer.unreadCapacity:
             // The timeout runs from the first byte of the head. If each byte restarted it, a client could keep a head
@@ -60,14 +60,16 @@ extension Worker where E: ~Copyable {
         counters.pointee.requests.increase()
         let request = allocateRequest(.forUnparsedHead, on: slot, clients[slot])
         if accessLog.isEnabled { request.pointee.logEntry = accessLog.startMalformedEntry(bytes, now: now) }
-        request.pointee.errorFormat = .text
+        request.pointee.response.errorFormat = .text
         handleEvent(.invalidRequest(error), request)
     }
 
+    /// Routes a request whose head has been parsed, identifies its client and starts processing it.
     private mutating func startRequest(
         _ head: RequestHead, _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>,
-        _ bytes: UnsafeMutableRawBufferPointer
+        _ received: UnsafeMutableRawBufferPointer
     ) {
+        let bytes = UnsafeRawBufferPointer(received)
         counters.pointee.requests.increase()
         counters.pointee.activeRequests.change(by: 1)
         markConnectionBusy(client)
@@ -76,68 +78,71 @@ extension Worker where E: ~Copyable {
         request.pointee.startedAt = now
         request.pointee.receivedBytes = client.pointee.receivedBytes
         client.pointee.receivedBytes = 0
-        request.pointee.body = BodyDecoder(head.traits.framing)
-        request.pointee.isBodyRead = head.traits.framing.isEmpty
-        var earlyRejection = matchRoute(head, request, UnsafeRawBufferPointer(bytes))
-        let trustedField = resolveClientAddress(head, request, UnsafeRawBufferPointer(bytes))
+        request.pointee.body.decoder = BodyDecoder(head.traits.framing)
+        request.pointee.body.isRead = head.traits.framing.isEmpty
+        var rejection = matchRoute(head, request, bytes)
+        let trustedField = resolveClientAddress(head, request, bytes)
         let trace = RequestTrace.decide(
-            head, of: UnsafeRawBufferPointer(bytes), fields, tables.current.pointee.tracing,
-            isTrusted: trustedField != nil, &traceRandom)
-        // `plan` is nil for a plain route that only names an upstream, so that such requests skip all steps.
+            head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: trustedField != nil, &traceRandom)
+        let parsed = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
+        // `plan` is nil for a plain route that only names an upstream, so that such requests skip the route's steps.
         let plan = request.pointee.plan.flatMap { $0.pointee.features.isEmpty ? nil : $0 }
-        if let plan, !prepareSteps(head, request, UnsafeRawBufferPointer(bytes), trace, trustedField, plan) {
-            earlyRejection = .invalidRequest(.headTooLarge)
-        }
-        request.pointee.stickyBackend =
-            request.pointee.upstream?.pointee.sticky?.backend(head, of: UnsafeRawBufferPointer(bytes), fields) ?? -1
-        if let total = effectiveTotalTimeout(head, request, UnsafeRawBufferPointer(bytes)) {
-            armTotalTimeout(request, after: total)
-        }
-        let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...])
-        if request.pointee.isBodyRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
+        if let plan, !prepareSteps(parsed, request, plan) { rejection = .invalidRequest(.headTooLarge) }
+        request.pointee.attempts.stickyBackend =
+            request.pointee.upstream?.pointee.sticky?.backend(head, of: bytes, fields) ?? -1
+        if let total = effectiveTotalTimeout(head, request, bytes) { armTotalTimeout(request, after: total) }
+        let rest = UnsafeMutableRawBufferPointer(rebasing: received[head.byteCount...])
+        if request.pointee.body.isRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
         if accessLog.isEnabled, plan?.pointee.features.contains(.skipsAccessLog) != true {
-            request.pointee.logEntry = accessLog.startEntry(
-                head, of: UnsafeRawBufferPointer(bytes), fields, trace, now: now)
+            request.pointee.logEntry = accessLog.startEntry(head, of: bytes, fields, trace, now: now)
         }
-        processRequest(
-            head, request, UnsafeRawBufferPointer(bytes), rest: rest, trustedField, trace, plan,
-            earlyRejection: earlyRejection)
+        if let rejection { return respondWithoutBackend(rejection, bytes, request) }
+        processRequest(parsed, request, plan, rest: rest)
     }
 
-    /// Runs the checks and route steps, and then suspends the request, responds locally or from the cache, or sends it
-    /// to a backend. This runs again each time a suspended request resumes.
+    /// Runs the steps and acts on their result. This runs again each time a suspended request resumes.
     ///
     /// - Parameters:
-    ///   - rest: The bytes that arrived after the head.
     ///   - plan: The route's plan, or nil if the route only names an upstream.
-    @inline(__always)
+    ///   - rest: The bytes that arrived after the head.
     mutating func processRequest(
-        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        rest: UnsafeMutableRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace,
-        _ plan: UnsafePointer<RoutePlan>?, earlyRejection: ExchangeEvent? = nil
+        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?,
+        rest: UnsafeMutableRawBufferPointer
     ) {
-        var actions = ExchangeActions.connect
-        let rejection =
-            earlyRejection == nil ? runChecksAndSteps(head, request, bytes, trustedField, trace, plan) : earlyRejection
-        if plan != nil, request.pointee.wait.suspensionID != 0 {
-            return saveSuspendedHead(head, request, bytes, rest: UnsafeRawBufferPointer(rest), trustedField, trace)
+        switch runSteps(parsed, request, plan) {
+        case .next: sendToUpstream(parsed, request, plan, rest: rest)
+        case .suspend(let suspension): suspend(request, as: suspension, parsed, rest: UnsafeRawBufferPointer(rest))
+        case .respond(.servedFromCache): respondFromCache(request)
+        case .respond(let event): respondWithoutBackend(event, parsed.bytes, request)
         }
-        if plan != nil, rejection == nil, request.pointee.cacheStatus == .hit { return respondFromCache(request) }
-        if let rejection {
-            request.pointee.errorFormat = .negotiate(inHead: bytes)
-            actions = request.pointee.exchange.handle(rejection)
-        } else if request.pointee.upstream == nil {
-            request.pointee.errorFormat = .negotiate(inHead: bytes)
-        } else {
-            if !buildBackendRequest(head, request, bytes, trustedField, trace, plan) {
-                actions = request.pointee.exchange.handle(.invalidRequest(.headTooLarge))
-            } else if !request.pointee.isBodyRead, !rest.isEmpty {
-                actions = bufferEarlyBody(request, rest, actions)
-            }
-            if let plan, plan.pointee.features.contains(.mirror), !head.traits.wantsUpgrade {
-                request.pointee.isMirrorPending = true
-                startMirror(request)
-            }
+    }
+
+    @inline(never)
+    private mutating func respondWithoutBackend(
+        _ event: ExchangeEvent, _ head: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
+    ) {
+        request.pointee.response.errorFormat = .negotiate(inHead: head)
+        perform(request.pointee.exchange.handle(event), request)
+    }
+
+    /// Writes the request for backends, mirrors it if the route says so, and starts its first attempt.
+    @inline(__always)
+    private mutating func sendToUpstream(
+        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?,
+        rest: UnsafeMutableRawBufferPointer
+    ) {
+        guard let upstream = request.pointee.upstream else {
+            return respondWithoutBackend(.unroutable, parsed.bytes, request)
+        }
+        var actions = ExchangeActions.connect
+        if !buildBackendRequest(parsed, request, plan, for: upstream) {
+            actions = request.pointee.exchange.handle(.invalidRequest(.headTooLarge))
+        } else if !request.pointee.body.isRead, !rest.isEmpty {
+            actions = bufferEarlyBody(request, rest, actions)
+        }
+        if let plan, plan.pointee.features.contains(.mirror), !parsed.head.traits.wantsUpgrade {
+            request.pointee.isMirrorPending = true
+            startMirror(request)
         }
         perform(actions, request)
     }
@@ -165,9 +170,9 @@ extension Worker where E: ~Copyable {
         let listener = clients[request.pointee.client].pointee.listenerNameHash
         let decision = table.pointee.route(head, of: bytes, fields, listener: listener)
         let plan = decision.map { table.pointee.plans.baseAddress! + Int($0.planIndex) }
-        request.pointee.table = table
+        request.pointee.attempts.table = table
         request.pointee.plan = plan
-        request.pointee.upstreamIndex = plan?.pointee.target ?? -1
+        request.pointee.attempts.upstreamIndex = plan?.pointee.target ?? -1
         return decision?.conflict == nil ? nil : .respondedLocally(.ambiguousRequest)
     }
 
@@ -192,70 +197,30 @@ extension Worker where E: ~Copyable {
         return field
     }
 
-    /// Runs the general request checks and the route's steps. Returns the event for a local response, or nil if the
-    /// request continues or is suspended.
-    @inline(__always)
-    private mutating func runChecksAndSteps(
-        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ClientAddressField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
-    ) -> ExchangeEvent? {
-        let settings = tables.current.pointee.clients
-        let client = clients[request.pointee.client]
-        if case .length(let count) = head.traits.framing, count > maxBodyBytes(request) {
-            return .invalidRequest(.bodyTooLarge)
-        }
-        if client.pointee.isStream, isMisdirected(head, client, bytes) { return .invalidRequest(.misdirected) }
-        if client.pointee.redirectPort != 0, plan?.pointee.features.contains(.bypassesListenerRedirect) != true {
-            return redirectToHTTPS(head, request, bytes)
-        }
-        if head.maxForwards == 0 { return .respondedLocally(.maxForwardsReached) }
-        if let plan {
-            if let event = runSteps(head, request, bytes, trustedField, trace, plan) { return event }
-            if request.pointee.wait.suspensionID != 0 { return nil }
-        }
-        if !client.pointee.isPeerCounted {
-            guard admission.tryAcquire(from: request.pointee.clientAddress, limit: settings.maxConnectionsPerAddress)
-            else {
-                return .respondedLocally(.tooManyConnections)
-            }
-            request.pointee.isAddressCounted = true
-        }
-        return nil
-    }
-
     /// Writes the request head for backends into `replayBuffer`, where it stays until a response arrives. Returns false
     /// if the head is too long.
     private mutating func buildBackendRequest(
-        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ClientAddressField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
+        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?,
+        for upstream: UnsafePointer<UpstreamTable>
     ) -> Bool {
-        guard let upstream = request.pointee.upstream else { return true }
         let client = clients[request.pointee.client]
         // The backend's address is only needed as the Host of a request that names none. Any other request can wait for
         // an upstream that has no backend yet, so a placeholder will do.
-        let fallback = head.authority.isEmpty ? nil : client.pointee.peer
+        let fallback = parsed.head.authority.isEmpty ? nil : client.pointee.peer
         guard let backend = upstream.pointee.backends.first?.address ?? fallback else { return true }
-        let context = forwardingContext(request, trustedField, backend: backend)
+        let context = forwardingContext(request, parsed.trustedField, backend: backend)
         var edits = RequestEdits()
         if let plan, !plan.pointee.features.isDisjoint(with: .affectingRequests) {
-            guard applyRequestEdits(head, request, bytes, plan, into: &edits) else { return false }
+            guard applyRequestEdits(parsed, request, plan, into: &edits) else { return false }
         }
         guard
             let count = RequestHeadWriter.write(
-                head, of: bytes, fields: fields, context: context, trace: trace, edits: edits, into: headBuffer)
+                parsed.head, of: parsed.bytes, fields: fields, context: context, trace: parsed.trace, edits: edits,
+                into: scratch.head)
         else { return false }
-        request.pointee.replayBuffer = buffers.acquire(copying: UnsafeRawBufferPointer(rebasing: headBuffer[..<count]))
+        request.pointee.replayBuffer = buffers.acquire(
+            copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<count]))
         return true
-    }
-
-    private mutating func redirectToHTTPS(
-        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
-    ) -> ExchangeEvent {
-        if head.host.isEmpty { return .invalidRequest(.missingHost) }
-        var output = localResponseFields
-        let port = clients[request.pointee.client].pointee.redirectPort
-        HTTPSRedirectLocation.write(head, of: bytes, port: port, to: &output)
-        return prepareLocalResponse(output, request, for: .httpsRedirect)
     }
 
     @inline(__always)

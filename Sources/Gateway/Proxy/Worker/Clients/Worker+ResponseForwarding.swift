@@ -21,13 +21,9 @@ extension Worker where E: ~Copyable {
     ) {
         let request = requests[connection.pointee.request]
         counters.pointee.countResponse(status: head.traits.status)
-        request.pointee.status = head.traits.status
+        request.pointee.response.status = head.traits.status
         request.pointee.logEntry?.pointee.status = head.traits.status
-        connection.pointee.awaitsHead = false
-        connection.pointee.isBodiless = head.traits.framing == .none
-        if let idleTimeout = KeepAliveField.idleTimeout(UnsafeRawBufferPointer(bytes), fields, count: head.fieldCount) {
-            connection.pointee.announcedKeepAlive = idleTimeout
-        }
+        connection.pointee.startResponse(head, of: UnsafeRawBufferPointer(bytes), fields)
         releaseReplayBuffer(request)
         var head = head
         if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .affectingBodies),
@@ -41,7 +37,7 @@ extension Worker where E: ~Copyable {
         }
         let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...])
         if actions.contains(.startTunnel) {
-            startTunnel(slot, request, Worker.prepend(written, to: UnsafeRawBufferPointer(rest)))
+            startTunnel(slot, request, Self.prepend(written, to: UnsafeRawBufferPointer(rest)))
         } else {
             forwardResponseBody(slot, connection, head: written, rest, firstBodyPart)
         }
@@ -56,7 +52,7 @@ extension Worker where E: ~Copyable {
         if actions.contains(.startTunnel) { return client.pointee.session.startTunnel() }
         let responseFraming = client.pointee.session.forward(
             framing, to: request.pointee.exchange.request, isRequestRead: request.pointee.exchange.requestEnded)
-        request.pointee.responseFraming = responseFraming.framing
+        request.pointee.response.framing = responseFraming.framing
         return responseFraming
     }
 
@@ -92,7 +88,7 @@ extension Worker where E: ~Copyable {
         let target = UnsafeMutableRawBufferPointer(start: start, count: headroom)
         let settings = ResponseWriteSettings(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
-            clientVersion: request.pointee.exchange.request.version, date: date, edits: edits)
+            clientVersion: request.pointee.exchange.request.version, date: date.value, edits: edits)
         guard
             let count = ResponseHeadWriter.write(head, of: source, fields: fields, settings: settings, into: target)
         else { return nil }
@@ -109,8 +105,8 @@ extension Worker where E: ~Copyable {
     /// Otherwise the result is empty.
     @inline(__always)
     private func stickyCookieField(_ request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
-        let backend = request.pointee.attempt.backendIndex
-        guard backend != request.pointee.stickyBackend, backend >= 0,
+        let backend = request.pointee.attempts.current.backendIndex
+        guard backend != request.pointee.attempts.stickyBackend, backend >= 0,
             let sticky = request.pointee.upstream?.pointee.sticky, !servesPeers
         else { return .empty }
         return sticky.setCookieLine(backend)
@@ -140,29 +136,25 @@ extension Worker where E: ~Copyable {
         } catch {
             return handleEvent(.invalidResponse(error), request)
         }
-        if request.pointee.isGRPC { request.pointee.bodyBytesSinceCheck += bytes.count }
+        if request.pointee.isGRPC { request.pointee.body.bytesSinceCheck += bytes.count }
         if !progress.data.isEmpty { _ = request.pointee.exchange.handle(.responseBody) }
         let message: UnsafeRawBufferPointer
-        if let filter = request.pointee.bodyFilter {
+        if let filter = request.pointee.response.filter {
             guard let filtered = filterBody(bytes, progress, through: filter, behind: head, request) else {
                 return handleEvent(.backendLost(.possiblyReceived), request)
             }
             message = filtered
         } else {
             request.pointee.logEntry?.pointee.bodyBytes += UInt64(progress.data.count)
-            let isChunked = request.pointee.responseFraming == .chunked
+            let isChunked = request.pointee.response.framing == .chunked
             let body = InPlaceFraming.frame(bytes, progress, isChunked: isChunked)
-            message = head.map { Worker.prepend($0, to: body) } ?? body
+            message = head.map { Self.prepend($0, to: body) } ?? body
         }
-        request.pointee.isResponseEnded = progress.isComplete
+        request.pointee.response.isEnded = progress.isComplete
         let outcome = message.isEmpty ? .done : send(message, to: request)
         if case .failed = outcome { return handleEvent(.clientLost, request) }
         if progress.isComplete {
-            let isClean =
-                progress.consumed == bytes.count && !connection.pointee.body.isRepaired
-                && !connection.pointee.isSendBroken
-                && engine.unsentBytes(slot) == 0
-            return handleEvent(.responseEnd(isClean: isClean), request)
+            return handleEvent(.responseEnd(isClean: isReusable(slot, after: progress, of: bytes)), request)
         }
         // The trailer section is only decoded once it is complete, so put back a partial one.
         let isTrailerIncomplete = progress.consumed < bytes.count
@@ -173,13 +165,24 @@ extension Worker where E: ~Copyable {
         }
     }
 
+    /// Whether a backend connection can carry another exchange after the response that `progress` has completed.
+    @inline(__always)
+    func isReusable(_ slot: ConnectionSlot, after progress: BodyDecodeResult, of bytes: UnsafeMutableRawBufferPointer)
+        -> Bool
+    {
+        let connection = backendConnections[slot]
+        return progress.consumed == bytes.count && !connection.pointee.body.isRepaired
+            && !connection.pointee.isSendBroken
+            && engine.unsentBytes(slot) == 0
+    }
+
     /// Receives more of the response body, or starts a splice if the remainder is long and is forwarded unchanged.
     private mutating func continueResponseBody(
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ request: UnsafeMutablePointer<Request>, needsMore: Bool = false
     ) {
         if let rest = connection.pointee.body.remaining, rest >= Worker.spliceThreshold,
-            request.pointee.responseFraming != .chunked, request.pointee.bodyFilter == nil,
+            request.pointee.response.framing != .chunked, request.pointee.response.filter == nil,
             engine.splice(slot, to: request.pointee.client, count: rest)
         {
             connection.pointee.spliceLength = rest
@@ -188,7 +191,7 @@ extension Worker where E: ~Copyable {
         if let upstream = request.pointee.upstream {
             setTimer(.responseBody, backend: slot, upstream.pointee.timeouts.idle)
         }
-        if let filter = request.pointee.bodyFilter { armFlushTimer(request, filter) }
+        if let filter = request.pointee.response.filter { armFlushTimer(request, filter) }
         if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: ScratchBuffer.capacity) }
     }
 
@@ -206,7 +209,7 @@ extension Worker where E: ~Copyable {
         request.pointee.logEntry?.pointee.bodyBytes += connection.pointee.spliceLength
         connection.pointee.timer = .none
         connection.pointee.body.skip(connection.pointee.spliceLength)
-        request.pointee.isResponseEnded = true
+        request.pointee.response.isEnded = true
         let isClean = !connection.pointee.isSendBroken && engine.unsentBytes(slot) == 0
         handleEvent(.responseEnd(isClean: isClean), request)
     }
@@ -253,14 +256,14 @@ extension Worker where E: ~Copyable {
     /// Continues the response after backpressure, now that the client has accepted the pending output.
     private mutating func resumeResponse(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.cacheStatus == .hit { return continueCachedResponse(request) }
-        let slot = request.pointee.attempt.connection
+        let slot = request.pointee.backendConnection
         guard slot != .none else { return }
         let connection = backendConnections[slot]
         if request.pointee.exchange.isTunnel {
             continueTunnel(slot, request)
         } else if connection.pointee.awaitsHead {
             updateResponseTimer(slot, connection, request)
-            if !request.pointee.isBodyRead { continueRequestBody(request) }
+            if !request.pointee.body.isRead { continueRequestBody(request) }
             engine.receive(slot, limit: ScratchBuffer.capacity)
         } else {
             continueResponseBody(slot, connection, request)
@@ -271,11 +274,11 @@ extension Worker where E: ~Copyable {
     /// final compressor output or the last chunk.
     mutating func endResponse(_ request: UnsafeMutablePointer<Request>) {
         request.pointee.logEntry?.pointee.isComplete = true
-        let isEnded = request.pointee.isResponseEnded
-        request.pointee.isResponseEnded = true
+        let isEnded = request.pointee.response.isEnded
+        request.pointee.response.isEnded = true
         if isEnded { return }
-        if let filter = request.pointee.bodyFilter, finishFilteredBody(of: request, filter) { return }
-        guard request.pointee.responseFraming == .chunked else { return }
+        if let filter = request.pointee.response.filter, finishFilteredBody(of: request, filter) { return }
+        guard request.pointee.response.framing == .chunked else { return }
         let end = ChunkFraming.bodyEnd
         _ = send(UnsafeRawBufferPointer(start: end.utf8Start, count: end.utf8CodeUnitCount), to: request)
     }

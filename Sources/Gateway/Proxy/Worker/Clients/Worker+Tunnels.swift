@@ -36,7 +36,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func tunnelToBackend(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer) {
-        let backendSlot = request.pointee.attempt.connection
+        let backendSlot = request.pointee.backendConnection
         switch engine.send(backendSlot, bytes) {
         case .done:
             if request.pointee.timer == .tunnel { setTimer(.tunnel, request, clientTimeouts.tunnel) }

@@ -9,8 +9,7 @@ extension Worker where E: ~Copyable {
     /// Marks the in-flight requests on departing connections, so that the migration can wait for them. Clients with
     /// migratable connections notice nothing; the others get `Connection: close` or GOAWAY.
     mutating func announceDeparture(_ departing: DepartingConnections) {
-        departure = departing
-        isDeparting = false
+        migration.announce(departing)
         var inFlight = 0
         for index in clients.touchedSlots {
             let client = clients[ConnectionSlot(index)]
@@ -28,8 +27,7 @@ extension Worker where E: ~Copyable {
     /// moving to another node, tunnels are closed because their backend connection is here, and so are connections
     /// whose state cannot be migrated.
     mutating func depart(_ departing: DepartingConnections) {
-        departure = departing
-        isDeparting = true
+        migration.depart(departing)
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isActive, belongs(slot, to: departing) else { continue }
@@ -54,21 +52,16 @@ extension Worker where E: ~Copyable {
     /// Closes every connection that could still start a request here, because outdated routes and credentials would
     /// decide it. In-flight requests and tunnels continue.
     mutating func stopAdmittingRequests() {
-        admitsRequests = false
-        admissionDeadline = .distantFuture
+        drain.stopAdmitting()
         // A connection that the kernel accepted just before its listener closed has missed the departure.
-        if let departure, departure.isUpgrade { depart(departure) }
+        if let departure = migration.departure, departure.isUpgrade { depart(departure) }
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isActive, client.pointee.request == .none else { continue }
-            let leavesAfterSend = isDeparting && client.pointee.isMigratable && client.pointee.afterSend == .nextRequest
+            let leavesAfterSend =
+                migration.isDeparting && client.pointee.isMigratable && client.pointee.afterSend == .nextRequest
             if !leavesAfterSend { closeWhenIdle(slot, client) }
         }
-    }
-
-    mutating func endDeparture() {
-        departure = nil
-        isDeparting = false
     }
 
     /// Detaches the connection if it is due to migrate. Call this at the end of an exchange while a departure is in
@@ -77,7 +70,9 @@ extension Worker where E: ~Copyable {
     /// - Returns: True if the connection is leaving, so that no further request may be read from it.
     mutating func detachIfDeparting(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
         notifyDepartureOfResponse(client)
-        guard isDeparting, client.pointee.isMigratable, let departure, belongs(slot, to: departure) else {
+        guard migration.isDeparting, client.pointee.isMigratable, let departure = migration.departure,
+            belongs(slot, to: departure)
+        else {
             return false
         }
         detachClient(slot, client)
@@ -87,7 +82,7 @@ extension Worker where E: ~Copyable {
     func notifyDepartureOfResponse(_ client: UnsafeMutablePointer<ClientConnection>) {
         guard client.pointee.isAwaitedByDeparture else { return }
         client.pointee.isAwaitedByDeparture = false
-        departure?.requestCompleted()
+        migration.departure?.requestCompleted()
     }
 
     private mutating func detachClient(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
@@ -117,22 +112,12 @@ extension Worker where E: ~Copyable {
 
     mutating func handleDetached(_ slot: ConnectionSlot) {
         let socket = engine.takeDetached(slot)
-        if let departure {
+        if let departure = migration.departure {
             departure.add(socket)
         } else {
             close(socket.descriptor)
         }
         freeClientSlot(slot)
-    }
-
-    /// Hands a newly accepted socket straight to the departure if its local address is migrating. Returns false if the
-    /// connection stays here.
-    func divertToDeparture(_ descriptor: Int32) -> Bool {
-        guard isDeparting, let departure, let local = Socket.localAddress(of: descriptor)?.ip,
-            departure.addresses.contains(local)
-        else { return false }
-        departure.add(DetachedSocket(descriptor: descriptor, unread: []))
-        return true
     }
 
     private func belongs(_ slot: ConnectionSlot, to departing: DepartingConnections) -> Bool {

@@ -2,65 +2,14 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// The state of a worker's periodic scan that publishes its connections to other nodes (`ConnectionRecordPublisher`),
-/// so that they can be rebuilt if this machine dies.
-///
-/// A connection is shared after it has been idle for one to two intervals, not after every request, so the cost does
-/// not depend on the request rate and short connections cost nothing. Other nodes need no notice when it becomes busy
-/// again, because the client's sequence numbers reveal that. A connection that is never idle is shared as busy, so that
-/// its client can be reset if this machine dies.
-struct ConnectionSharingScanner {
-    let sharing: ConnectionRecordPublisher
-    private let maxRecordsPerScan: Int
-    /// The lowest record ID of this worker. A record ID has the worker's index in its high bits and the slot index in
-    /// its low bits.
-    private let firstRecordID: UInt32
-    private static let slotBits: UInt32 = 24
-    /// The maximum number of slots examined in one scan, so that no turn takes long.
-    static let slotsPerScan: UInt32 = 4096
-    var nextScanAt: Instant
-    /// The slot index at which the next scan starts.
-    var cursor: UInt32 = 0
-    /// The value of `ConnectionRecordPublisher.round` at the start of the current scan.
-    private(set) var round: UInt32 = 0
-    private(set) var records: [ConnectionRecord] = []
-
-    init(_ sharing: ConnectionRecordPublisher, worker: Int, of workers: Int, at now: Instant) {
-        self.sharing = sharing
-        maxRecordsPerScan = ConnectionRecordPublisher.recordsPerWorker(among: workers)
-        firstRecordID = UInt32(worker) << Self.slotBits
-        nextScanAt = now + ConnectionRecordPublisher.scanInterval
-        records.reserveCapacity(maxRecordsPerScan)
-    }
-
-    /// Returns the record ID of a slot, or nil if the slot index does not fit into `slotBits`.
-    func recordID(_ slot: ConnectionSlot) -> UInt32? {
-        slot.index >> Self.slotBits == 0 ? firstRecordID | slot.index : nil
-    }
-
-    mutating func startScan(at now: Instant) {
-        nextScanAt = now + ConnectionRecordPublisher.scanInterval
-        round = sharing.generation
-    }
-
-    var isFull: Bool { records.count >= maxRecordsPerScan }
-
-    mutating func add(_ record: ConnectionRecord) { records.append(record) }
-
-    mutating func publish() {
-        if records.isEmpty { return }
-        sharing.publish(records)
-        records.removeAll(keepingCapacity: true)
-    }
-}
-
+/// Publishing client connections to other nodes, so that they can be rebuilt if this machine dies.
 extension Worker where E: ~Copyable {
     /// Publishes connection records to other nodes, if a scan is due. Call this at the end of a turn, when all input
     /// from the kernel has been either processed or buffered as unread.
     mutating func shareConnections() {
         guard let scanAt = sharingScanner?.nextScanAt, now >= scanAt, engine.isDrained else { return }
         sharingScanner?.startScan(at: now)
-        guard sharingScanner?.sharing.isEnabled == true, departure == nil else { return }
+        guard sharingScanner?.sharing.isEnabled == true, migration.departure == nil else { return }
         let slots = clients.touchedSlots
         var index = max(sharingScanner?.cursor ?? 0, slots.lowerBound)
         let end = min(index + ConnectionSharingScanner.slotsPerScan, slots.upperBound)

@@ -20,30 +20,29 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     func routeEdits(_ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>) -> RouteEdits {
         RouteEdits(
-            plan: plan, variables: request.pointee.variables, consumer: request.pointee.consumer,
-            linesBuffer: linesBuffer)
+            plan: plan, variables: request.pointee.variables, consumer: request.pointee.steps.authentication.consumer,
+            linesBuffer: scratch.lines)
     }
 
-    /// Returns a view of the request's header fields as the backend will receive them. The view writes to `headBuffer`
-    /// and `linesBuffer`.
+    /// Returns a view of the request's header fields as the backend will receive them. The view writes to `scratch.head`
+    /// and `scratch.lines`.
     func backendHeaders(
-        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ClientAddressField?, _ trace: RequestTrace
+        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> BackendHeaders {
         let backend = request.pointee.upstream?.pointee.backends.first?.address
         let context = forwardingContext(
-            request, trustedField, backend: backend ?? clients[request.pointee.client].pointee.peer)
+            request, parsed.trustedField, backend: backend ?? clients[request.pointee.client].pointee.peer)
         let edits = request.pointee.plan.map { routeEdits(request, $0) }
-        return BackendHeaders(head, of: bytes, context, trace, edits, headBuffer: headBuffer)
+        return BackendHeaders(parsed.head, of: parsed.bytes, context, parsed.trace, edits, headBuffer: scratch.head)
     }
 
     /// Whether the client used HTTPS, either to the gateway or to a trusted proxy in front of it.
     func isHTTPS(
-        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ClientAddressField?
+        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
         if clients[request.pointee.client].pointee.isSecure { return true }
-        guard let trustedField else { return false }
+        guard let trustedField = parsed.trustedField else { return false }
+        let (head, bytes) = (parsed.head, parsed.bytes)
         let trusted = tables.current.pointee.clients.trustedProxies
         if ClientAddressResolver.isHTTPS(bytes, fields, count: head.fieldCount, in: trustedField, trusted: trusted) {
             return true

@@ -6,19 +6,17 @@ import Synchronization
 /// suspended until that node decides.
 extension Worker where E: ~Copyable {
     /// Applies the route's rate limits with an index below `end` that the request has not passed yet.
-    ///
-    /// - Returns: The rejection, or nil if the request is admitted or suspended.
     @inline(never)
     mutating func applyRateLimits(
-        _ limits: RateLimitRules, upTo end: Int, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
-    ) -> ExchangeEvent? {
-        while Int(request.pointee.limitsPassed) < end {
-            let rule = limits.rules[Int(request.pointee.limitsPassed)]
-            let header = rateLimitHeader(rule, head, request, bytes, trustedField, trace)
-            let key = rule.key(header: header, from: request.pointee.clientAddress, request.pointee.consumer)
-            var decision = request.pointee.limitDecision
-            request.pointee.limitDecision = .unknown
+        _ limits: RateLimitRules, upTo end: Int, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        while Int(request.pointee.steps.rateLimits.passed) < end {
+            let rule = limits.rules[Int(request.pointee.steps.rateLimits.passed)]
+            let header = rateLimitHeader(rule, parsed, request)
+            let key = rule.key(
+                header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer)
+            var decision = request.pointee.steps.rateLimits.decision
+            request.pointee.steps.rateLimits.decision = .unknown
             if decision == .unknown { decision = checkRateLimit(rule, key, request) }
             switch decision {
             case .admitted:
@@ -28,32 +26,32 @@ extension Worker where E: ~Copyable {
                 rule.refused.pointee.add(1, ordering: .relaxed)
                 recordBusyKey(rule, key, requests: 1, refused: 1, header, request)
                 if rule.isDryRun { break }
-                refundRateLimits(limits, head, request, bytes, trustedField, trace)
+                refundRateLimits(limits, parsed, request)
                 var output = localResponseFields
                 rule.writeRefusalFields(retryAfter: wait, to: &output)
-                return prepareLocalResponse(output, request, for: .rateLimited)
+                return respond(with: .rateLimited, adding: output, request)
             case .unknown:
                 guard let settings = rule.settings else { break }
-                let query = PendingRateLimitCheck(key: key, settings: settings, waiter: suspend(request))
-                if options.limiter.submit(query) { return nil }
-                request.pointee.wait = Request.WaitState()
+                let suspension = makeSuspension(of: request)
+                let check = PendingRateLimitCheck(key: key, settings: settings, waiter: suspension)
+                if options.limiter.submit(check) { return .suspend(suspension) }
             }
-            request.pointee.limitsPassed += 1
+            request.pointee.steps.rateLimits.passed += 1
         }
-        return nil
+        return .next
     }
 
     /// Returns the header value by which a rate limit counts, or nil if there is none. The value is valid until
-    /// `headBuffer` is next written.
+    /// `scratch.head` is next written.
     @inline(__always)
     private func rateLimitHeader(
-        _ rule: RateLimitRule, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
+        _ rule: RateLimitRule, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeRawBufferPointer? {
         guard let name = rule.headerName else { return nil }
+        let bytes = parsed.bytes
         // So far only authentication has dropped a field. The backend does not get that credential, but the gateway has
         // verified it, so it can serve as the key.
-        for index in 0..<head.fieldCount
+        for index in 0..<parsed.head.fieldCount
         where fields[index].known == .dropped && bytes.equalsIgnoringCase(fields[index].name, name) {
             // Leave out the authentication scheme, because `Bearer` is case-insensitive and would give one token
             // several keys.
@@ -61,7 +59,7 @@ extension Worker where E: ~Copyable {
             let start = value.lastIndex { $0.isWhitespace }.map { $0 + 1 } ?? value.startIndex
             return UnsafeRawBufferPointer(rebasing: value[start...])
         }
-        var headers = backendHeaders(head, request, bytes, trustedField, trace)
+        var headers = backendHeaders(parsed, request)
         return headers.firstValue(of: name, fields)
     }
 
@@ -73,7 +71,7 @@ extension Worker where E: ~Copyable {
             guard rateLimitCounts.acquireConcurrent(key, limit: rule.maxConcurrent, at: now) else {
                 return .refused(.zero)
             }
-            request.pointee.concurrencyKey = key
+            request.pointee.steps.rateLimits.concurrencyKey = key
         }
         guard let settings = rule.settings else { return .admitted }
         var hasChanged = false
@@ -85,14 +83,15 @@ extension Worker where E: ~Copyable {
     /// Refunds the rate limits that the request has already passed, so that a request rejected by one limit does not
     /// count against the others.
     private func refundRateLimits(
-        _ limits: RateLimitRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
+        _ limits: RateLimitRules, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) {
-        for rule in limits.rules[..<Int(request.pointee.limitsPassed)] where !rule.isDryRun {
+        for rule in limits.rules[..<Int(request.pointee.steps.rateLimits.passed)] where !rule.isDryRun {
             guard let settings = rule.settings else { continue }
-            let header = rateLimitHeader(rule, head, request, bytes, trustedField, trace)
+            let header = rateLimitHeader(rule, parsed, request)
             self.rateLimitCounts.refund(
-                rule.key(header: header, from: request.pointee.clientAddress, request.pointee.consumer), settings)
+                rule.key(
+                    header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer),
+                settings)
         }
     }
 
@@ -100,20 +99,12 @@ extension Worker where E: ~Copyable {
         _ rule: RateLimitRule, _ key: UInt64, requests: Float, refused: Float, _ header: UnsafeRawBufferPointer?,
         _ request: UnsafeMutablePointer<Request>
     ) {
-        var output = HeadWriter(linesBuffer)
-        rule.writeSubject(header: header, from: request.pointee.clientAddress, request.pointee.consumer, to: &output)
-        let subject = UnsafeRawBufferPointer(rebasing: linesBuffer[..<(output.count ?? 0)])
+        var output = HeadWriter(scratch.lines)
+        rule.writeSubject(
+            header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer,
+            to: &output)
+        let subject = UnsafeRawBufferPointer(rebasing: scratch.lines[..<(output.count ?? 0)])
         options.limiter.busyKeys.record(key, requests: requests, refused: refused, subject)
     }
 
-    /// Releases what the route's steps hold for the lifetime of the request: its variables, token, cache state and
-    /// concurrency count.
-    @inline(never)
-    mutating func releaseStepState(_ request: UnsafeMutablePointer<Request>) {
-        buffers.release(&request.pointee.variablesBuffer)
-        request.pointee.token?.release()
-        request.pointee.token = nil
-        if request.pointee.cacheStatus != .none { endCacheContext(request) }
-        if request.pointee.concurrencyKey != 0 { rateLimitCounts.releaseConcurrent(request.pointee.concurrencyKey) }
-    }
 }

@@ -1,4 +1,5 @@
 import HTTP
+import Model
 import Posix
 
 /// Suspending a request between two steps while it waits for something that takes longer than a turn, such as another
@@ -7,70 +8,73 @@ import Posix
 /// The parsed head is saved, and the request runs through the same steps again when it resumes. Steps that have already
 /// decided are skipped.
 extension Worker where E: ~Copyable {
-    /// Marks the request as suspended and returns its handle. The holder of the handle must eventually resume it, for
-    /// example with `WorkerPool.resume`.
-    mutating func suspend(_ request: UnsafeMutablePointer<Request>) -> SuspendedRequest {
+    /// Returns a new handle for the request. It takes effect once a step returns it in `StepResult.suspend`, and its
+    /// holder must then resume the request, for example with `WorkerPool.resume`.
+    @inline(__always)
+    mutating func makeSuspension(of request: UnsafeMutablePointer<Request>) -> SuspendedRequest {
         lastSuspensionID += 1
-        request.pointee.wait.ticket = Request.WaitState.notQueued
-        request.pointee.wait.suspensionID = lastSuspensionID
         return SuspendedRequest(worker: index, request: request.pointee.slot, suspensionID: lastSuspensionID)
     }
 
-    /// Copies the parsed head of a suspended request out of the worker's shared buffers, for the remaining steps.
+    /// Copies the parsed head out of the worker's shared buffers into the request's `replayBuffer`: the
+    /// `ParsedRequest`, then the fields, the normalized path and the raw head.
     ///
     /// - Parameter rest: The body bytes that have arrived, which are put back into the engine.
     @inline(never)
-    mutating func saveSuspendedHead(
-        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        rest: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
+    mutating func suspend(
+        _ request: UnsafeMutablePointer<Request>, as suspension: SuspendedRequest, _ parsed: ParsedRequest,
+        rest: UnsafeRawBufferPointer
     ) {
-        request.pointee.errorFormat = .negotiate(inHead: bytes)
-        let suspended = SuspendedHead(head: head, trace: trace, trustedField: trustedField)
-        linesBuffer.storeBytes(of: suspended, as: SuspendedHead.self)
-        var count = MemoryLayout<SuspendedHead>.stride
+        let head = parsed.head
+        request.pointee.steps.suspensionID = suspension.suspensionID
+        request.pointee.response.errorFormat = .negotiate(inHead: parsed.bytes)
+        scratch.lines.storeBytes(of: parsed, as: ParsedRequest.self)
+        var count = MemoryLayout<ParsedRequest>.stride
         for index in 0..<head.fieldCount {
-            linesBuffer.storeBytes(of: fields[index], toByteOffset: count, as: HeaderField.self)
+            scratch.lines.storeBytes(of: fields[index], toByteOffset: count, as: HeaderField.self)
             count += MemoryLayout<HeaderField>.stride
         }
-        var buffer = buffers.acquire(copying: UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))
+        var buffer = buffers.acquire(copying: UnsafeRawBufferPointer(rebasing: scratch.lines[..<count]))
         if head.normalizedPathLength > 0 {
             let path = UnsafeRawBufferPointer(rebasing: fields.normalizedPath[..<head.normalizedPathLength])
             buffers.append(path, to: &buffer)
         }
-        buffers.append(UnsafeRawBufferPointer(rebasing: bytes[..<head.byteCount]), to: &buffer)
+        buffers.append(UnsafeRawBufferPointer(rebasing: parsed.bytes[..<head.byteCount]), to: &buffer)
         request.pointee.replayBuffer = buffer
-        if !request.pointee.isBodyRead { engine.unread(request.pointee.client, rest) }
+        if !request.pointee.body.isRead { engine.unread(request.pointee.client, rest) }
+    }
+
+    /// Returns the request that a handle refers to, or nil if it has been resumed or has ended.
+    func request(waitingAs suspension: SuspendedRequest) -> UnsafeMutablePointer<Request>? {
+        let request = requests[suspension.request]
+        return request.pointee.steps.suspensionID == suspension.suspensionID ? request : nil
     }
 
     /// Resumes a suspended request with the result that it was waiting for. Does nothing if the request has ended
     /// meanwhile.
-    mutating func resume(_ suspended: SuspendedRequest, _ result: SuspensionResult) {
-        let request = requests[suspended.request]
-        guard request.pointee.wait.suspensionID == suspended.suspensionID, request.pointee.client != .none else {
-            return
-        }
-        request.pointee.wait = Request.WaitState()
+    mutating func resume(_ suspension: SuspendedRequest, _ result: SuspensionResult) {
+        guard let request = request(waitingAs: suspension) else { return }
+        request.pointee.steps.suspensionID = 0
         switch result {
-        case .rateLimit(let decision): request.pointee.limitDecision = decision
-        case .credential(let verdict): request.pointee.credentialVerdict = verdict
-        case .forwardAuth(let verdict): request.pointee.forwardAuthVerdict = verdict
+        case .rateLimit(let decision): request.pointee.steps.rateLimits.decision = decision
+        case .credential(let verdict): request.pointee.steps.authentication.record(verdict)
+        case .forwardAuth(let verdict): request.pointee.steps.authentication.forwardAuthVerdict = verdict
+        case .cacheFill: break
         }
         var buffer = request.pointee.replayBuffer
         request.pointee.replayBuffer = .none
         defer { buffers.release(&buffer) }
-        growHeadBuffer(for: Int(buffer.count))
+        scratch.growHead(for: Int(buffer.count))
         let saved = buffer.bytes
-        let suspended = saved.load(as: SuspendedHead.self)
-        var offset = MemoryLayout<SuspendedHead>.stride
-        for index in 0..<suspended.head.fieldCount {
+        var parsed = saved.load(as: ParsedRequest.self)
+        var offset = MemoryLayout<ParsedRequest>.stride
+        for index in 0..<parsed.head.fieldCount {
             fields[index] = saved.load(fromByteOffset: offset, as: HeaderField.self)
             offset += MemoryLayout<HeaderField>.stride
         }
-        let path = UnsafeRawBufferPointer(rebasing: saved[offset..<offset + suspended.head.normalizedPathLength])
+        let path = UnsafeRawBufferPointer(rebasing: saved[offset..<offset + parsed.head.normalizedPathLength])
         if !path.isEmpty { fields.normalizedPath.copyMemory(from: path) }
-        processRequest(
-            suspended.head, request, UnsafeRawBufferPointer(rebasing: saved[(offset + path.count)...]),
-            rest: UnsafeMutableRawBufferPointer(start: nil, count: 0), suspended.trustedField, suspended.trace,
-            request.pointee.plan)
+        parsed.bytes = UnsafeRawBufferPointer(rebasing: saved[(offset + path.count)...])
+        processRequest(parsed, request, request.pointee.plan, rest: UnsafeMutableRawBufferPointer(start: nil, count: 0))
     }
 }

@@ -5,8 +5,8 @@ import Posix
 /// The compiled form of `ForwardAuthSettings`. It writes the subrequest to an external authentication server and
 /// extracts the client's identity from the response.
 struct ForwardAuthRules {
-    /// How long the gateway waits for the authentication server's response once it is connected.
-    static let responseTimeout = Nanoseconds.seconds(5)
+    /// The time within which the authentication server must decide, including connecting and retries.
+    static let timeout = Nanoseconds.seconds(5)
 
     /// The index of the authentication server's upstream in `RoutingTable.targets`.
     let target: Int32
@@ -56,7 +56,7 @@ struct ForwardAuthRules {
         output.write(variables.isSecure ? "https://" : "http://")
         output.write(variables.authority)
         writeTarget(variables, &output)
-        output.write("\r\nConnection: close\r\n\r\n")
+        output.write("\r\n\r\n")
         return output.count
     }
 

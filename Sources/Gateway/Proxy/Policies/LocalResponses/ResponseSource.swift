@@ -1,8 +1,8 @@
 import HTTP
 import Model
 
-/// The compiled redirect or fixed response of a route that responds without a backend.
-enum RouteLocalResponse {
+/// The source of the response on a route that has no backend: a redirect or a fixed response.
+enum ResponseSource {
     case redirect(UInt16, CompiledTemplate)
     /// A configured status and body. If the body is nil, an error status gets the built-in error body and any other
     /// status gets none.

@@ -1,5 +1,6 @@
 import Posix
 
+/// One attempt to get a backend to handle a request.
 struct BackendAttempt {
     /// The backend connection that carries the request, or that is being opened for it.
     var connection = ConnectionSlot.none

@@ -1,0 +1,137 @@
+import Model
+import Posix
+import Synchronization
+
+/// Queueing of requests that no backend can take right now, because the upstream is at its concurrency limit or
+/// unreachable.
+extension AttemptScheduler {
+    /// Counts the request against the upstream's concurrency limit. Returns false if it has to be queued.
+    @inline(__always)
+    func acquirePermit(_ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>) -> Bool {
+        if !upstream.pointee.limits.isSet { return true }
+        // A request that was woken from the queue goes first. Any other request must line up behind the queued ones.
+        guard attempts.wait.isWoken || upstream.pointee.gate.pointee.queueLength == 0,
+            upstream.pointee.gate.pointee.tryAcquire(upstream.pointee.limits)
+        else { return false }
+        attempts.current.holdsPermit = true
+        return true
+    }
+
+    /// Releases the attempt's share of the upstream's concurrency limit, if it holds one, and wakes the next queued
+    /// request.
+    @inline(__always)
+    func releasePermit(_ attempts: inout Attempts) {
+        guard attempts.current.holdsPermit, let upstream = attempts.upstream else { return }
+        attempts.current.holdsPermit = false
+        upstream.pointee.gate.pointee.release()
+        wakeNextQueued(attempts)
+    }
+
+    @inline(never)
+    func queueForCapacity(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, for owner: AttemptOwner, at now: Instant
+    ) -> AttemptDecision {
+        if !attempts.wait.isForCapacity {
+            attempts.wait.isForCapacity = true
+            attempts.wait.deadline = now + upstream.pointee.limits.queueTimeout
+        }
+        let decision = enqueue(&attempts, upstream, for: owner, at: now)
+        // Check again, because a request that released capacity just before this one was queued did not see it.
+        if case .wait = decision, upstream.pointee.gate.pointee.hasCapacity(upstream.pointee.limits),
+            upstream.pointee.hasCapacity(attempts.tried)
+        {
+            wakeNextQueued(attempts)
+        }
+        return decision
+    }
+
+    /// Adds the request to the upstream's queue, unless that is full. A request that was queued before regains its
+    /// position and keeps its deadline.
+    func enqueue(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, for owner: AttemptOwner, at now: Instant
+    ) -> AttemptDecision {
+        let (gate, ticket) = (upstream.pointee.gate, attempts.wait.ticket)
+        if attempts.current.holdsPermit {
+            attempts.current.holdsPermit = false
+            gate.pointee.release()
+        }
+        attempts.wait.isWoken = false
+        attempts.wait.isProbing = false
+        if ticket == 0 || ticket == Attempts.WaitState.notQueued {
+            guard let waiter = gate.pointee.enqueue(worker: worker, request: owner.slot, upstream.pointee.limits) else {
+                attempts.wait = Attempts.WaitState()
+                return .queueFull
+            }
+            attempts.wait.ticket = waiter.ticket
+        } else {
+            gate.pointee.requeue(RequestQueue.Waiter(worker: worker, request: owner.slot, ticket: ticket))
+        }
+        return continueWaiting(attempts, at: now)
+    }
+
+    private func continueWaiting(_ attempts: Attempts, at now: Instant) -> AttemptDecision {
+        let remaining = attempts.wait.deadline - now
+        return .wait(attempts.wait.isForBackend ? min(remaining, OutageProber.probeInterval) : remaining)
+    }
+
+    /// Handles the timer of a queued request: wakes requests that may probe a backend, and fails this one if its
+    /// deadline has passed.
+    func checkQueued(_ attempts: Attempts, at now: Instant) -> AttemptDecision {
+        guard let upstream = attempts.upstream else { return .unavailable }
+        let isForBackend = attempts.wait.isForBackend
+        if isForBackend {
+            for _ in 0..<upstream.pointee.gate.pointee.withOutage({ $0.poll(at: now) }) { wakeNextQueued(attempts) }
+        }
+        guard isForBackend ? hasOutageWaitExpired(attempts, upstream, at: now) : attempts.wait.deadline <= now else {
+            return continueWaiting(attempts, at: now)
+        }
+        upstream.pointee.gate.pointee.timedOut.add(1, ordering: .relaxed)
+        return isForBackend || upstream.pointee.outageStart != nil ? .unavailable : .queueTimeout
+    }
+
+    /// Wakes the oldest request in the queue of the upstream of `attempts`, on whichever worker owns it.
+    func wakeNextQueued(_ attempts: Attempts) {
+        guard let upstream = attempts.upstream, let waiter = upstream.pointee.gate.pointee.dequeue(),
+            let table = attempts.routingTable
+        else { return }
+        postWakeup(waiter, table.runtime(upstream: upstream.pointee.index))
+    }
+
+    private func postWakeup(_ waiter: RequestQueue.Waiter, _ upstream: UpstreamRuntime) {
+        if !allWorkers[waiter.worker].mailbox.post(.wakeQueued(waiter, upstream)) {
+            Log.error("proxy: cannot wake a queued request: a worker is stuck and its mailbox is full")
+        }
+    }
+
+    /// Marks a queued request as woken. If it has ended meanwhile, passes the wakeup to the next one and returns false.
+    func acceptWakeup(_ attempts: inout Attempts, as waiter: RequestQueue.Waiter, at upstream: UpstreamRuntime) -> Bool
+    {
+        // The slot may now hold another request, which could even have the same ticket at a different upstream.
+        guard attempts.wait.ticket == waiter.ticket, attempts.upstream?.pointee.gate == upstream.gate else {
+            if let next = upstream.gate.pointee.dequeue() { postWakeup(next, upstream) }
+            return false
+        }
+        attempts.wait.isWoken = true
+        // The backends at which the request failed earlier may have recovered.
+        if attempts.wait.isForBackend { attempts.tried = TriedBackends() }
+        return true
+    }
+
+    /// Removes a request from the queue because it ends before it was woken, or before it handled the wakeup.
+    @inline(__always)
+    func cancelWaiting(_ attempts: inout Attempts) {
+        if attempts.wait.ticket != 0 { leaveQueue(&attempts) }
+    }
+
+    @inline(never)
+    private func leaveQueue(_ attempts: inout Attempts) {
+        let wait = attempts.wait
+        attempts.wait = Attempts.WaitState()
+        if !wait.isWoken, wait.ticket != Attempts.WaitState.notQueued {
+            attempts.upstream?.pointee.gate.pointee.cancel(wait.ticket)
+        }
+        // Wake the next request, because the remaining ones may be waiting only for capacity and would never probe the
+        // backends.
+        if wait.isForBackend { wakeNextQueued(attempts) }
+    }
+}

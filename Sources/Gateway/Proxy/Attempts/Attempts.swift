@@ -1,0 +1,129 @@
+import Model
+import Posix
+
+/// The attempts of one request at an upstream: the current one, a hedged one, the backends that have failed, and its
+/// position in the upstream's queue. Nothing in this folder depends on HTTP.
+struct Attempts {
+    /// Whether the next attempt is charged to the upstream's retry budget.
+    enum RetryCost {
+        /// The retry is free, because no backend can have seen the request.
+        case none
+        case due, paid
+    }
+
+    /// The state of a request that is queued for upstream capacity or for a reachable backend.
+    struct WaitState {
+        /// The ticket of a request that probes a backend without having been in the queue.
+        static let notQueued = UInt64.max
+
+        /// The request's ticket in the upstream's `RequestQueue`. It is 0 if the request is neither waiting nor probing
+        /// a backend on behalf of queued requests.
+        var ticket: UInt64 = 0
+        /// Whether the request was woken from the queue, and may therefore go ahead of those still queued.
+        var isWoken = false
+        /// Whether the current attempt is an outage probe, which shows the queued requests whether a backend has
+        /// recovered.
+        var isProbing = false
+        var isForCapacity = false
+        var isForBackend = false
+        var deadline = Instant.zero
+    }
+
+    /// The routing table that holds the upstream, or nil if the request was never routed.
+    var table: UnsafeMutablePointer<WorkerRoutingTable>?
+    /// The index of the upstream in the `targets` of `table`, or -1 for none.
+    var upstreamIndex: Int32 = -1
+    var current = BackendAttempt()
+    /// The hedged attempt at a second backend. It exists only until a response starts, and never shares a connection
+    /// with `current`.
+    var hedged = BackendAttempt()
+    var hedge = HedgeStateMachine()
+    /// The number of attempts so far that count against the upstream's `retries`.
+    var count = 0
+    var tried = TriedBackends()
+    /// The index of the backend that the client's sticky session names, or -1 for none.
+    var stickyBackend: Int32 = -1
+    var retryCost = RetryCost.none
+    /// Whether the next attempt must open a new connection, because a pooled one turned out to be dead.
+    var needsFreshConnection = false
+    var wait = WaitState()
+
+    @inline(__always)
+    var upstream: UnsafePointer<UpstreamTable>? {
+        guard let table, upstreamIndex >= 0 else { return nil }
+        return table.pointee.targets.baseAddress! + Int(upstreamIndex)
+    }
+
+    /// The backend of the current attempt, or nil if no attempt is in progress.
+    @inline(__always)
+    var backend: UnsafePointer<BackendSlot>? {
+        guard let upstream, current.backendIndex >= 0 else { return nil }
+        return upstream.pointee.backends.baseAddress! + Int(current.backendIndex)
+    }
+
+    var routingTable: RoutingTable? { table?.pointee.table.takeUnretainedValue() }
+
+    /// The name of the upstream, or an empty string if there is none.
+    var upstreamName: String { upstream.flatMap { routingTable?.upstreamNames[Int($0.pointee.index)] } ?? "" }
+
+    /// Records that the current attempt failed through the backend's fault. The next attempt prefers another backend,
+    /// unless a sticky session ties the client to this one.
+    mutating func recordBackendFault(cost: RetryCost, at now: Instant) {
+        let backend = current.backendIndex
+        let staysSticky =
+            backend >= 0 && backend == stickyBackend && upstream?.pointee.keepsAffinity(backend, now) == true
+        retryCost = cost
+        if !staysSticky || cost == .paid { tried.insert(backend) }
+    }
+
+    /// Records that the current attempt got a pooled connection that was no longer usable. That is not the backend's
+    /// fault, so the attempt does not count and the next one may use the same backend.
+    mutating func recordStaleConnection(cost: RetryCost) {
+        needsFreshConnection = true
+        count -= 1
+        retryCost = cost
+    }
+
+    /// Switches to the same upstream in a newer routing table. Returns false if that table no longer has it.
+    mutating func move(to newTable: UnsafeMutablePointer<WorkerRoutingTable>) -> Bool {
+        let routingTable = newTable.pointee.table.takeUnretainedValue()
+        guard let upstream, let target = routingTable.target(matching: upstream.pointee, of: upstreamName) else {
+            return false
+        }
+        if stickyBackend >= 0 {
+            let stickyID = upstream.pointee.backends[Int(stickyBackend)].runtimeID
+            let newIndex = routingTable.targets[Int(target)].backends.firstIndex { $0.runtimeID == stickyID }
+            stickyBackend = newIndex.map { Int32($0) } ?? -1
+        }
+        tried = TriedBackends()
+        table = newTable
+        upstreamIndex = target
+        return true
+    }
+}
+
+/// The facts that `AttemptScheduler` needs about the request that makes the attempts.
+struct AttemptOwner {
+    /// Identifies the request in the upstream's queue.
+    var slot: RequestSlot
+    var clientAddress: IPAddress
+    var startedAt: Instant
+    /// Whether everything that a backend must receive is still buffered.
+    var isReplayable: Bool
+    /// Whether an earlier attempt has failed.
+    var isRetried: Bool
+}
+
+/// The next thing that a request has to do to reach a backend, as decided by `AttemptScheduler`.
+enum AttemptDecision {
+    /// Connect to the backend at this index of the upstream.
+    case connect(Int32)
+    /// Select a backend after this delay.
+    case backOff(Nanoseconds)
+    /// Wait in the upstream's queue, and call `checkQueued` after this delay unless woken before.
+    case wait(Nanoseconds)
+    /// Fail, because no backend can take the request or its attempts are used up.
+    case unavailable
+    case queueFull
+    case queueTimeout
+}

@@ -1,0 +1,69 @@
+import HTTP
+import Model
+import Posix
+
+/// The authentication step: identifies the consumer and checks that the route admits it.
+extension Worker where E: ~Copyable {
+    @inline(never)
+    mutating func authenticate(
+        _ access: UnsafePointer<AccessRules>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        // A request that was suspended by a later step has already been admitted.
+        if request.pointee.steps.authentication.consumer != nil { return .next }
+        let context = AuthenticationContext(
+            parsed: parsed, access: access, consumers: (request.pointee.table ?? tables.current).pointee.consumers,
+            clientAddress: request.pointee.clientAddress, now: now, suspension: makeSuspension(of: request),
+            scratch: scratch.lines)
+        switch identifyConsumer(context, request) {
+        case .consumer(let consumer):
+            request.pointee.steps.authentication.consumer = consumer
+            if let entry = request.pointee.logEntry { accessLog.recordConsumer(consumer.pointee.name, in: entry) }
+            return access.pointee.authorizes(consumer) ? .next : .respond(with: .consumerRefused)
+        case .pending: return .suspend(context.suspension)
+        case .rejected(let failure), .declined(let failure): return reject(because: failure, context, request)
+        }
+    }
+
+    /// Runs the authenticators in order, until one of them decides. A new kind of auth provider adds its line here.
+    private mutating func identifyConsumer(
+        _ context: AuthenticationContext, _ request: UnsafeMutablePointer<Request>
+    ) -> AuthenticationResult {
+        forwardAuthResult(of: request)
+            .or(authenticators.jwt.authenticate(context, &request.pointee.steps.authentication, fields))
+            .or(APIKeyAuthenticator.authenticate(context, fields))
+            .or(authenticators.password.authenticate(context, &request.pointee.steps.authentication, fields))
+            .or(startForwardAuth(context, request))
+    }
+
+    private mutating func reject(
+        because failure: AuthenticationResult.Failure, _ context: AuthenticationContext,
+        _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        switch failure {
+        case .noCredentials:
+            if let page = signInPage(for: context) { return redirect(to: page, status: 302, request) }
+            return sendChallenge(context.access.pointee.challenge, request)
+        case .invalidToken: return sendChallenge(context.access.pointee.invalidTokenChallenge, request)
+        case .forbidden: return .respond(with: .consumerRefused)
+        case .unverifiable: return .respond(with: .authUnavailable)
+        }
+    }
+
+    /// Returns the route's sign-in page if the client is a browser. Other clients are not redirected, because they
+    /// would mistake that page for the real response.
+    private func signInPage(for context: AuthenticationContext) -> CompiledTemplate? {
+        let method = context.parsed.head.traits.method
+        guard let page = context.access.pointee.forwardAuth?.pointee.signInURL, method == .get || method == .head,
+            LocalResponseFormat.negotiate(inHead: context.parsed.bytes) == .html
+        else { return nil }
+        return page
+    }
+
+    private mutating func sendChallenge(_ challenge: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>)
+        -> StepResult
+    {
+        var output = localResponseFields
+        output.write(challenge)
+        return respond(with: .unauthenticated, adding: output, request)
+    }
+}

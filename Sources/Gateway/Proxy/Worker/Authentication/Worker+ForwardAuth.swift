@@ -1,0 +1,66 @@
+import HTTP
+import Model
+import Posix
+
+/// Forward authentication: a subrequest to an external server decides whether a request is admitted. The request is
+/// suspended meanwhile.
+extension Worker where E: ~Copyable {
+    mutating func startForwardAuth(_ context: AuthenticationContext, _ request: UnsafeMutablePointer<Request>)
+        -> AuthenticationResult
+    {
+        guard let forward = context.access.pointee.forwardAuth?.pointee else { return .notApplicable }
+        guard let table = request.pointee.table, let variables = request.pointee.variables, forward.target >= 0 else {
+            return .rejected(.unverifiable)
+        }
+        // The server's address is only needed as the Host of a request that names none.
+        let server = table.pointee.targets[Int(forward.target)].backends.first?.address
+        let count = forward.writeSubrequest(
+            context.parsed.head, of: context.parsed.bytes, fields, variables, context.access.pointee.identityFields,
+            backend: server ?? clients[request.pointee.client].pointee.peer, into: scratch.head)
+        guard let count,
+            startSubrequest(
+                .forwardAuth(context.suspension), UnsafeRawBufferPointer(rebasing: scratch.head[..<count]),
+                to: .upstream(forward.target, of: table), timeout: ForwardAuthRules.timeout, for: request)
+        else { return .rejected(.unverifiable) }
+        return .pending
+    }
+
+    /// Turns the server's response head into a verdict for the suspended request.
+    mutating func handleForwardAuthResponse(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for parent: SuspendedRequest
+    ) {
+        guard let forward = request(waitingAs: parent)?.pointee.plan?.pointee.access?.pointee.forwardAuth else {
+            return
+        }
+        switch head.traits.status {
+        case 200..<300:
+            let token = forward.pointee.identity(in: head, source, fields).map { VerifiedToken(.empty, $0) }
+            subrequests.schedule(.resume(parent, token == nil ? .unverifiable : .unknown, token))
+        case 300..<400, 401: subrequests.schedule(.resume(parent, .unauthenticated, nil))
+        case 403: subrequests.schedule(.resume(parent, .forbidden, nil))
+        case _: subrequests.schedule(.resume(parent, .unverifiable, nil))
+        }
+    }
+
+    /// - Parameter token: The identity that the server has asserted, if it admits the request.
+    mutating func resumeAfterForwardAuth(
+        _ parent: SuspendedRequest, _ verdict: ForwardAuthVerdict, _ token: VerifiedToken?
+    ) {
+        guard let request = request(waitingAs: parent) else { return }
+        request.pointee.steps.authentication.token = token.map { .passRetained($0) }
+        resume(parent, .forwardAuth(verdict))
+    }
+
+    /// Returns the server's decision on a request that has been resumed, or declines if there is none.
+    func forwardAuthResult(of request: UnsafeMutablePointer<Request>) -> AuthenticationResult {
+        if let token = request.pointee.steps.authentication.token {
+            return .consumer(token._withUnsafeGuaranteedRef { $0.consumer })
+        }
+        return switch request.pointee.steps.authentication.forwardAuthVerdict {
+        case .unknown: .notApplicable
+        case .unauthenticated: .rejected(.noCredentials)
+        case .forbidden: .rejected(.forbidden)
+        case .unverifiable: .rejected(.unverifiable)
+        }
+    }
+}

@@ -1,0 +1,75 @@
+import HTTP
+import Model
+import Posix
+
+/// Carries out the decisions of `AttemptScheduler` for HTTP requests and subrequests.
+extension Worker where E: ~Copyable {
+    /// Picks a backend for the request and starts an attempt there. Queues or fails the request if no backend can take
+    /// it.
+    mutating func connectToBackend(_ request: UnsafeMutablePointer<Request>) {
+        if request.pointee.isPeerFetch { return connectToPeer(request) }
+        let owner = request.pointee.attemptOwner
+        perform(scheduler.selectBackend(&request.pointee.attempts, for: owner, at: now), request)
+    }
+
+    mutating func retry(_ request: UnsafeMutablePointer<Request>) {
+        if request.pointee.isPeerFetch { return connectToPeer(request) }
+        let owner = request.pointee.attemptOwner
+        perform(scheduler.retry(&request.pointee.attempts, for: owner, at: now), request)
+    }
+
+    mutating func handleQueueTimer(_ request: UnsafeMutablePointer<Request>) {
+        perform(scheduler.checkQueued(request.pointee.attempts, at: now), request)
+    }
+
+    private mutating func perform(_ decision: AttemptDecision, _ request: UnsafeMutablePointer<Request>) {
+        switch decision {
+        case .connect:
+            guard let backend = request.pointee.backend, let upstream = request.pointee.upstream else { return }
+            if request.pointee.timer == .queue { request.pointee.timer = .none }
+            startAttempt(at: backend.pointee, upstream.pointee.timeouts, request)
+        case .backOff(let delay): setTimer(.backoff, request, delay)
+        // A mirror must not take a place in the queue from a real request.
+        case .wait where request.pointee.isMirror: handleEvent(.respondedLocally(.queueFull), request)
+        case .wait(let delay): setTimer(.queue, request, delay)
+        case .unavailable: handleEvent(.unavailable, request)
+        case .queueFull: handleEvent(.respondedLocally(.queueFull), request)
+        case .queueTimeout: handleEvent(.respondedLocally(.queueTimeout), request)
+        }
+    }
+
+    /// Continues a queued request of this worker that has been woken.
+    mutating func handleWakeup(_ waiter: RequestQueue.Waiter, _ upstream: UpstreamRuntime) {
+        let request = requests[waiter.request]
+        guard scheduler.acceptWakeup(&request.pointee.attempts, as: waiter, at: upstream) else { return }
+        if moveToCurrentTable(request) { connectToBackend(request) } else { handleEvent(.unavailable, request) }
+    }
+
+    /// Moves a request that was queued to the current routing table, because backends may have been added or removed
+    /// meanwhile. Returns false if its upstream no longer exists.
+    private mutating func moveToCurrentTable(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard let previous = request.pointee.table, previous != tables.current else { return true }
+        guard request.pointee.attempts.move(to: tables.current) else { return false }
+        tables.current.pointee.activeRequests += 1
+        if request.pointee.planTable == nil {
+            // The request continues with its original route plan, so the table that owns the plan must stay alive.
+            request.pointee.planTable = previous
+        } else if tables.endRequest(previous) {
+            publishOldestGeneration()
+        }
+        return true
+    }
+
+    /// Fails the current attempt through the backend's fault.
+    mutating func failAttempt(
+        _ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>, cost: Attempts.RetryCost
+    ) {
+        request.pointee.attempts.recordBackendFault(cost: cost, at: now)
+        handleEvent(event, request)
+    }
+
+    /// Records a failure of the backend of the request's current attempt for passive health checking.
+    func recordFailure(_ failure: PassiveFailure, of request: UnsafeMutablePointer<Request>) {
+        scheduler.recordFailure(failure, of: request.pointee.attempts.current, in: request.pointee.attempts, at: now)
+    }
+}

@@ -1,0 +1,17 @@
+import HTTP
+import Posix
+
+/// The Date value for responses that lack one, formatted once a second.
+struct CachedDate {
+    private(set) var value = HTTPDate(.now())
+    private var validUntil = Instant.zero
+
+    /// Returns true if a second has passed and the value was renewed.
+    @inline(__always)
+    mutating func refresh(at now: Instant) -> Bool {
+        if now < validUntil { return false }
+        value = HTTPDate(.now())
+        validUntil = now + .seconds(1)
+        return true
+    }
+}

@@ -1,0 +1,45 @@
+import HTTP
+import Model
+import Posix
+
+/// The step in which a route without a backend produces its response.
+extension Worker where E: ~Copyable {
+    /// Starts the response of a route's `ResponseSource`. A new kind of source adds its case here.
+    @inline(never)
+    mutating func respond(from source: UnsafePointer<ResponseSource>, _ request: UnsafeMutablePointer<Request>)
+        -> StepResult
+    {
+        switch source.pointee {
+        case .fixed(let status, _): .respond(with: .directResponse(status))
+        case .redirect(let status, let location): redirect(to: location, status: status, request)
+        }
+    }
+
+    mutating func redirect(to location: CompiledTemplate, status: UInt16, _ request: UnsafeMutablePointer<Request>)
+        -> StepResult
+    {
+        var output = localResponseFields
+        output.write("Location: ")
+        if let variables = request.pointee.variables { location.writeRedirectURL(variables, to: &output) }
+        output.write("\r\n")
+        return respond(with: .redirected(status), adding: output, request)
+    }
+
+    /// A writer for the extra header lines of a local response. It writes to `scratch.head`, up to the maximum size of
+    /// such lines.
+    var localResponseFields: HeadWriter {
+        HeadWriter(UnsafeMutableRawBufferPointer(rebasing: scratch.head[..<BufferPool.smallCapacity]))
+    }
+
+    /// Saves the extra header lines of a local response with the request, and returns the result that sends it.
+    ///
+    /// - Parameter lines: A writer obtained from `localResponseFields`.
+    mutating func respond(
+        with response: LocalResponse, adding lines: HeadWriter, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        guard let count = lines.count else { return .respond(.invalidRequest(.targetTooLong)) }
+        request.pointee.replayBuffer = buffers.acquire(
+            copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<count]))
+        return .respond(with: response)
+    }
+}

@@ -1,0 +1,32 @@
+import Posix
+
+/// The fetch of a cacheable response from another node, on behalf of all local requests that wait for it.
+final class PeerFetch {
+    enum Outcome {
+        case complete
+        /// The peer has no response that this node can cache.
+        case refused
+        /// The peer is unreachable or too slow.
+        case unavailable
+    }
+
+    /// How long an idle connection to a peer is pooled.
+    static let keepAlive = Nanoseconds.seconds(60)
+
+    let fill: CacheFill
+    let settings: CacheStorageSettings
+    /// The node to fetch from. The subrequest keeps the routing table alive that owns its memory.
+    let node: CacheOwners.Node
+    /// The stale cached response that this fetch is to replace, if any.
+    let stale: CachedResponse?
+
+    init(
+        _ fill: CacheFill, by settings: CacheStorageSettings, at node: CacheOwners.Node,
+        insteadOf stale: CachedResponse?
+    ) {
+        self.fill = fill
+        self.settings = settings
+        self.node = node
+        self.stale = stale
+    }
+}

@@ -1,0 +1,99 @@
+import Posix
+
+/// The extra state of a `Request` that the gateway makes itself. It reaches its backend like a client's request, with
+/// pooled connections, retries, TLS and PROXY headers. Only the response is handled differently.
+struct Subrequest {
+    enum Purpose {
+        /// Sends a copy of a request to another upstream, and discards the response.
+        case mirror
+        /// Queries an authentication server about a suspended request.
+        case forwardAuth(SuspendedRequest)
+        /// Fetches a response for the cache from another node, or from this node for a background refresh. The
+        /// reference is retained.
+        case peerFetch(Unmanaged<PeerFetch>)
+        /// The result has been delivered or is no longer wanted. The subrequest continues only so that its connection
+        /// can be pooled.
+        case finished
+    }
+
+    enum Destination {
+        /// The upstream at this index in the `targets` of a routing table.
+        case upstream(Int32, of: UnsafeMutablePointer<WorkerRoutingTable>)
+        /// The node of a `PeerFetch`, which belongs to this routing table.
+        case peer(preface: UnsafeRawBufferPointer, of: UnsafeMutablePointer<WorkerRoutingTable>)
+    }
+
+    fileprivate(set) var purpose: Purpose
+    /// The bytes that precede the request on a new connection. They are copied, because a subrequest can outlive the
+    /// client connection that a PROXY header describes.
+    var preamble = PooledBuffer.none
+    fileprivate var slot = RequestSlot.none
+}
+
+/// The subrequests of one worker, and the work on them that waits for the end of the turn.
+struct Subrequests: ~Copyable {
+    /// Work that is postponed to the end of the turn, so that a request and its subrequest never run inside each other.
+    enum Task {
+        case connect(RequestSlot)
+        case resume(SuspendedRequest, ForwardAuthVerdict, VerifiedToken?)
+    }
+
+    private var slab: Slab<Subrequest, RequestSlot>
+    /// Each subrequest adds at most two tasks, so the slab's capacity bounds this queue.
+    private var tasks: [Task] = []
+    private var nextTask = 0
+    private(set) var mirrorCount = 0
+    private(set) var peerFetchCount = 0
+
+    init(capacity: Int) { slab = Slab(firstIndex: 0, capacity: capacity) }
+
+    deinit {
+        for index in slab.touchedSlots {
+            let subrequest = slab[RequestSlot(index)]
+            subrequest.pointee.preamble.base?.deallocate()
+            if case .peerFetch(let fetch) = subrequest.pointee.purpose { fetch.release() }
+        }
+    }
+
+    /// Returns nil if the worker has too many subrequests.
+    mutating func insert(_ purpose: Subrequest.Purpose) -> UnsafeMutablePointer<Subrequest>? {
+        guard let slot = slab.insert(Subrequest(purpose: purpose)) else { return nil }
+        let subrequest = slab[slot]
+        subrequest.pointee.slot = slot
+        count(purpose, by: 1)
+        return subrequest
+    }
+
+    mutating func markFinished(_ subrequest: UnsafeMutablePointer<Subrequest>) {
+        count(subrequest.pointee.purpose, by: -1)
+        subrequest.pointee.purpose = .finished
+    }
+
+    mutating func remove(_ subrequest: UnsafeMutablePointer<Subrequest>) {
+        markFinished(subrequest)
+        slab.remove(subrequest.pointee.slot)
+    }
+
+    private mutating func count(_ purpose: Subrequest.Purpose, by change: Int) {
+        switch purpose {
+        case .mirror: mirrorCount += change
+        case .peerFetch: peerFetchCount += change
+        case .forwardAuth, .finished: break
+        }
+    }
+
+    @inline(__always)
+    var hasTasks: Bool { !tasks.isEmpty }
+
+    mutating func schedule(_ task: Task) { tasks.append(task) }
+
+    mutating func takeTask() -> Task? {
+        guard nextTask < tasks.count else {
+            tasks.removeAll(keepingCapacity: true)
+            nextTask = 0
+            return nil
+        }
+        nextTask += 1
+        return tasks[nextTask - 1]
+    }
+}

@@ -1,0 +1,44 @@
+import HTTP
+import Model
+import Posix
+
+/// Request mirroring: sends a copy of a request to another upstream and discards the response. A mirror's outcome
+/// never affects the original request.
+extension Worker where E: ~Copyable {
+    /// The maximum number of mirror subrequests in flight per worker. Beyond that, requests are not mirrored, so that a
+    /// slow mirror cannot take memory or connections from real traffic.
+    private static var maxMirrors: Int { 64 }
+
+    /// Mirrors the request if it has been received completely. A request that is too large for the replay buffer is not
+    /// mirrored.
+    @inline(never)
+    mutating func startMirror(_ request: UnsafeMutablePointer<Request>) {
+        guard request.pointee.body.isRead else { return }
+        request.pointee.isMirrorPending = false
+        guard let mirror = request.pointee.plan?.pointee.mirror?.pointee, request.pointee.replayBuffer.base != nil,
+            let table = request.pointee.planTable ?? request.pointee.table,
+            subrequests.mirrorCount < min(Self.maxMirrors, options.limits.backendConnections / 8),
+            random.below(100) < mirror.percent
+        else { return }
+        guard let copy = makeMirrorRequest(from: request.pointee.replayBuffer.bytes) else { return }
+        _ = startSubrequest(
+            .mirror, copy, traits: request.pointee.exchange.request, to: .upstream(mirror.target, of: table),
+            timeout: UpstreamTimeouts.standard.response, for: request)
+    }
+
+    /// Returns a copy of the request with `X-Mirrored-By` added, or nil if it does not fit into
+    /// `scratch.head`.
+    private func makeMirrorRequest(from request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        var end = 0
+        while end + 4 <= request.count, request.loadUnaligned(fromByteOffset: end, as: UInt32.self) != 0x0a0d_0a0d {
+            end += 1
+        }
+        guard end + 4 <= request.count else { return nil }
+        var output = HeadWriter(scratch.head)
+        output.write(0..<end + 2, of: request)
+        output.write("X-Mirrored-By: gwnode\r\n\r\n")
+        output.write(end + 4..<request.count, of: request)
+        return output.count.map { UnsafeRawBufferPointer(rebasing: scratch.head[..<$0]) }
+    }
+
+}

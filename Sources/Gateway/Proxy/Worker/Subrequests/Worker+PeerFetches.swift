@@ -1,0 +1,205 @@
+import HTTP
+import Model
+import Posix
+
+/// Peer fetches: on a cache miss, a node fetches the response from the node that owns the key, so that only one node of
+/// the cluster goes to the backend. For a background refresh, a node sends the same kind of subrequest to itself.
+///
+/// This is only an optimization. After any failure, the waiting requests continue as if no peer had been tried.
+extension Worker where E: ~Copyable {
+    /// The maximum number of peer fetches in flight per worker. Beyond that, this node goes to the backend itself.
+    private static var maxPeerFetches: Int { 64 }
+    /// How long a peer that was unreachable or too slow is skipped.
+    private static var peerAvoidance: Nanoseconds { .seconds(2) }
+    /// How long this node fetches a key from the backend itself after the owning peer could not provide it.
+    private static var localFetchAfterRefusal: Nanoseconds { .seconds(10) }
+    /// How long this node fetches a key from the backend itself after a peer's response, which may not suit every
+    /// waiting request.
+    private static var localFetchAfterResponse: Nanoseconds { .milliseconds(100) }
+    /// The timeout for a peer's first response or heartbeat during a background refresh, while clients get the stale
+    /// response.
+    private static var backgroundFetchTimeout: Nanoseconds { .seconds(1) }
+
+    /// Starts fetching a response from `node` for the cache fill. Returns false if this node has to go to the backend
+    /// itself.
+    mutating func startPeerFetch(
+        _ node: CacheOwners.Node, for fill: CacheFill, insteadOf stale: CachedResponse?, _ rules: CacheRules,
+        _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendHeaders, _ request: UnsafeMutablePointer<Request>
+    ) -> Bool {
+        guard subrequests.peerFetchCount < Self.maxPeerFetches, let table = request.pointee.table,
+            let (message, forwarded) = writePeerRequest(in: scope, parsed, headers.context, request)
+        else { return false }
+        let isAwaited = stale?.canServeWhileRevalidating(at: now) != true
+        let firstResponse = options.timings.peerFirstResponse
+        let fetch = PeerFetch(fill, by: rules.storageSettings(nil), at: node, insteadOf: stale)
+        guard
+            startSubrequest(
+                .peerFetch(.passUnretained(fetch)), message, to: .peer(preface: node.handshake, of: table),
+                timeout: isAwaited ? firstResponse : max(firstResponse, Self.backgroundFetchTimeout), for: request)
+        else { return false }
+        _ = Unmanaged.passRetained(fetch)
+        fill.requestHead = forwarded
+        return true
+    }
+
+    /// Writes the request as this node would send it to a backend, but without client-specific fields.
+    ///
+    /// - Returns: The head to send to the peer, and the head that the peer's backend will get after the route's edits.
+    private mutating func writePeerRequest(
+        in scope: UInt64, _ parsed: ParsedRequest, _ context: ForwardingContext,
+        _ request: UnsafeMutablePointer<Request>
+    ) -> (message: UnsafeRawBufferPointer, forwarded: [UInt8])? {
+        let (head, bytes) = (parsed.head, parsed.bytes)
+        let withheld = (0..<head.fieldCount).filter {
+            fields[$0].known == .unknown && Self.isClientSpecific(fields[$0], of: bytes)
+        }
+        for index in withheld { fields.drop(index) }
+        // Restore the fields afterwards, because the client's conditional fields still apply to the response that it
+        // gets.
+        defer { for index in withheld { fields[index].known = .unknown } }
+        var line = HeadWriter(scratch.response)
+        options.cache.peerFetchRequirements(in: scope).write(to: &line)
+        var edits = RequestEdits()
+        edits.lines.add(UnsafeRawBufferPointer(rebasing: scratch.response[..<(line.count ?? 0)]))
+        let trace = RequestTrace.decide(
+            head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)
+        var sent = backendHeaders(
+            ParsedRequest(head: head, bytes: bytes, trustedField: parsed.trustedField, trace: trace), request)
+        guard let forwarded = sent.completeHead(fields).map({ Array($0) }),
+            let count = RequestHeadWriter.write(
+                head, of: bytes, fields: fields, context: context, trace: trace, edits: edits, into: scratch.head)
+        else { return nil }
+        return (UnsafeRawBufferPointer(rebasing: scratch.head[..<count]), forwarded)
+    }
+
+    private static func isClientSpecific(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
+        switch field.name.count {
+        case 6: source.equalsIgnoringCase(field.name, "cookie")
+        case 12: source.equalsIgnoringCase(field.name, PeerFetchRequirements.fieldName)
+        case 13:
+            source.equalsIgnoringCase(field.name, "authorization")
+                || source.equalsIgnoringCase(field.name, "if-none-match")
+        case 17: source.equalsIgnoringCase(field.name, "if-modified-since")
+        case _: false
+        }
+    }
+
+    /// Starts the only attempt of a peer fetch. It is repeated only if it got a pooled connection that was dead.
+    mutating func connectToPeer(_ request: UnsafeMutablePointer<Request>) {
+        guard request.pointee.attempts.count == 0, let fetch = peerFetch(of: request) else {
+            return handleEvent(.unavailable, request)
+        }
+        request.pointee.attempts.count = 1
+        startAttempt(at: fetch.node.backend, .standard, request)
+    }
+
+    /// Gives up a peer fetch that has timed out while connecting, but lets the connect continue for the next fetch to
+    /// use. Returns false if the subrequest is not connecting.
+    mutating func keepConnectingToSlowPeer(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        let slot = request.pointee.backendConnection
+        guard slot != .none, backendConnections[slot].pointee.state == .connecting else { return false }
+        endPeerFetch(request, .unavailable)
+        return true
+    }
+
+    /// Pools the new connection of a peer fetch that was given up, and ends the subrequest. Returns false if the fetch
+    /// is still wanted.
+    mutating func poolIfOnlyWarmingUp(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard peerFetch(of: request) == nil else { return false }
+        poolBackendConnection(of: request)
+        handleEvent(.clientLost, request)
+        return true
+    }
+
+    private func peerFetch(of request: UnsafeMutablePointer<Request>) -> PeerFetch? {
+        guard case .peerFetch(let fetch) = request.pointee.subrequest?.pointee.purpose else { return nil }
+        return fetch.takeUnretainedValue()
+    }
+
+    // MARK: - The peer's response
+
+    /// Restarts the timeout of a peer fetch, because the peer has sent a heartbeat or part of the response.
+    mutating func extendPeerFetch(_ request: UnsafeMutablePointer<Request>) {
+        armTotalTimeout(request, after: options.timings.peerIdle)
+    }
+
+    /// Starts storing the peer's response. Returns false if this node cannot cache it.
+    func acceptPeerResponse(_ head: ResponseHead, _ source: UnsafeRawBufferPointer, for fetch: PeerFetch) -> Bool {
+        guard isCachedByPeer(head, source), let compression = peerCompression(head, source, for: fetch.fill.coding)
+        else { return false }
+        return fetch.fill.acceptHead(
+            head, source, fields, using: fetch.settings, compression, at: unixSeconds,
+            maxInitialAge: fetch.stale?.age(at: now) ?? .max)
+    }
+
+    /// Stores the next part of the peer's response body. Returns false if the body is too large for the cache.
+    mutating func appendPeerBody(
+        _ data: UnsafeRawBufferPointer, isComplete: Bool, _ request: UnsafeMutablePointer<Request>
+    ) -> Bool {
+        guard let fetch = peerFetch(of: request),
+            fetch.fill.appendBody(data, limit: fetch.settings.maxObjectBytes, in: options.cache)
+        else { return false }
+        if isComplete { endPeerFetch(request, .complete) } else { extendPeerFetch(request) }
+        return true
+    }
+
+    mutating func refusePeerResponse(_ request: UnsafeMutablePointer<Request>) {
+        endPeerFetch(request, .refused)
+        handleEvent(.clientLost, request)
+    }
+
+    /// Whether the peer's Cache-Status field says that it has cached or is caching the response. Drops that field,
+    /// which is not meant for clients.
+    private func isCachedByPeer(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
+        // The peer's field is the last one, after any from the backend or from caches in front of the backend.
+        guard
+            let index = (0..<head.fieldCount).last(where: { source.equalsIgnoringCase(fields[$0].name, "cache-status") }
+            )
+        else { return false }
+        let status = source[fields[index].value.range]
+        fields.drop(index)
+        return status.split(separator: UInt8(ascii: ";")).contains {
+            $0.elementsEqual(" stored".utf8) || $0.starts(with: " ttl=".utf8)
+        }
+    }
+
+    /// Returns how the peer compressed the body, which it states in the last `PeerFetchRequirements` field. Drops that
+    /// field, which is not meant for clients.
+    private func peerCompression(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for coding: ContentCoding?
+    ) -> CompressionEffect? {
+        guard
+            let index = (0..<head.fieldCount).last(where: {
+                source.equalsIgnoringCase(fields[$0].name, PeerFetchRequirements.fieldName)
+            })
+        else { return nil }
+        fields.drop(index)
+        return CompressionEffect.fromPeer(fields[index].value, of: source, for: coding)
+    }
+
+    // MARK: - Ending a fetch
+
+    /// Stores the fetched response, if there is one, and resumes the requests that waited for it.
+    mutating func endPeerFetch(_ request: UnsafeMutablePointer<Request>, _ outcome: PeerFetch.Outcome) {
+        guard let subrequest = request.pointee.subrequest, case .peerFetch(let reference) = subrequest.pointee.purpose
+        else { return }
+        let fetch = reference.takeRetainedValue()
+        subrequests.markFinished(subrequest)
+        var (response, skipPeersDuration) = (CachedResponse?.none, Self.localFetchAfterRefusal)
+        switch outcome {
+        case .complete: (response, skipPeersDuration) = (fetch.fill.finish(at: now), Self.localFetchAfterResponse)
+        case .refused: break
+        case .unavailable: fetch.node.backend.counters.pointee.avoid(until: now + Self.peerAvoidance)
+        }
+        if fetch.node.isLocal {
+            // This node fetched from itself, so its peer cache worker has already stored the response.
+            response = nil
+        } else if response != nil {
+            counters.pointee.peerFetchesSucceeded.increase()
+        } else {
+            counters.pointee.peerFetchesFailed.increase()
+        }
+        resumeCacheWaiters(
+            options.cache.finish(fetch.fill, with: response, skipPeersDuration: skipPeersDuration, at: now))
+    }
+}

@@ -95,12 +95,8 @@ enum RunCommand {
     ) -> RaftNodeError? {
         var pollDescriptor = pollfd(fd: signalDescriptor.raw, events: Int16(POLLIN), revents: 0)
         let pollInterval = min(systemd.watchdogInterval ?? .seconds(1), .seconds(1))
-        var hasReleasedCode = false
         while true {
-            if poll(&pollDescriptor, 1, Int32(pollInterval.milliseconds)) == 0, !hasReleasedCode {
-                hasReleasedCode = true
-                releaseCode()
-            }
+            _ = poll(&pollDescriptor, 1, Int32(pollInterval.milliseconds))
             if let failure = node.failureReason { return failure }
             if node.isReplaced { return nil }
             systemd.pingWatchdog()
@@ -123,12 +119,6 @@ enum RunCommand {
                     return nil
                 }
             }
-        }
-    }
-
-    private static func releaseCode() {
-        do throws(SystemError) { try ProgramCode.release() } catch {
-            Log.debug("cannot free the memory of startup code: \(error)")
         }
     }
 

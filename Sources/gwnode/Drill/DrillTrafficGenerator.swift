@@ -50,6 +50,7 @@ final class DrillTrafficGenerator: Sendable {
 
     private func run(_ address: SocketAddress) {
         let request = HTTPClientRequest.serialized(.get, "/", host: "\(address)", userAgent: "gwnode-drill")
+        let fields = FieldTable()
         var pending: [PendingRequest] = []
         var due = Instant.now()
         while !isStopping.load(ordering: .acquiring) {
@@ -59,7 +60,7 @@ final class DrillTrafficGenerator: Sendable {
                 open(address, now, &pending)
             }
             Self.wait(for: pending, until: due)
-            advance(&pending, request)
+            advance(&pending, request, fields)
         }
     }
 
@@ -77,10 +78,10 @@ final class DrillTrafficGenerator: Sendable {
         _ = poll(&polls, nfds_t(polls.count), Int32((remaining + 999_999) / 1_000_000))
     }
 
-    private func advance(_ pending: inout [PendingRequest], _ request: [UInt8]) {
+    private func advance(_ pending: inout [PendingRequest], _ request: [UInt8], _ fields: borrowing FieldTable) {
         var stillPending: [PendingRequest] = []
         for var attempt in pending {
-            switch Self.advance(&attempt, request) {
+            switch Self.advance(&attempt, request, fields) {
             case let succeeded?: record(attempt.startTime, succeeded: succeeded)
             case nil where Instant.now() - attempt.startTime > Self.requestTimeout:
                 record(attempt.startTime, succeeded: false)
@@ -92,7 +93,9 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     /// Advances one request without blocking. Returns whether it succeeded, or nil if it is still in flight.
-    private static func advance(_ attempt: inout PendingRequest, _ request: [UInt8]) -> Bool? {
+    private static func advance(_ attempt: inout PendingRequest, _ request: [UInt8], _ fields: borrowing FieldTable)
+        -> Bool?
+    {
         var awaited = attempt.socket.pollEntry
         guard poll(&awaited, 1, 0) > 0 else { return nil }
         do throws(HTTPClientError) {
@@ -102,12 +105,13 @@ final class DrillTrafficGenerator: Sendable {
             }
             _ = try attempt.socket.receive()
         } catch { return false }
-        switch StatusLine.final(in: &attempt.socket.input) {
-        case .incomplete: return attempt.socket.isAtEOF ? false : nil
-        case .invalid: return false
-        // Any status below 500 shows that the gateway is serving.
-        case .status(let code): return code < 500
-        }
+        do throws(HTTPError) {
+            guard let code = try ResponseParser.finalStatus(in: &attempt.socket.input, fields: fields) else {
+                return attempt.socket.isAtEOF ? false : nil
+            }
+            // Any status below 500 shows that the gateway is serving.
+            return code < 500
+        } catch { return false }
     }
 
     private func record(_ startTime: Instant, succeeded: Bool) {

@@ -69,6 +69,7 @@ private final class ProberEventLoop {
     private let observe: @Sendable (HealthObservation) -> Void
     private let poller: Poller
     private let timer: TimerDescriptor
+    private let fields = FieldTable()
     private var schedule: ProbeSchedule
     /// The probes in flight, indexed by probe number, which is also the poller token.
     private var probes: [UInt64: RunningProbe] = [:]
@@ -153,7 +154,7 @@ private final class ProberEventLoop {
     }
 
     private func advance(_ number: UInt64) {
-        guard let result = probes[number]?.probe.advance() else { return }
+        guard let result = probes[number]?.probe.advance(fields: fields) else { return }
         finish(ProbeID(number), result)
     }
 

@@ -40,7 +40,7 @@ struct Probe: ~Copyable {
 
     /// Makes as much progress as possible without blocking, and returns the result once there is one. Call this
     /// whenever the socket is ready.
-    mutating func advance() -> ProbeResult? {
+    mutating func advance(fields: borrowing FieldTable) -> ProbeResult? {
         do throws(HTTPClientError) {
             if !hasSentRequest {
                 guard try socket.continueConnecting() else { return nil }
@@ -49,13 +49,13 @@ struct Probe: ~Copyable {
                 try socket.send(request)
             }
             repeat {
-                if let result = try parseResult() { return result }
+                if let result = try parseResult(fields) { return result }
                 if socket.isAtEOF { return socket.input.isEmpty ? .closedWithoutResponse : .notHTTP }
             } while try socket.receive()
             return nil
         } catch {
             // A status that arrived before the connection failed still counts as the result.
-            return (hasSentRequest ? try? parseResult() : nil) ?? ProbeResult(error)
+            return (hasSentRequest ? try? parseResult(fields) : nil) ?? ProbeResult(error)
         }
     }
 
@@ -77,7 +77,7 @@ struct Probe: ~Copyable {
     }
 
     /// Parses the received bytes and returns the probe's result, or nil if more bytes are needed.
-    private mutating func parseResult() throws(HTTPClientError) -> ProbeResult? {
+    private mutating func parseResult(_ fields: borrowing FieldTable) throws(HTTPClientError) -> ProbeResult? {
         if http2Probe != nil {
             defer { socket.input = [] }
             if let result = http2Probe?.receive(socket.input) { return result }
@@ -85,11 +85,10 @@ struct Probe: ~Copyable {
             return nil
         }
         guard case .http(let probe) = kind else { return nil }
-        return switch StatusLine.final(in: &socket.input) {
-        case .status(let code): .status(code, isExpected: probe.statuses.contains(code))
-        case .invalid: .notHTTP
-        case .incomplete: nil
-        }
+        do throws(HTTPError) {
+            guard let code = try ResponseParser.finalStatus(in: &socket.input, fields: fields) else { return nil }
+            return .status(code, isExpected: probe.statuses.contains(code))
+        } catch { return .notHTTP }
     }
 }
 

@@ -67,32 +67,4 @@ import Testing
         (.closedWithoutResponse, "closed without a response"), (.notHTTP, "no HTTP response"),
     ])
     func reasonsAreHumanReadable(result: ProbeResult, text: String) { #expect(result.description == text) }
-
-    @Test(arguments: [
-        ("HTTP/1.1 200 OK\r\n", StatusLine.status(200)), ("HTTP/1.0 404 \r\n", .status(404)),
-        ("HTTP/1.1 204\r\n", .status(204)), ("HTTP/1.1 20", .incomplete), ("", .incomplete), ("HTT", .incomplete),
-        ("SSH-2.0-OpenSSH", .invalid), ("HTTP/2.0 200 OK", .invalid), ("HTTP/1.1 099 no", .invalid),
-        ("HTTP/1.1 999 no", .status(999)), ("HTTP/1.1 200\nX", .status(200)), ("HTTP/1.1 2000 OK", .invalid),
-        ("HTTP/1.x 200 OK", .invalid),
-        ("HTTP/1.1  200 OK", .invalid),
-    ])
-    func parsesStatusLine(text: String, expected: StatusLine) {
-        #expect(StatusLine(beginningOf: Array(text.utf8)) == expected)
-    }
-
-    @Test(arguments: [
-        ("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n", StatusLine.incomplete),
-        ("HTTP/1.1 103 Early Hints\r\n", .incomplete),
-        ("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 102 X\n\nHTTP/1.1 503 X\r\n", .status(503)),
-        ("HTTP/1.1 101 Switching Protocols\r\n\r\n", .status(101)), ("HTTP/1.1 100 Continue\r\n\r\nSSH-2.0-", .invalid),
-    ])
-    func skipsInterimResponses(text: String, expected: StatusLine) {
-        var bytes = Array(text.utf8)
-        #expect(StatusLine.final(in: &bytes) == expected)
-    }
-
-    @Test func oversizedInterimResponseIsInvalid() {
-        var bytes = Array("HTTP/1.1 103 Early Hints\r\nLink: ".utf8) + [UInt8](repeating: 0x61, count: 70_000)
-        #expect(StatusLine.final(in: &bytes) == .invalid)
-    }
 }

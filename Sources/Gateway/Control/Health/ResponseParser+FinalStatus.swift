@@ -1,0 +1,42 @@
+import HTTP
+
+extension ResponseParser {
+    private static let statusPrefixLength = "HTTP/1.1 200 ".utf8.count
+    private static let interimLimits = HeadLimits(bytes: 64 << 10, fields: HeadLimits.maximumFields)
+
+    /// Returns the status code of the final response, or nil if more input is needed. Interim responses (RFC 9110
+    /// section 15.2) are removed from `input`.
+    ///
+    /// The rest of the final head is ignored, so it may be long, malformed or unfinished.
+    package static func finalStatus(in input: inout [UInt8], fields: borrowing FieldTable) throws(HTTPError) -> Int? {
+        while true {
+            guard let status = try leadingStatus(of: input, fields) else { return nil }
+            if status >= 200 || status == 101 { return status }
+            guard let interim = try head(of: input, fields) else { return nil }
+            input.removeFirst(interim.byteCount)
+        }
+    }
+
+    /// Parses the version and status code at the start of `input` as a head without a reason phrase or fields.
+    private static func leadingStatus(of input: [UInt8], _ fields: borrowing FieldTable) throws(HTTPError) -> Int? {
+        var prefix = Array(input.prefix(statusPrefixLength))
+        if prefix.count == statusPrefixLength {
+            // A prefix that ends in a digit may have cut a longer number down to three digits.
+            if let last = prefix.last, last.isASCIILetterOrDigit { throw .invalidStatusCode }
+            prefix += [.lineFeed, .lineFeed]
+        }
+        return try head(of: prefix, fields).map { Int($0.traits.status) }
+    }
+
+    private static func head(of input: [UInt8], _ fields: borrowing FieldTable) throws(HTTPError) -> ResponseHead? {
+        var progress = ParseProgress()
+        let result = input.withUnsafeBytes {
+            parse($0, to: .get, fields: fields, progress: &progress, limits: interimLimits)
+        }
+        switch result {
+        case .complete(let head): return head
+        case .incomplete: return nil
+        case .invalid(let error): throw error
+        }
+    }
+}

@@ -7,6 +7,7 @@
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
+#include <openssl/param_build.h>
 #include <openssl/pem.h>
 #include <openssl/rand.h>
 #include <openssl/sha.h>
@@ -44,6 +45,8 @@ static inline int gw_is_ssl_error(unsigned long error) { return ERR_GET_LIB(erro
 static inline int gw_is_end_of_pem(unsigned long error) {
     return ERR_GET_LIB(error) == ERR_LIB_PEM && ERR_GET_REASON(error) == PEM_R_NO_START_LINE;
 }
+
+static inline int gw_public_key_selection(void) { return EVP_PKEY_PUBLIC_KEY; }
 
 static inline EVP_PKEY *gw_generate_key(void) { return EVP_EC_gen("P-256"); }
 

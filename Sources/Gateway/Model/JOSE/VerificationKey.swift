@@ -116,8 +116,9 @@ package final class VerificationKey: @unchecked Sendable {
         case (.rsa(let key), .rsa(let hash)): return Self.verify(signature, message, key, hash.method)
         case (.rsa(let key), .rsaPSS(let hash)): return Self.verify(signature, message, key, hash.method, isPSS: true)
         case (.curve(let key, let bytes), .ecdsa(let hash, _)):
-            guard signature.count == 2 * bytes else { return false }
-            let derSignature = DER.sequence(DER.integer(signature[..<bytes]), DER.integer(signature[bytes...]))
+            guard signature.count == 2 * bytes,
+                let derSignature = Self.ecdsaSignature(r: Array(signature[..<bytes]), s: Array(signature[bytes...]))
+            else { return false }
             return Self.verify(derSignature, message, key, hash.method)
         case (.edwards(let key), .eddsa): return Self.verify(signature, message, key, nil)
         case (.secret(let secret), .hmac(let hash)):
@@ -130,6 +131,23 @@ package final class VerificationKey: @unchecked Sendable {
             return signature.count == Int(count) && CRYPTO_memcmp(expected, signature, signature.count) == 0
         case (_, _): return false
         }
+    }
+
+    /// Encodes the two integers of a JWS signature (RFC 7518 section 3.4) in DER, which OpenSSL expects.
+    private static func ecdsaSignature(r: [UInt8], s: [UInt8]) -> [UInt8]? {
+        guard let signature = ECDSA_SIG_new() else { return nil }
+        defer { ECDSA_SIG_free(signature) }
+        let (r, s) = (BN_bin2bn(r, Int32(r.count), nil), BN_bin2bn(s, Int32(s.count), nil))
+        // The signature takes ownership of both numbers only on success. The call fails if either is nil.
+        guard ECDSA_SIG_set0(signature, r, s) == 1 else {
+            BN_free(r)
+            BN_free(s)
+            return nil
+        }
+        var bytes: UnsafeMutablePointer<UInt8>?
+        let count = i2d_ECDSA_SIG(signature, &bytes)
+        defer { CRYPTO_free(bytes, nil, 0) }
+        return count > 0 ? Array(UnsafeBufferPointer(start: bytes, count: Int(count))) : nil
     }
 
     private static func verify(

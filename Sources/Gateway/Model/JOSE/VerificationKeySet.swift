@@ -96,35 +96,25 @@ extension VerificationKey {
         let algorithm = text("alg").flatMap { JWTAlgorithm(rawValue: $0) }
         if algorithm == nil, text("alg") != nil { return nil }
         let id = text("kid")
+        let parameters: PublicKeyParameters
         switch text("kty") {
-        case "RSA":
-            let type = DER.sequence(
-                DER.objectIdentifier([0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01]), DER.null)
-            let numbers = DER.sequence(DER.integer(try bytes("n")), DER.integer(try bytes("e")))
-            return try VerificationKey(
-                publicKey: DER.sequence(type, DER.bitString(numbers)), id: id, algorithm: algorithm)
+        case "RSA": parameters = .rsa(modulus: try bytes("n"), exponent: try bytes("e"))
         case "EC":
-            let curves: [String: (name: [UInt8], bytes: Int)] = [
-                "P-256": ([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07], 32),
-                "P-384": ([0x2b, 0x81, 0x04, 0x00, 0x22], 48), "P-521": ([0x2b, 0x81, 0x04, 0x00, 0x23], 66),
-            ]
-            guard let curve = text("crv").flatMap({ curves[$0] }) else { return nil }
+            let coordinateBytes = ["P-256": 32, "P-384": 48, "P-521": 66]
+            guard let curve = text("crv"), let length = coordinateBytes[curve] else { return nil }
             let (x, y) = (try bytes("x"), try bytes("y"))
-            guard x.count == curve.bytes, y.count == curve.bytes else {
+            guard x.count == length, y.count == length else {
                 throw VerificationKeyError("`x` or `y` of an EC key has the wrong length")
             }
-            let type = DER.sequence(
-                DER.objectIdentifier([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01]), DER.objectIdentifier(curve.name))
-            return try VerificationKey(
-                publicKey: DER.sequence(type, DER.bitString([4] + x + y)), id: id, algorithm: algorithm)
+            parameters = .ellipticCurve(curve, x: x, y: y)
         case "OKP":
-            let types: [String: UInt8] = ["Ed25519": 0x70, "Ed448": 0x71]
-            guard let type = text("crv").flatMap({ types[$0] }) else { return nil }
-            let name = DER.sequence(DER.objectIdentifier([0x2b, 0x65, type]))
-            return try VerificationKey(
-                publicKey: DER.sequence(name, DER.bitString(try bytes("x"))), id: id, algorithm: algorithm)
+            guard let curve = text("crv"), curve == "Ed25519" || curve == "Ed448" else { return nil }
+            parameters = .edwards(curve, key: try bytes("x"))
         case "oct": return try VerificationKey(secret: try bytes("k"), id: id, algorithm: algorithm)
         case _: return nil
         }
+        // Go through DER, so that a JWK gets the same checks as a key from PEM or from another node.
+        guard let publicKey = parameters.derEncoding() else { throw VerificationKeyError("a public key is malformed") }
+        return try VerificationKey(publicKey: publicKey, id: id, algorithm: algorithm)
     }
 }

@@ -166,12 +166,22 @@ import Testing
         ("{ kty: 'EC', crv: 'P-256', x: 'AA' }", "`y`"),
         ("{ kty: 'RSA', n: 'AQAB', e: 'AQAB' }", "an RSA key has fewer than 2048 bits"),
         ("{ kty: 'RSA', use: 'enc', n: 'AQAB', e: 'AQAB' }", "there is no key"),
+        ("{ kty: 'OKP', crv: 'Ed25519', x: 'AQAB' }", "a public key is malformed"),
         ("-----BEGIN X-----", "there is no key"),
     ])
     func reportsUnusableKeys(text: String, expected: String) {
         #expect {
             try VerificationKeySet(reading: Array(text.utf8))
         } throws: { "\($0)".contains(expected) }
+    }
+
+    @Test(arguments: [("P-256", 32), ("P-384", 48), ("P-521", 66)], [UInt8(0), 1, 255])
+    func rejectsAPointThatIsNotOnTheCurve(curve: (name: String, bytes: Int), byte: UInt8) {
+        let coordinate = Base64.url.encode([UInt8](repeating: byte, count: curve.bytes))
+        let text = "{ kty: 'EC', crv: '\(curve.name)', x: '\(coordinate)', y: '\(coordinate)' }"
+        #expect {
+            try VerificationKeySet(reading: Array(text.utf8))
+        } throws: { "\($0)" == "a public key is malformed" }
     }
 
     /// Uses the key of RFC 7515 appendix A.3, converted to PEM.

@@ -18,4 +18,20 @@ package struct LogThrottle: Sendable {
         nextLineAt = now + Self.interval
         return suppressed == 0 ? "" : "; \(suppressed) similar messages suppressed"
     }
+
+    fileprivate func isSuppressing(at now: Instant) -> Bool { now < nextLineAt }
+}
+
+extension [String: LogThrottle] {
+    private static let maxSubjects = 256
+
+    /// Throttles each subject separately; see `LogThrottle.next(at:)`. To bound memory and log volume, a new subject
+    /// is not logged while `maxSubjects` others are being suppressed.
+    package mutating func next(for subject: String, at now: Instant) -> String? {
+        if self[subject] == nil, count >= Self.maxSubjects {
+            self = filter { $0.value.isSuppressing(at: now) }
+            if count >= Self.maxSubjects { return nil }
+        }
+        return self[subject, default: LogThrottle()].next(at: now)
+    }
 }

@@ -17,7 +17,7 @@ extension PeerTransport {
         let token = allocateToken()
         let session: BufferedTLSConnection?
         do throws(TLSError) { session = try makeSession(.client, at: now) } catch {
-            limiter.warn("dial \(peer)", at: now, "raft: cannot connect to node \(peer): \(error)")
+            warnThrottled("dial \(peer)", at: now, "raft: cannot connect to node \(peer): \(error)")
             return links[peer]![lane].refused(at: now)
         }
         do throws(SystemError) {
@@ -72,7 +72,7 @@ extension PeerTransport {
                 links[id]![lane].lost(at: answer.found.isEmpty ? now + LaneDialer.refusalBackoff : now)
             }
             if answer.found.isEmpty {
-                limiter.warn(
+                warnThrottled(
                     "resolve \(answer.address)", at: now,
                     "raft: cannot resolve the address '\(answer.address)' of node \(id): \(answer.problem)")
             }
@@ -90,7 +90,7 @@ extension PeerTransport {
         }
         links[peer]!.failed(at: address)
         links[peer]!.outboundRefusal = nil
-        limiter.warn("dial \(peer)", at: now, "raft: node \(peer) is unreachable: \(error)")
+        warnThrottled("dial \(peer)", at: now, "raft: node \(peer) is unreachable: \(error)")
     }
 
     func handleWelcome(

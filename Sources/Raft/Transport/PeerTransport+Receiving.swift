@@ -83,7 +83,7 @@ extension PeerTransport {
             if connection.phase != .open { links[peer]!.failed(at: connection.address) }
             links[peer]![lane].lost(at: now)
         case .unidentified:
-            limiter.warn("unknown \(connection.address.ip)", at: now, "raft: \(connection.address) refused: \(reason)")
+            warnThrottled("unknown \(connection.address.ip)", at: now, "raft: \(connection.address) refused: \(reason)")
         case .accepted:
             // Persist what is known about the peer's log now, because the peer may come back with less data.
             if hasUnsavedPeerStarts { events.append(.peerStartsChanged(peerStarts)) }
@@ -93,7 +93,7 @@ extension PeerTransport {
 
     /// Logs `reason`, sends it to the remote node if the connection is inbound, and closes the connection.
     func refuse(_ connection: PeerConnection, _ reason: String, at now: Instant) {
-        limiter.warn(
+        warnThrottled(
             "refuse \(connection.address.ip) \(reason)", at: now, "raft: \(connection.address) refused: \(reason)")
         if !connection.isDialed { connection.sendFinalFrame(.refusal(reason)) }
         removeConnection(connection.token)
@@ -117,7 +117,7 @@ extension PeerTransport {
         case (.welcome(let welcome), .dialed(let peer, let lane), .handshake):
             handleWelcome(connection, by: welcome, as: peer, lane, at: now)
         case (.refusal(let reason), .dialed(let peer, let lane), _):
-            limiter.warn(
+            warnThrottled(
                 "refused by \(peer) \(reason)", at: now,
                 "raft: node \(peer) at \(connection.address) refuses this node: \(reason)")
             removeConnection(connection.token)
@@ -193,7 +193,7 @@ extension PeerTransport {
     }
 
     private func refuseRemovedNode(_ connection: PeerConnection, _ node: NodeID, at now: Instant) {
-        limiter.warn(
+        warnThrottled(
             "removed \(node)", at: now, "raft: \(connection.address) refused: node \(node) was removed")
         connection.sendFinalFrame(.removed)
         removeConnection(connection.token)

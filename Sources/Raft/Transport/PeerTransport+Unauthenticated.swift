@@ -47,7 +47,7 @@ extension PeerTransport {
                 guard let socket = try Socket.accept(from: listener.raw, peer: &address) else { return }
                 addInbound(socket, from: address, at: now)
             } catch {
-                limiter.warn("accept", at: now, "raft: \(error); peers may be unable to connect until this is fixed")
+                warnThrottled("accept", at: now, "raft: \(error); peers may be unable to connect until this is fixed")
                 acceptResumesAt = now + Self.acceptBackoff
                 try? poller.modify(listener.raw, [], token: listenerToken)
                 return
@@ -57,7 +57,7 @@ extension PeerTransport {
 
     private func addInbound(_ socket: consuming FileDescriptor, from address: SocketAddress, at now: Instant) {
         guard reserveSlot(for: address, at: now) else {
-            return limiter.warn(
+            return warnThrottled(
                 "places", at: now,
                 "raft: \(address) refused: too many unauthenticated connections")
         }
@@ -65,7 +65,7 @@ extension PeerTransport {
         let token = allocateToken()
         let session: BufferedTLSConnection?
         do throws(TLSError) { session = try makeSession(.server, at: now) } catch {
-            return limiter.warn("accepted", at: now, "raft: \(address) refused: \(error)")
+            return warnThrottled("accepted", at: now, "raft: \(address) refused: \(error)")
         }
         let connection = PeerConnection(
             socket, token: token, address: address, purpose: .unidentified,
@@ -75,7 +75,7 @@ extension PeerTransport {
             try poller.add(connection.descriptor, .read, token: token)
             connections[token] = connection
         } catch {
-            limiter.warn("accepted", at: now, "raft: \(address) refused: \(error)")
+            warnThrottled("accepted", at: now, "raft: \(address) refused: \(error)")
         }
     }
 

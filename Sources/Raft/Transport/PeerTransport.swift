@@ -72,7 +72,7 @@ package final class PeerTransport {
     var events: [Event] = []
     /// The events that `drainEvents` returned last. The array is retained so that its storage can be reused.
     private var drainedEvents: [Event] = []
-    var limiter = LogLimiter()
+    private var logThrottles: [String: LogThrottle] = [:]
     let resolve: (String) -> Bool
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 16)
     private var nextToken: UInt64
@@ -305,5 +305,12 @@ package final class PeerTransport {
         poller.remove(connection.descriptor)
         connection.isRemoved = true
         closedCount += 1
+    }
+}
+
+extension PeerTransport {
+    /// Logs at most one warning per subject and interval, so that a peer that retries forever cannot flood the log.
+    func warnThrottled(_ subject: String, at now: Instant, _ message: @autoclosure () -> String) {
+        if logThrottles.next(for: subject, at: now) != nil { Log.warning(message()) }
     }
 }

@@ -3,7 +3,7 @@ import Posix
 /// Forwards HTTP messages so that another parser can read them. Reads one message per line and prints one outcome per
 /// line, with bytes in hexadecimal.
 ///
-///     request HEX          ->  refused FAULT | incomplete | forwarded HEX COMPLETE BODY
+///     request HEX          ->  refused ERROR | incomplete | forwarded HEX COMPLETE BODY
 ///     response METHOD HEX  ->  the same
 ///
 /// `COMPLETE` is yes if the body is complete. `BODY` is the body's data, or `-` if it is empty.
@@ -30,7 +30,7 @@ enum Forward {
         var progress = ParseProgress()
         switch RequestParser.parse(bytes.buffer, fields: fields, progress: &progress) {
         case .incomplete: return "incomplete"
-        case .invalid(let fault): return "refused \(fault)"
+        case .invalid(let error): return "refused \(error)"
         case .complete(let head):
             let context = ForwardingContext(
                 client: IPAddress(v4: 0xc000_0207), scheme: .http,
@@ -49,7 +49,7 @@ enum Forward {
         let source = UnsafeRawBufferPointer(bytes.buffer)
         switch ResponseParser.parse(source, to: method, fields: fields, progress: &progress) {
         case .incomplete: return "incomplete"
-        case .invalid(let fault): return "refused \(fault)"
+        case .invalid(let error): return "refused \(error)"
         case .complete(let head):
             let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
             let settings = ResponseWriteSettings(
@@ -83,11 +83,11 @@ enum Forward {
         guard framing == .chunked else { return data }
         var result: [UInt8] = []
         if !data.isEmpty {
-            let room = UnsafeMutableRawBufferPointer.allocate(
+            let sizeLine = UnsafeMutableRawBufferPointer.allocate(
                 byteCount: ChunkFraming.maxSizeLineBytes, alignment: 1)
-            defer { room.deallocate() }
-            let start = ChunkFraming.writeSizeLine(data.count, endingAt: room.count, of: room)
-            result = room[start...] + data + Array("\(ChunkFraming.dataEnd)".utf8)
+            defer { sizeLine.deallocate() }
+            let start = ChunkFraming.writeSizeLine(data.count, endingAt: sizeLine.count, of: sizeLine)
+            result = sizeLine[start...] + data + Array("\(ChunkFraming.dataEnd)".utf8)
         }
         return isComplete ? result + Array("\(ChunkFraming.bodyEnd)".utf8) : result
     }
@@ -110,7 +110,7 @@ private final class Bytes {
     static func written(_ write: (UnsafeMutableRawBufferPointer) -> Int?) -> [UInt8] {
         let output = UnsafeMutableRawBufferPointer.allocate(byteCount: 3 * HeadLimits.maximumBytes, alignment: 1)
         defer { output.deallocate() }
-        guard let count = write(output) else { fatalError("no head grows threefold") }
+        guard let count = write(output) else { fatalError("the forwarded head is more than three times as long") }
         return Array(output.prefix(count))
     }
 }

@@ -5,12 +5,12 @@ private let target: @Sendable (UnsafePointer<UInt8>, Int) -> Int32 =
     case "request": fuzzRequest
     case "response": fuzzResponse
     case "chunked": fuzzChunked
-    case "introduction": fuzzIntroduction
-    case "names": fuzzNames
-    case "streams": fuzzStreams
-    case "answers": fuzzAnswers
-    case "probes": fuzzProbes
-    case "tokens": fuzzTokens
+    case "introduction": fuzzProxyHeader
+    case "names": fuzzDNS
+    case "streams": fuzzHTTP2Frontend
+    case "answers": fuzzHTTP2Backend
+    case "probes": fuzzHTTP2Probe
+    case "tokens": fuzzJWT
     default: fatalError("GWNODE_FUZZ_TARGET names no target of Tests/Fuzz/run")
     }
 

@@ -4,24 +4,24 @@ import Posix
 /// again.
 func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let input = UnsafeRawBufferPointer(start: data, count: size)
-    Input.withCopy(input) { whole in
+    Input.withCopy(input) { message in
         var progress = ParseProgress()
-        let outcome = RequestParser.parse(whole, fields: fields, progress: &progress)
+        let outcome = RequestParser.parse(message, fields: fields, progress: &progress)
         Input.withCopy(input) { pieces in
-            let again = Input.inPieces(pieces) { RequestParser.parse($0, fields: otherFields, progress: &$1) }
-            check("\(again)" == "\(outcome)", "in pieces \(again), whole \(outcome)")
+            let reparsed = Input.inPieces(pieces) { RequestParser.parse($0, fields: otherFields, progress: &$1) }
+            check("\(reparsed)" == "\(outcome)", "in pieces \(reparsed), at once \(outcome)")
         }
         guard case .complete(let head) = outcome else { return }
-        checkBody(UnsafeMutableRawBufferPointer(rebasing: whole[head.byteCount...]), head.traits.framing)
+        checkBody(UnsafeMutableRawBufferPointer(rebasing: message[head.byteCount...]), head.traits.framing)
         for trusted in [ClientAddressField?.none, .xForwardedFor, .forwarded] {
-            checkForwarded(head, UnsafeRawBufferPointer(whole), trusted)
+            checkForwarded(head, UnsafeRawBufferPointer(message), trusted)
         }
     }
     return 0
 }
 
 /// Checks that the path has no dot segments left that a backend could resolve.
-private func checkNormal(_ path: UnsafeRawBufferPointer) {
+private func checkNormalized(_ path: UnsafeRawBufferPointer) {
     for segment in path.split(separator: .slash) {
         check(!segment.elementsEqual([.period]) && !segment.elementsEqual([.period, .period]), "a dot segment is left")
     }
@@ -39,29 +39,31 @@ private func checkForwarded(_ head: RequestHead, _ source: UnsafeRawBufferPointe
         client: client, peer: peer, scheme: .http, backend: SocketAddress(ip: IPAddress(v4: 1), port: 80),
         trustedField: trusted)
     let written = RequestHeadWriter.write(head, of: source, fields: fields, context: context, into: headBuffer)
-    guard let written else { fatalError("no head grows threefold") }
+    guard let written else { fatalError("the forwarded head is more than three times as long") }
     let forwarded = UnsafeMutableRawBufferPointer(rebasing: headBuffer[..<written])
     var progress = ParseProgress()
     switch RequestParser.parse(forwarded, fields: otherFields, progress: &progress) {
-    case .complete(let again):
-        check(again.byteCount == written, "a part of the forwarded head is left")
-        check(again.traits.framing == head.traits.framing, "another framing")
-        check(again.traits.method == head.traits.method, "another method")
-        check(again.traits.wantsUpgrade == head.traits.wantsUpgrade, "another upgrade")
-        check(again.hasQuery == head.hasQuery, "another query")
-        check(forwarded[again.path.range].elementsEqual(source[head.path.range]), "another path")
+    case .complete(let reparsed):
+        check(reparsed.byteCount == written, "the forwarded head has trailing bytes")
+        check(reparsed.traits.framing == head.traits.framing, "forwarding changed the framing")
+        check(reparsed.traits.method == head.traits.method, "forwarding changed the method")
+        check(reparsed.traits.wantsUpgrade == head.traits.wantsUpgrade, "forwarding changed the upgrade")
+        check(reparsed.hasQuery == head.hasQuery, "forwarding changed the query")
+        check(forwarded[reparsed.path.range].elementsEqual(source[head.path.range]), "forwarding changed the path")
         let normal = head.normalizedPath(of: source, fields)
         check(
-            again.normalizedPath(of: UnsafeRawBufferPointer(forwarded), otherFields).elementsEqual(normal),
-            "another route")
-        checkNormal(normal)
+            reparsed.normalizedPath(of: UnsafeRawBufferPointer(forwarded), otherFields).elementsEqual(normal),
+            "forwarding changed the normalized path")
+        checkNormalized(normal)
         if !head.authority.isEmpty {
-            check(forwarded[again.authority.range].elementsEqual(source[head.authority.range]), "another host")
+            check(
+                forwarded[reparsed.authority.range].elementsEqual(source[head.authority.range]),
+                "forwarding changed the host")
         }
     case .invalid(.headTooLarge), .invalid(.tooManyFields), .invalid(.targetTooLong):
         break
-    case .invalid(let fault):
-        fatalError("forwarded a head with a fault: \(fault)")
+    case .invalid(let error):
+        fatalError("forwarded an invalid head: \(error)")
     case .incomplete:
         fatalError("forwarded an incomplete head")
     }

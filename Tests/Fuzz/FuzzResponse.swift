@@ -6,20 +6,20 @@ func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 0 else { return 0 }
     let method = HTTPMethod.allCases[Int(data[0]) % HTTPMethod.allCases.count]
     let input = UnsafeRawBufferPointer(start: data + 1, count: size - 1)
-    Input.withCopy(input) { whole in
+    Input.withCopy(input) { message in
         var progress = ParseProgress()
-        let source = UnsafeRawBufferPointer(whole)
+        let source = UnsafeRawBufferPointer(message)
         let outcome = ResponseParser.parse(source, to: method, fields: fields, progress: &progress)
         Input.withCopy(input) { pieces in
-            let again = Input.inPieces(pieces) {
+            let reparsed = Input.inPieces(pieces) {
                 ResponseParser.parse(UnsafeRawBufferPointer($0), to: method, fields: otherFields, progress: &$1)
             }
-            check("\(again)" == "\(outcome)", "in pieces \(again), whole \(outcome)")
+            check("\(reparsed)" == "\(outcome)", "in pieces \(reparsed), at once \(outcome)")
         }
         guard case .complete(let head) = outcome else { return }
         checkForwarded(head, method, source)
         checkBody(
-            UnsafeMutableRawBufferPointer(rebasing: whole[head.byteCount...]), head.traits.framing, from: .backend)
+            UnsafeMutableRawBufferPointer(rebasing: message[head.byteCount...]), head.traits.framing, from: .backend)
     }
     return 0
 }
@@ -30,18 +30,20 @@ private func checkForwarded(_ head: ResponseHead, _ method: HTTPMethod, _ source
         framing: framing, announcesClose: false, clientVersion: .http11,
         date: HTTPDate(WallTime(millisecondsSince1970: 0)))
     let written = ResponseHeadWriter.write(head, of: source, fields: fields, settings: settings, into: headBuffer)
-    guard let written else { fatalError("no head grows threefold") }
+    guard let written else { fatalError("the forwarded head is more than three times as long") }
     let forwarded = UnsafeRawBufferPointer(rebasing: headBuffer[..<written])
     var progress = ParseProgress()
     switch ResponseParser.parse(forwarded, to: method, fields: fields, progress: &progress) {
-    case .complete(let again):
-        check(again.byteCount == written, "a part of the forwarded head is left")
-        check(again.traits.status == head.traits.status, "another status")
-        check(again.traits.framing == framing, "another framing: \(again.traits.framing), not \(framing)")
+    case .complete(let reparsed):
+        check(reparsed.byteCount == written, "the forwarded head has trailing bytes")
+        check(reparsed.traits.status == head.traits.status, "forwarding changed the status")
+        check(
+            reparsed.traits.framing == framing,
+            "forwarding changed the framing: \(reparsed.traits.framing), not \(framing)")
     case .invalid(.headTooLarge), .invalid(.tooManyFields):
         break
-    case .invalid(let fault):
-        fatalError("forwarded a head with a fault: \(fault)")
+    case .invalid(let error):
+        fatalError("forwarded an invalid head: \(error)")
     case .incomplete:
         fatalError("forwarded an incomplete head")
     }

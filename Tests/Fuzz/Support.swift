@@ -16,10 +16,10 @@ enum Input {
         _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParseResult<Head>
     ) -> HeadParseResult<Head> {
         var progress = ParseProgress()
-        var cuts = Cuts(message.count)
+        var sizes = PieceSizeGenerator(message.count)
         var available = 0
         while available < message.count {
-            available = min(message.count, available + cuts.next())
+            available = min(message.count, available + sizes.next())
             let outcome = parse(UnsafeMutableRawBufferPointer(rebasing: message[..<available]), &progress)
             if case .incomplete = outcome { continue }
             return outcome
@@ -29,23 +29,23 @@ enum Input {
 }
 
 /// Generates pseudo-random piece sizes that split any input into at most a few hundred pieces.
-struct Cuts {
-    private let largest: Int
+struct PieceSizeGenerator {
+    private let maxSize: Int
     private var state: UInt32
 
     init(_ count: Int) {
-        largest = 1 + count / 64
+        maxSize = 1 + count / 64
         state = UInt32(truncatingIfNeeded: count) | 1
     }
 
     mutating func next() -> Int {
         state = state &* 1_664_525 &+ 1_013_904_223
-        return 1 + Int(state >> 16) % largest
+        return 1 + Int(state >> 16) % maxSize
     }
 }
 
-func check(_ holds: Bool, _ failure: @autoclosure () -> String) {
-    if !holds { fatalError(failure()) }
+func check(_ condition: Bool, _ failure: @autoclosure () -> String) {
+    if !condition { fatalError(failure()) }
 }
 
 /// Checks that decoding `bytes` as a body gives the same result at once and in pieces.
@@ -55,31 +55,31 @@ func checkBody(
     var pieces = DecodedBody()
     Input.withCopy(UnsafeRawBufferPointer(bytes)) { copy in
         var decoder = BodyDecoder(framing, from: sender)
-        var cuts = Cuts(copy.count)
+        var sizes = PieceSizeGenerator(copy.count)
         var (start, end) = (0, 0)
-        while end < copy.count, !pieces.isComplete, pieces.fault == nil {
-            end = min(copy.count, end + cuts.next())
-            start += pieces.take(UnsafeMutableRawBufferPointer(rebasing: copy[start..<end]), &decoder)
+        while end < copy.count, !pieces.isComplete, pieces.error == nil {
+            end = min(copy.count, end + sizes.next())
+            start += pieces.append(UnsafeMutableRawBufferPointer(rebasing: copy[start..<end]), &decoder)
         }
     }
-    var whole = DecodedBody()
+    var atOnce = DecodedBody()
     var decoder = BodyDecoder(framing, from: sender)
-    if !bytes.isEmpty { _ = whole.take(bytes, &decoder) }
-    check(pieces.fault == whole.fault, "in pieces \(String(describing: pieces.fault)), whole otherwise")
-    guard whole.fault == nil else { return }
-    check(pieces.data == whole.data, "other data in pieces")
-    check(pieces.consumed == whole.consumed, "another end in pieces")
-    check(pieces.isComplete == whole.isComplete, "complete or not, in pieces")
+    if !bytes.isEmpty { _ = atOnce.append(bytes, &decoder) }
+    check(pieces.error == atOnce.error, "only in pieces is the error \(String(describing: pieces.error))")
+    guard atOnce.error == nil else { return }
+    check(pieces.data == atOnce.data, "the data depends on how the input is split")
+    check(pieces.consumed == atOnce.consumed, "the end of the body depends on how the input is split")
+    check(pieces.isComplete == atOnce.isComplete, "completion depends on how the input is split")
 }
 
 private struct DecodedBody {
     var data: [UInt8] = []
     var consumed = 0
     var isComplete = false
-    var fault: HTTPError?
+    var error: HTTPError?
 
     /// Decodes one piece and returns how many of its bytes belonged to the body.
-    mutating func take(_ piece: UnsafeMutableRawBufferPointer, _ decoder: inout BodyDecoder) -> Int {
+    mutating func append(_ piece: UnsafeMutableRawBufferPointer, _ decoder: inout BodyDecoder) -> Int {
         do throws(HTTPError) {
             let progress = try decoder.decode(piece)
             data += piece[progress.data]
@@ -87,7 +87,7 @@ private struct DecodedBody {
             isComplete = progress.isComplete
             return progress.consumed
         } catch {
-            fault = error
+            self.error = error
             return 0
         }
     }

@@ -1,10 +1,13 @@
-# Compiles `Sources/Gateway/HTTP` and the parsers of `Names` with a program of the tests into one module, apart from the package: its flags
-# differ, and nothing else of the gateway is needed. Sourced with the folder for what is built.
+# Compiles `Sources/Gateway/HTTP` and chosen other files into one module, outside the package, because the flags differ
+# and the rest of the gateway is not needed. The empty modules HTTP and Model let those files' imports resolve.
+# Source this file with the output folder as its argument.
 compiled=$1
 mkdir -p "$compiled/modules"
 cat > "$compiled/modules/module.modulemap" <<MAP
 module CLinux { header "$PWD/Sources/CLinux/include/CLinux.h" export * }
 module COpenSSL { header "$PWD/Sources/COpenSSL/shim.h" header "$PWD/Sources/COpenSSL/wire.h" link "crypto" export * }
+module HTTP {}
+module Model {}
 MAP
 
 swift_flags=(-swift-version 6 -wmo -parse-as-library -package-name gwnode -I "$compiled/modules"
@@ -34,9 +37,7 @@ compile_http() {
     local name=$1 sources
     shift
     # The client of control threads needs more than parsers do.
-    mapfile -t sources < <(find Sources/Gateway/HTTP \
-        Sources/Gateway/Names/{DNSQuestion,DNSReader,DNSReply,ResolverFiles}.swift \
-        -name '*.swift' -not -path '*/HTTP/Client/*')
+    mapfile -t sources < <(find Sources/Gateway/HTTP -name '*.swift' -not -path '*/HTTP/Client/*')
     swiftc "${swift_flags[@]}" -module-name "$name" "$@" "${sources[@]}" -c -o "$compiled/$name.o"
 }
 

@@ -1,0 +1,23 @@
+import Posix
+
+/// Fuzzes the records of a DNS response, whose record counts are the first three input bytes. The input is also parsed
+/// as resolv.conf and as a hosts file. Every result must be a usable query target or address.
+func fuzzDNS(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
+    let bytes = Array(UnsafeBufferPointer(start: data, count: size))
+    check(!ResolvConf(parsing: bytes).servers.isEmpty, "resolv.conf yields no name server")
+    _ = HostsFile(parsing: bytes)
+    guard size >= 3 else { return 0 }
+    for kind in DNSQuestion.RecordType.allCases {
+        let question = DNSQuestion("_http._tcp.app.internal", kind)!
+        let query = question.encoded(id: 7)
+        let head: [UInt8] = [0, 7, 0x81, 0x80, 0, 1, 0, bytes[0], 0, bytes[1], 0, bytes[2]]
+        guard let response = DNSResponse(head + query[12...] + bytes[3...], to: question, id: 7) else {
+            fatalError("a response to the query was not recognized")
+        }
+        guard case .found(let answer) = response else { continue }
+        check(!answer.addresses.isEmpty || !answer.services.isEmpty, "an answer has no records")
+        check(answer.addresses.allSatisfy { !$0.isUnspecified }, "an address is unspecified")
+        check(answer.services.allSatisfy { $0.port > 0 && !$0.target.isEmpty }, "an SRV record has no target or port")
+    }
+    return 0
+}

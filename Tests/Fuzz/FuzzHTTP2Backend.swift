@@ -1,0 +1,73 @@
+import Posix
+
+/// Fuzzes the HTTP/2 frames of a backend that has four requests in flight. Each stream must translate to HTTP/1.1
+/// interim heads and one final head with no trailing bytes, and the head's framing must match the framing of the
+/// stream.
+func fuzzHTTP2Backend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
+    guard size > 1 else { return 0 }
+    var endpoint = HTTP2Endpoint(isFrontend: false)
+    let (store, connection) = (endpoint.store, endpoint.connection)
+    for request in requests { submit(request, connection) }
+    endpoint.receive(UnsafeRawBufferPointer(start: data, count: size)) { stream in
+        if stream.pointee.responseTranslator.hasFinalHead, !stream.pointee.inputHead.isEmpty {
+            checkResponse(stream)
+            store.pointee.pool.release(&stream.pointee.inputHead)
+        }
+        HTTP2StreamLifecycle.creditWindows(stream.pointee.inputData.bytes.count, of: stream)
+        store.pointee.pool.release(&stream.pointee.inputData)
+        check(
+            stream.pointee.inputTrailer.bytes.count <= 2 * TrailerSection.maximumBytes,
+            "the trailers exceed their limit")
+        if stream.pointee.flags.contains(.closedOnWire) { store.pointee.remove(stream) }
+    }
+    check(
+        HTTP2BackendSession.streamLimit(connection) <= HTTP2BackendSession.maxStreams,
+        "the stream limit exceeds the maximum")
+    endpoint.close()
+    return 0
+}
+
+private let requests: [StaticString] = [
+    "GET /a HTTP/1.1\r\nHost: a\r\nConnection: keep-alive\r\n\r\n",
+    "HEAD /b?c HTTP/1.1\r\nHost: a\r\n\r\n",
+    "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nContent-Type: application/grpc\r\nTE: trailers\r\n\r\n",
+    "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n",
+]
+
+private func submit(_ text: StaticString, _ connection: UnsafeMutablePointer<HTTP2Connection>) {
+    let store = connection.pointee.store
+    let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
+    guard let head = HTTP1ToHTTP2Request(bytes, isSecure: false, into: &store.pointee.fields) else {
+        fatalError("a sample request cannot be parsed")
+    }
+    check(head.byteCount == bytes.count, "the translator consumed the wrong number of bytes")
+    let stream = store.pointee.insert(0, on: connection)
+    stream.pointee.traits.isHead = head.isHead
+    stream.pointee.flags.insert(.wantsReceive)
+    store.pointee.pool.append(UnsafeRawBufferPointer(rebasing: bytes[..<5]), to: &stream.pointee.output)
+    stream.pointee.flags.insert(.outputEnded)
+    store.pointee.open(stream, as: connection.pointee.nextStreamID)
+    connection.pointee.nextStreamID += 2
+    HTTP2FrameWriter.sendHeaders(on: stream, endsStream: false)
+    store.pointee.addToSendQueue(stream)
+}
+
+private func checkResponse(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+    var rest = stream.pointee.inputHead.bytes
+    while !rest.isEmpty {
+        var progress = ParseProgress()
+        let method: HTTPMethod = stream.pointee.traits.isHead ? .head : .get
+        switch ResponseParser.parse(rest, to: method, fields: fields, progress: &progress) {
+        case .complete(let head):
+            let isInterim = head.traits.status < 200
+            rest = UnsafeRawBufferPointer(rebasing: rest[head.byteCount...])
+            check(isInterim || rest.isEmpty, "\(rest.count) bytes after the head")
+            check(
+                isInterim || (head.traits.framing == .chunked) == stream.pointee.traits.isChunked,
+                "the head and the stream disagree on chunked framing")
+        case .invalid: return
+        case .incomplete:
+            return check(stream.pointee.inputHead.bytes.count >= 4096, "the translated head is incomplete")
+        }
+    }
+}

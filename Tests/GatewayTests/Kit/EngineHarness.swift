@@ -7,7 +7,7 @@ import Testing
 import VirtualIP
 
 /// Wraps any engine for tests and turns its completions into comparable values.
-class EngineHarness {
+final class EngineHarness {
     static let engines: [EngineKind] = [.epoll, .ioUring]
 
     enum ObservedEvent: Equatable {
@@ -19,43 +19,62 @@ class EngineHarness {
         case failed(ConnectionSlot, Int32)
     }
 
-    fileprivate(set) var events: [ObservedEvent] = []
-    fileprivate(set) var lastAcceptedDescriptor: Int32?
+    private(set) var events: [ObservedEvent] = []
+    private(set) var lastAcceptedDescriptor: Int32?
+    private var engine: any Engine & ~Copyable
+    private let wake: WakeEvent
+
+    private init<E: Engine & ~Copyable>(_: E.Type) throws {
+        // Ignore SIGPIPE as a worker does, because not every way of sending can suppress the signal.
+        ignoreBrokenPipes()
+        let wake = try WakeEvent()
+        engine = try E(capacity: 8, clients: 4, wake: wake.raw, memory: MemoryLimits())
+        self.wake = wake
+    }
 
     static func make(_ engine: EngineKind) throws -> EngineHarness {
         try engine.skipIfUnavailable()
         switch engine {
         case .ioUring:
-            let harness = ConcreteEngineHarness<IOUringEngine>()
+            let harness = try EngineHarness(IOUringEngine.self)
             // Leak the engine on purpose: destroying an io_uring interrupts a blocking call on the thread that created
             // it, which by then would be running another test.
             return Unmanaged.passRetained(harness).takeUnretainedValue()
-        case .epoll, .auto: return ConcreteEngineHarness<EpollEngine>()
+        case .epoll, .auto: return try EngineHarness(EpollEngine.self)
         }
     }
 
-    func accept(on listener: ListenerID, descriptor: Int32) throws { fatalError("abstract") }
-    func pauseAccepting(on listener: ListenerID) { fatalError("abstract") }
-    func finishAccepting(on listener: ListenerID) { fatalError("abstract") }
-    func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws { fatalError("abstract") }
-    func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws { fatalError("abstract") }
-    func receive(_ slot: ConnectionSlot, limit: Int) { fatalError("abstract") }
-    func receiveMore(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func watchForPeerClose(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func markReused(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func unread(_ text: String, _ slot: ConnectionSlot) { fatalError("abstract") }
-    func send(_ bytes: [UInt8], _ slot: ConnectionSlot) -> SendOutcome { fatalError("abstract") }
-    func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool { fatalError("abstract") }
-    func flushSends(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func isSending(_ slot: ConnectionSlot) -> Bool { fatalError("abstract") }
-    func finishSending(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func close(_ slot: ConnectionSlot, _ mode: CloseMode) { fatalError("abstract") }
-    func detach(_ slot: ConnectionSlot) { fatalError("abstract") }
-    func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { fatalError("abstract") }
-    func descriptor(_ slot: ConnectionSlot) -> Int32 { fatalError("abstract") }
-    func trim() { fatalError("abstract") }
-    fileprivate func wait(until deadline: Instant) throws { fatalError("abstract") }
-    fileprivate func nextEvent() -> ObservedEvent? { fatalError("abstract") }
+    func accept(on listener: ListenerID, descriptor: Int32) throws {
+        try engine.accept(on: listener, descriptor: descriptor)
+    }
+    func pauseAccepting(on listener: ListenerID) { engine.pauseAccepting(on: listener) }
+    func finishAccepting(on listener: ListenerID) { engine.finishAccepting(on: listener) }
+    func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws { try engine.adopt(descriptor, as: slot) }
+    func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws {
+        try engine.connect(slot, to: address)
+    }
+    func receive(_ slot: ConnectionSlot, limit: Int) { engine.receive(slot, limit: limit) }
+    func receiveMore(_ slot: ConnectionSlot) { engine.receiveMore(slot) }
+    func watchForPeerClose(_ slot: ConnectionSlot) { engine.watchForPeerClose(slot) }
+    func markReused(_ slot: ConnectionSlot) { engine.markReused(slot) }
+    func unread(_ text: String, _ slot: ConnectionSlot) {
+        var text = text
+        text.withUTF8 { engine.unread(slot, UnsafeRawBufferPointer($0)) }
+    }
+    func send(_ bytes: [UInt8], _ slot: ConnectionSlot) -> SendOutcome {
+        bytes.withUnsafeBytes { engine.send(slot, $0) }
+    }
+    func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
+        engine.splice(source, to: target, count: count)
+    }
+    func flushSends(_ slot: ConnectionSlot) { engine.flushSends(slot) }
+    func isSending(_ slot: ConnectionSlot) -> Bool { engine.isSending(slot) }
+    func finishSending(_ slot: ConnectionSlot) { engine.finishSending(slot) }
+    func close(_ slot: ConnectionSlot, _ mode: CloseMode) { engine.close(slot, mode) }
+    func detach(_ slot: ConnectionSlot) { engine.detach(slot) }
+    func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { engine.takeDetached(slot) }
+    func descriptor(_ slot: ConnectionSlot) -> Int32 { engine.socket(of: slot) }
+    func trim() { engine.trim() }
 
     func isDone(_ outcome: SendOutcome) -> Bool {
         switch outcome {
@@ -89,60 +108,12 @@ class EngineHarness {
     }
 
     func drain() throws { while try poll() != nil {} }
-}
 
-private final class ConcreteEngineHarness<E: Engine & ~Copyable>: EngineHarness {
-    private var engine: E
-    private let wake: WakeEvent
-
-    override init() {
-        // Ignore SIGPIPE as a worker does, because not every way of sending can suppress the signal.
-        ignoreBrokenPipes()
-        do {
-            let wake = try WakeEvent()
-            engine = try E(capacity: 8, clients: 4, wake: wake.raw, memory: MemoryLimits())
-            self.wake = wake
-        } catch {
-            fatalError("no engine: \(error)")
-        }
-    }
-
-    override func accept(on listener: ListenerID, descriptor: Int32) throws {
-        try engine.accept(on: listener, descriptor: descriptor)
-    }
-    override func pauseAccepting(on listener: ListenerID) { engine.pauseAccepting(on: listener) }
-    override func finishAccepting(on listener: ListenerID) { engine.finishAccepting(on: listener) }
-    override func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws { try engine.adopt(descriptor, as: slot) }
-    override func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws {
-        try engine.connect(slot, to: address)
-    }
-    override func receive(_ slot: ConnectionSlot, limit: Int) { engine.receive(slot, limit: limit) }
-    override func receiveMore(_ slot: ConnectionSlot) { engine.receiveMore(slot) }
-    override func watchForPeerClose(_ slot: ConnectionSlot) { engine.watchForPeerClose(slot) }
-    override func markReused(_ slot: ConnectionSlot) { engine.markReused(slot) }
-    override func unread(_ text: String, _ slot: ConnectionSlot) {
-        var text = text
-        text.withUTF8 { engine.unread(slot, UnsafeRawBufferPointer($0)) }
-    }
-    override func send(_ bytes: [UInt8], _ slot: ConnectionSlot) -> SendOutcome {
-        bytes.withUnsafeBytes { engine.send(slot, $0) }
-    }
-    override func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
-        engine.splice(source, to: target, count: count)
-    }
-    override func flushSends(_ slot: ConnectionSlot) { engine.flushSends(slot) }
-    override func isSending(_ slot: ConnectionSlot) -> Bool { engine.unsentBytes(slot) > 0 }
-    override func finishSending(_ slot: ConnectionSlot) { engine.finishSending(slot) }
-    override func close(_ slot: ConnectionSlot, _ mode: CloseMode) { engine.close(slot, mode) }
-    override func detach(_ slot: ConnectionSlot) { engine.detach(slot) }
-    override func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { engine.takeDetached(slot) }
-    override func descriptor(_ slot: ConnectionSlot) -> Int32 { engine.descriptor(slot) }
-    override func trim() { engine.trim() }
-    override fileprivate func wait(until deadline: Instant) throws {
+    private func wait(until deadline: Instant) throws {
         try engine.wait(until: deadline, now: .now())
     }
 
-    override fileprivate func nextEvent() -> ObservedEvent? {
+    private func nextEvent() -> ObservedEvent? {
         guard let completion = engine.next() else { return nil }
         events.append(makeEvent(completion))
         return events.last
@@ -166,11 +137,17 @@ private final class ConcreteEngineHarness<E: Engine & ~Copyable>: EngineHarness 
         case .closed(let slot): return .closed(slot)
         case .detached(let slot): return .detached(slot)
         case .woken: return .woken
-        case .streamOpened, .http2Finished: preconditionFailure("an engine knows no streams")
+        case .streamOpened, .http2Finished: preconditionFailure("an I/O engine reports no HTTP/2 events")
         case .connectFailed(let slot, let code), .receiveFailed(let slot, let code), .sendFailed(let slot, let code):
             return .failed(slot, code)
         }
     }
+}
+
+/// These wrappers are `mutating` because Swift 6.3 cannot call a non-mutating method on a noncopyable existential.
+extension Engine where Self: ~Copyable {
+    fileprivate mutating func isSending(_ slot: ConnectionSlot) -> Bool { unsentBytes(slot) > 0 }
+    fileprivate mutating func socket(of slot: ConnectionSlot) -> Int32 { descriptor(slot) }
 }
 
 /// The test's end of a socket pair whose other end belongs to an engine.

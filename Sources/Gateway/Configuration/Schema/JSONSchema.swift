@@ -21,8 +21,8 @@ package enum JSONSchema {
 
     private static func describe(_ shape: SchemaShape) -> JSONValue {
         switch shape {
-        case .scalar(_, .any): ["type": ["string", "number", "boolean"]]
-        case .scalar(_, .text): ["type": "string"]
+        case .scalar(_, .any), .scalar(_, .size): ["type": ["string", "number", "boolean"]]
+        case .scalar(_, .text), .scalar(_, .name), .scalar(_, .filePath), .scalar(_, .duration): ["type": "string"]
         case .scalar(_, .boolean): ["type": "boolean"]
         case .scalar(_, .integer(let range)):
             ["type": "integer", "minimum": .integer(range.lowerBound), "maximum": .integer(range.upperBound)]

@@ -67,7 +67,7 @@ extension Schema where Value == Int {
     static func size(_ range: ClosedRange<Int>) -> Schema {
         let number = integer(range)
         let expected = "\(number.shape.summary), or a size such as \"64MB\""
-        return Schema(.scalar(expected)) { node, reader in
+        return Schema(.scalar(expected, .size(range))) { node, reader in
             guard case .string(let text) = node.content else { return number.read(node, &reader) }
             reader.requireLevel(.second)
             if let size = parseSize(text), range.contains(size) { return size }
@@ -112,7 +112,7 @@ extension Schema where Value == String {
     /// The schema of a name that needs no quoting in a command line, URL or metric.
     static var name: Schema {
         let expected = "a name of 1 to 64 letters, digits, `-`, `_` or `.` that begins with a letter or digit"
-        return text(expected) { text throws(SchemaValueError) in
+        return text(expected, kind: .name) { text throws(SchemaValueError) in
             guard isName(text) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a name", hint: "use \(expected)")
             }
@@ -128,7 +128,7 @@ extension Schema where Value == String {
 
     static var filePath: Schema {
         let expected = "a path of 1 to 1024 bytes"
-        return text(expected) { text throws(SchemaValueError) in
+        return text(expected, kind: .filePath) { text throws(SchemaValueError) in
             guard 1...1024 ~= text.utf8.count, !text.utf8.contains(0) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a path", hint: "use \(expected)")
             }
@@ -142,7 +142,8 @@ extension Schema where Value == Nanoseconds {
     static func duration(from minimum: Nanoseconds, to maximum: Nanoseconds) -> Schema {
         let bounds = "from \(durationText(minimum)) to \(durationText(maximum))"
         let expected = "a duration \(bounds), such as \"500ms\", \"2s\" or \"1m\""
-        return text(expected, write: { quoted(durationText($0)) }) { text throws(SchemaValueError) in
+        return text(expected, kind: .duration(minimum...maximum), write: { quoted(durationText($0)) }) {
+            text throws(SchemaValueError) in
             guard let duration = parseDuration(text) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a duration", hint: "use \(expected)")
             }

@@ -154,13 +154,19 @@ package indirect enum SchemaShape: Hashable, Sendable {
     }
 }
 
-/// The machine-readable type of a scalar configuration value, used for the JSON Schema export.
+/// The machine-readable type of a scalar configuration value, used for the JSON Schema export and the
+/// configuration reference.
 package enum ScalarKind: Hashable, Sendable {
     case any
     case text
     case boolean
     case integer(ClosedRange<Int>)
     case keywords([String])
+    case name
+    case filePath
+    case duration(ClosedRange<Nanoseconds>)
+    /// A number of bytes, written as a number or as a string with a unit.
+    case size(ClosedRange<Int>)
 }
 
 /// A description of one key of a configuration object, for error messages and the configuration reference.

@@ -122,11 +122,23 @@ extension ClusterState {
         _ = state.register("a", registration("10.0.0.10:80"))
         let other = RegistrationChange(key: key("x", "gone"), registration: registration("10.0.0.7:80"), at: timestamp)
         _ = state.apply(.register(other))
-        let joined = Sample.configuration.merged(with: state.registrations)
+        let joined = Sample.configuration.merged(with: [.registrations(state.registrations)])
         #expect(
             joined.upstreams[0].backends.map(\.address.description)
                 == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.9:80", "10.0.0.10:80"])
         #expect(joined.upstreams[0].backends[2].weight == 3)
+    }
+
+    @Test func earlierBackendSourceWins() {
+        var (first, second) = (ClusterState(), ClusterState())
+        _ = first.register("a", registration("10.0.0.9:80", weight: 3))
+        _ = second.register("b", registration("10.0.0.9:80", weight: 5))
+        _ = second.register("c", registration("10.0.0.1:80", weight: 5))
+        let merged = Sample.configuration.merged(with: [
+            .registrations(first.registrations), .registrations(second.registrations),
+        ])
+        #expect(Array(merged.upstreams[0].backends.prefix(2)) == Sample.configuration.upstreams[0].backends)
+        #expect(merged.upstreams[0].backends.dropFirst(2).map(\.weight) == [3])
     }
 }
 

@@ -123,7 +123,7 @@ extension ClusterState {
         let resolved = ResolvedBackends(configuration, answers)
         #expect(resolved.entries[app] == endpoints("10.0.0.2:80"))
         #expect(
-            configuration.merged(with: resolved).upstreams[0].backends == [
+            configuration.merged(with: [.dns(resolved)]).upstreams[0].backends == [
                 Backend(address: SocketAddress("10.0.0.1:80")!),
                 Backend(address: SocketAddress("10.0.0.2:80")!, weight: 4, name: "app.internal"),
                 Backend(address: SocketAddress("10.0.0.2:81")!, weight: 9, isBackup: true, name: "app.internal"),
@@ -164,7 +164,7 @@ extension ClusterState {
 
     /// The DNS name is the host that a backend expects in requests and has in its certificate.
     @Test func healthChecksUseDNSNameAsHost() throws {
-        var resolved = configuration.merged(with: ResolvedBackends(configuration, answers))
+        var resolved = configuration.merged(with: [.dns(ResolvedBackends(configuration, answers))])
         resolved.upstreams[0].health = HealthCheck(probe: .http(.init()))
         func hosts() -> [String?] {
             resolved.probeTargets().map { target in

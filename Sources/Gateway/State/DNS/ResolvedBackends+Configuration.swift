@@ -8,25 +8,6 @@ extension Upstream {
 }
 
 extension GatewayConfiguration {
-    /// Returns the configuration with each upstream's DNS-resolved backends appended to its static ones.
-    package func merged(with resolved: ResolvedBackends) -> GatewayConfiguration {
-        var merged = self
-        for index in merged.upstreams.indices {
-            let upstream = upstreams[index]
-            var usedAddresses = Set(upstream.backends.map(\.address))
-            for name in upstream.names {
-                for endpoint in resolved.entries[upstream.key(of: name)] ?? []
-                where usedAddresses.insert(endpoint.address).inserted {
-                    merged.upstreams[index].backends.append(
-                        Backend(
-                            address: endpoint.address, weight: name.weight ?? endpoint.weight,
-                            isBackup: name.isBackup || endpoint.isBackup, name: name.serverName))
-                }
-            }
-        }
-        return merged
-    }
-
     package var hasDNSNames: Bool { upstreams.contains { !$0.names.isEmpty } }
 }
 
@@ -44,6 +25,17 @@ extension ResolvedBackends {
                 }.filter { !configured.contains($0.address) }.prefix(remainingCapacity)
                 remainingCapacity -= found.count
                 if !found.isEmpty { entries[upstream.key(of: name)] = Array(found) }
+            }
+        }
+    }
+
+    /// Returns one backend for each address of the upstream's DNS names.
+    func backends(of upstream: Upstream) -> [Backend] {
+        upstream.names.flatMap { name in
+            (entries[upstream.key(of: name)] ?? []).map { endpoint in
+                Backend(
+                    address: endpoint.address, weight: name.weight ?? endpoint.weight,
+                    isBackup: name.isBackup || endpoint.isBackup, name: name.serverName)
             }
         }
     }

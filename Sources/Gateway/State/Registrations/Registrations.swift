@@ -63,6 +63,13 @@ package struct Registrations: Equatable, Sendable {
         entries.first { $0.key.upstream == upstream && $0.value.registration.address == address }?.key
     }
 
+    /// Returns the backends that are registered in `upstream`, sorted by address.
+    func backends(of upstream: Upstream) -> [Backend] {
+        entries.filter { $0.key.upstream == upstream.name }.map(\.value.registration)
+            .sorted { BackendKey.areInOrder($0.address, $1.address) }
+            .map { Backend(address: $0.address, weight: $0.weight) }
+    }
+
     /// Returns a refusal if the remaining capacity is reserved for other upstreams, and nil otherwise. This check runs
     /// before the command is proposed instead of when it is applied, because all versions must apply a command
     /// identically.
@@ -109,21 +116,6 @@ package enum RegistrationRefusal: Error, Equatable, Sendable, CustomStringConver
 }
 
 extension GatewayConfiguration {
-    /// Returns the configuration with each upstream's registered backends appended to its configured ones.
-    package func merged(with registrations: Registrations) -> GatewayConfiguration {
-        var merged = self
-        for index in merged.upstreams.indices {
-            let name = merged.upstreams[index].name
-            let configuredAddresses = Set(merged.upstreams[index].backends.map(\.address))
-            let registered = registrations.entries.filter { $0.key.upstream == name }.map(\.value.registration)
-                .filter { !configuredAddresses.contains($0.address) }.sorted {
-                    BackendKey.areInOrder($0.address, $1.address)
-                }
-            merged.upstreams[index].backends += registered.map { Backend(address: $0.address, weight: $0.weight) }
-        }
-        return merged
-    }
-
     /// Returns the configuration with `secret` as the sticky session secret of each upstream that does not configure
     /// its own.
     package func applying(stickySecret secret: String?) -> GatewayConfiguration {

@@ -34,9 +34,8 @@ final class DataPlaneController {
 
     /// The configuration as written in the gateway file, without resolved names and registered backends.
     private var base: GatewayConfiguration?
-    private var servedRegistrations = Registrations()
+    private var servedSources: [BackendSource] = []
     private var servedSecret: String?
-    private var servedNames = ResolvedBackends()
     private var servedConsumers = Consumers()
     /// The number of cache purges already applied to the local cache. Nil before the first update.
     private var seenPurges: UInt64?
@@ -141,8 +140,8 @@ final class DataPlaneController {
         }
         names.update(view)
         let hasChanges =
-            served.registrations != servedRegistrations || served.stickySecret != servedSecret
-            || names.backends != servedNames || served.consumers != servedConsumers
+            backendSources(in: served) != servedSources || served.stickySecret != servedSecret
+            || served.consumers != servedConsumers
         if hasChanges, let base { serve(base) }
         purge(view.state.cachePurges)
         refreshCertificates()
@@ -244,19 +243,22 @@ final class DataPlaneController {
         configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
 
-    /// Serves `base`, extended with the backends from DNS names and self-registration.
+    /// Lists every source of backends besides the gateway file, in order of precedence. The configuration is served
+    /// again whenever this list changes.
+    private func backendSources(in served: ClusterState) -> [BackendSource] {
+        [.dns(names.backends), .registrations(served.registrations)]
+    }
+
+    /// Serves `base`, extended with the backends from `backendSources`.
     private func serve(_ base: GatewayConfiguration) {
         guard let view = view.current, let served = view.served else { return }
-        servedRegistrations = served.registrations
+        servedSources = backendSources(in: served)
         servedSecret = served.stickySecret
-        servedNames = names.backends
         let consumers = served.consumers
         let directory = consumers == servedConsumers ? nil : ConsumerDirectory(consumers)
         servedConsumers = consumers
-        let configuration = base.merged(with: servedNames).merged(with: servedRegistrations).applying(
-            stickySecret: servedSecret
-        )
-        .withChallengeRoute(servedChallenge)
+        let configuration = base.merged(with: servedSources).applying(stickySecret: servedSecret)
+            .withChallengeRoute(servedChallenge)
         let securities = upstreamTLS.securities
         let targets = configuration.probeTargets(securities)
         let checked = Set(targets.map(\.backend))

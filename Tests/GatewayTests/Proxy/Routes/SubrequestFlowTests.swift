@@ -108,7 +108,7 @@ import Testing
             #expect(server.waitForRequests(1))
             leaving.resetOnClose()
         }
-        #expect(gateway.wait { gateway.pool.statistics().clientConnections == 0 })
+        #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
         #expect(try gateway.connect().get().status == 403)
         #expect(backend.requests.isEmpty)
     }

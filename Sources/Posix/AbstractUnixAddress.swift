@@ -2,13 +2,13 @@ import Glibc
 
 /// A Unix socket address in the abstract namespace (unix(7)). It has no file, and the name is released when the socket
 /// bound to it is closed.
-package struct AbstractUnixAddress {
+public struct AbstractUnixAddress {
     private let name: String
 
     /// - Parameter name: The address, at most 107 bytes long.
-    package init(_ name: String) { self.name = name }
+    public init(_ name: String) { self.name = name }
 
-    package func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
+    public func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         let bytes = [0] + Array(name.utf8)

@@ -3,15 +3,15 @@ import Glibc
 
 /// A child process whose output is drained as it arrives, so that the child never blocks on a full pipe. Only the tail
 /// of the output is retained.
-package final class CapturedProcess {
-    package let process: ChildProcess
+public final class CapturedProcess {
+    public let process: ChildProcess
     private let maxOutputBytes: Int
     /// The read end of the output pipe, or nil once all writers have closed it.
     private var pipe: FileDescriptor?
     /// The last bytes that the child wrote, at most `maxOutputBytes`.
-    package private(set) var output: [UInt8] = []
+    public private(set) var output: [UInt8] = []
 
-    package init(
+    public init(
         _ path: String, _ arguments: [String], environment: [String] = [], keeping maxOutputBytes: Int
     ) throws(SystemError) {
         var ends: [Int32] = [-1, -1]
@@ -26,13 +26,13 @@ package final class CapturedProcess {
     }
 
     /// The descriptor to poll for the child's output, or -1 after end of file.
-    package var descriptor: Int32 { pipe?.raw ?? -1 }
+    public var descriptor: Int32 { pipe?.raw ?? -1 }
 
     /// Bounds one `read()` so that a child that writes endlessly cannot stall the caller. A pipe holds 16 buffers.
     private static let maxReadsPerCall = 16
 
     /// Appends the child's available output to `output` without blocking.
-    package func read() {
+    public func read() {
         var buffer = [UInt8](repeating: 0, count: maxOutputBytes)
         for _ in 0..<Self.maxReadsPerCall {
             guard let raw = pipe?.raw else { return }

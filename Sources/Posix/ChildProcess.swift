@@ -3,14 +3,14 @@ import Glibc
 import Synchronization
 
 /// A process spawned by this one. It is reaped when `poll` or `wait` first finds that it has terminated.
-package final class ChildProcess: Sendable {
-    package enum Termination: Equatable, Sendable, CustomStringConvertible {
+public final class ChildProcess: Sendable {
+    public enum Termination: Equatable, Sendable, CustomStringConvertible {
         case exited(status: Int32)
         case killed(signal: Int32)
         /// The child was reaped elsewhere, so its exit status is lost.
         case unknown
 
-        package var description: String {
+        public var description: String {
             switch self {
             case .exited(let status): "exit status \(status)"
             case .unknown: "unknown exit status"
@@ -19,7 +19,7 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    package let pid: pid_t
+    public let pid: pid_t
     private let termination = Lock<Termination?>(nil)
 
     /// Spawns the program at `path` in a new process group. It inherits this process's environment, overridden by
@@ -29,7 +29,7 @@ package final class ChildProcess: Sendable {
     /// - Parameter input: The descriptor for standard input, or nil for /dev/null.
     /// - Parameter output: The descriptor for standard output and error, or nil to inherit both.
     /// - Parameter directory: The working directory, or nil to inherit it.
-    package init(
+    public init(
         _ path: String, _ arguments: [String], input: Int32? = nil, output: Int32? = nil, environment: [String] = [],
         directory: String? = nil
     ) throws(SystemError) {
@@ -71,23 +71,23 @@ package final class ChildProcess: Sendable {
     }
 
     /// Signals the child. Does nothing once the child has been reaped, so a process that reuses the PID is never hit.
-    package func signal(_ number: Int32) {
+    public func signal(_ number: Int32) {
         termination.withLock { termination in
             if termination == nil { _ = kill(pid, number) }
         }
     }
 
     /// Signals the child's whole process group. Does nothing once the child has been reaped.
-    package func signalGroup(_ number: Int32) {
+    public func signalGroup(_ number: Int32) {
         termination.withLock { termination in
             if termination == nil { _ = kill(-pid, number) }
         }
     }
 
     /// Returns how the child terminated, or nil if it is still running.
-    package func poll() -> Termination? { reap(options: WNOHANG) }
+    public func poll() -> Termination? { reap(options: WNOHANG) }
 
-    package func wait() -> Termination {
+    public func wait() -> Termination {
         var info = siginfo_t()
         // Wait without reaping (WNOWAIT), so that the lock stays free for `signal` meanwhile.
         _ = retryingOnInterrupt { waitid(P_PID, id_t(pid), &info, WEXITED | WNOWAIT) }

@@ -1,6 +1,6 @@
 extension Collection {
     /// Splits the collection into chunks of `count` elements. The last chunk may be shorter.
-    package func chunks(of count: Int) -> [SubSequence] {
+    public func chunks(of count: Int) -> [SubSequence] {
         precondition(count > 0)
         var chunks: [SubSequence] = []
         var rest = self[...]

@@ -1,5 +1,5 @@
 /// Formats a count with the singular or plural form of a noun: `1 key`, `2 keys`.
-package func counted(_ count: some BinaryInteger, _ noun: String, plural: String? = nil) -> String {
+public func counted(_ count: some BinaryInteger, _ noun: String, plural: String? = nil) -> String {
     let word = count == 1 ? noun : plural ?? "\(noun)s"
     return "\(count) \(word)"
 }

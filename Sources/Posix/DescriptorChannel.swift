@@ -2,13 +2,13 @@ import CLinux
 import Glibc
 
 /// One end of a Unix socket pair whose datagrams can pass file descriptors to another process (SCM_RIGHTS).
-package final class DescriptorChannel: Sendable {
+public final class DescriptorChannel: Sendable {
     /// The maximum size of one datagram.
-    package static let maxBytes = 128 << 10
+    public static let maxBytes = 128 << 10
     /// The maximum number of descriptors that one datagram can pass.
-    package static let maxDescriptors = Int(CLINUX_MAX_DESCRIPTORS)
+    public static let maxDescriptors = Int(CLINUX_MAX_DESCRIPTORS)
 
-    package enum ReceiveResult: Sendable {
+    public enum ReceiveResult: Sendable {
         /// A datagram and the descriptors passed with it, which the receiver now owns.
         case datagram([UInt8], [Int32])
         case timedOut
@@ -18,21 +18,21 @@ package final class DescriptorChannel: Sendable {
 
     private let descriptor: FileDescriptor
 
-    package init(owning raw: Int32) { descriptor = FileDescriptor(owning: raw) }
+    public init(owning raw: Int32) { descriptor = FileDescriptor(owning: raw) }
 
     /// Returns the two ends of a new channel, both close-on-exec.
-    package static func pair() throws(SystemError) -> (near: DescriptorChannel, far: DescriptorChannel) {
+    public static func pair() throws(SystemError) -> (near: DescriptorChannel, far: DescriptorChannel) {
         var ends: [Int32] = [-1, -1]
         let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
         guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { throw SystemError("make a pair of sockets") }
         return (DescriptorChannel(owning: ends[0]), DescriptorChannel(owning: ends[1]))
     }
 
-    package var raw: Int32 { descriptor.raw }
+    public var raw: Int32 { descriptor.raw }
 
     /// Sends a datagram with duplicates of `descriptors`. Returns false if the other end is closed or the socket stays
     /// full for `timeout`.
-    package func send(_ bytes: [UInt8], _ descriptors: [Int32] = [], timeout: Nanoseconds = .seconds(2)) -> Bool {
+    public func send(_ bytes: [UInt8], _ descriptors: [Int32] = [], timeout: Nanoseconds = .seconds(2)) -> Bool {
         precondition(bytes.count <= Self.maxBytes && descriptors.count <= Self.maxDescriptors, "datagram too large")
         let deadline = Instant.now() + timeout
         while true {
@@ -44,7 +44,7 @@ package final class DescriptorChannel: Sendable {
         }
     }
 
-    package func receive(until deadline: Instant) -> ReceiveResult {
+    public func receive(until deadline: Instant) -> ReceiveResult {
         guard wait(for: POLLIN, until: deadline) else { return .timedOut }
         var bytes = [UInt8](repeating: 0, count: Self.maxBytes)
         var descriptors = [Int32](repeating: -1, count: Self.maxDescriptors)

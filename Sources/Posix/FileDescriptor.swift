@@ -2,23 +2,23 @@ import CLinux
 import Glibc
 
 /// An open file descriptor that has a single owner and is closed when the value is destroyed.
-package struct FileDescriptor: ~Copyable, Sendable {
-    package let raw: Int32
+public struct FileDescriptor: ~Copyable, Sendable {
+    public let raw: Int32
 
-    package init(owning raw: Int32) {
+    public init(owning raw: Int32) {
         precondition(raw >= 0, "a descriptor is never negative")
         self.raw = raw
     }
 
     /// Transfers ownership of the descriptor to the caller without closing it.
-    package consuming func take() -> Int32 {
+    public consuming func take() -> Int32 {
         let raw = self.raw
         discard self
         return raw
     }
 
     /// Returns a close-on-exec duplicate of `raw` that the caller owns, or -1 on failure.
-    package static func duplicate(of raw: Int32) -> Int32 { fcntl(raw, F_DUPFD_CLOEXEC, 0) }
+    public static func duplicate(of raw: Int32) -> Int32 { fcntl(raw, F_DUPFD_CLOEXEC, 0) }
 
     deinit { _ = Glibc.close(raw) }
 }

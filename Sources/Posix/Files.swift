@@ -5,7 +5,7 @@ import Glibc
 ///
 /// - Parameter allowsPipes: Also accept pipes and devices. They can block forever, so use this only for paths from the
 ///   command line.
-package func readFile(_ path: String, limit: Int, allowsPipes: Bool = false) throws(SystemError) -> [UInt8] {
+public func readFile(_ path: String, limit: Int, allowsPipes: Bool = false) throws(SystemError) -> [UInt8] {
     var status = stat()
     // Checking before `open` avoids the side effects of opening a device. Checking again afterwards catches a file that
     // was swapped in between.
@@ -35,7 +35,7 @@ private func requireRegularFile(_ status: stat, _ path: String) throws(SystemErr
 
 /// Replaces a file atomically: after a crash, either the old or the new file exists in full. By default only the
 /// current user may read it.
-package func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws(SystemError) {
+public func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws(SystemError) {
     let temporary = path + ".new"
     // An existing temporary file may belong to another user, who could then read the bytes, or it may be a symbolic
     // link.
@@ -56,7 +56,7 @@ package func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o6
 }
 
 /// Creates a directory and any missing parents, accessible only to the current user.
-package func makeDirectories(_ path: String) throws(SystemError) {
+public func makeDirectories(_ path: String) throws(SystemError) {
     if mkdir(path, 0o700) == 0 || errno == EEXIST { return }
     guard errno == ENOENT, let slash = path.lastIndex(of: "/"), slash != path.startIndex else {
         throw SystemError("create directory", path)

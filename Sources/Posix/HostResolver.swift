@@ -2,13 +2,13 @@ import CLinux
 import Glibc
 
 /// Blocking resolution of host names to IP addresses.
-package enum HostResolver {
+public enum HostResolver {
     /// A function that returns the addresses of a host in order of preference, or the reason why there are none. It may
     /// block for many seconds.
-    package typealias LookUp = @Sendable (_ host: String) -> (found: [IPAddress], problem: String)
+    public typealias LookUp = @Sendable (_ host: String) -> (found: [IPAddress], problem: String)
 
     /// The default lookup function, which uses getaddrinfo(3) and therefore the machine's configured name sources.
-    package static let system: LookUp = { host in
+    public static let system: LookUp = { host in
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         hints.ai_flags = AI_ADDRCONFIG

@@ -1,13 +1,13 @@
 /// An IP network in CIDR notation, such as `10.0.0.0/8` or `2001:db8::/32`.
-package struct IPNetwork: Hashable, Sendable, CustomStringConvertible {
-    package let address: IPAddress
+public struct IPNetwork: Hashable, Sendable, CustomStringConvertible {
+    public let address: IPAddress
     /// The number of network bits: at most 32 for IPv4 and 128 for IPv6.
-    package let prefixLength: Int
+    public let prefixLength: Int
     private let highMask: UInt64
     private let lowMask: UInt64
 
     /// Returns nil if the prefix length is out of range or `address` has host bits set.
-    package init?(_ address: IPAddress, prefixLength: Int) {
+    public init?(_ address: IPAddress, prefixLength: Int) {
         guard 0...(address.isIPv4 ? 32 : 128) ~= prefixLength else { return nil }
         let bits = address.isIPv4 ? prefixLength + 96 : prefixLength
         // In Swift, a shift by the full bit width yields zero.
@@ -19,9 +19,9 @@ package struct IPNetwork: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Returns whether `other` is in this network. An IPv6 network never contains an IPv4 address.
-    package func contains(_ other: IPAddress) -> Bool {
+    public func contains(_ other: IPAddress) -> Bool {
         other.high & highMask == address.high && other.low & lowMask == address.low && other.isIPv4 == address.isIPv4
     }
 
-    package var description: String { "\(address)/\(prefixLength)" }
+    public var description: String { "\(address)/\(prefixLength)" }
 }

@@ -3,7 +3,7 @@ import Glibc
 
 /// Undoes unwanted state that a process inherits from its parent: closed standard descriptors, and blocked or ignored
 /// signals.
-package enum InheritedProcessState {
+public enum InheritedProcessState {
     /// The signals that a parent ignores on purpose, as shells do for background jobs and as nohup(1) does.
     private static let deliberatelyIgnored: Set<Int32> = [SIGHUP, SIGINT, SIGQUIT, SIGTSTP, SIGTTIN, SIGTTOU]
 
@@ -12,7 +12,7 @@ package enum InheritedProcessState {
     /// Closed standard descriptors are opened on /dev/null. Otherwise the next file or socket would get that number and
     /// receive output meant for the terminal or the log. All signals are unblocked, and only the deliberately ignored
     /// ones stay ignored: a process that ignores SIGCHLD never learns the exit status of its children.
-    package static func reset() {
+    public static func reset() {
         var opened: Int32
         repeat { opened = open("/dev/null", O_RDWR) } while 0...STDERR_FILENO ~= opened
         if opened >= 0 { close(opened) }

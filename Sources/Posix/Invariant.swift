@@ -3,7 +3,7 @@ import CLinux
 /// Works like `assert`, but is also checked in optimized builds if `GWNODE_ASSERTIONS` is set, so that tests run the
 /// assertions in the shipped binary. Without the variable, the cost is a few instructions and a predictable branch.
 @inlinable @inline(__always)
-package func assertInvariant(
+public func assertInvariant(
     _ condition: @autoclosure () -> Bool, _ message: @autoclosure () -> String, file: StaticString = #fileID,
     line: UInt = #line
 ) {

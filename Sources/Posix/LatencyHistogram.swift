@@ -1,11 +1,11 @@
 /// The bucket layout of latency histograms: eight equal-width buckets per power of two from 4 µs to 69 s, plus an
 /// underflow and an overflow bucket. A quantile computed from them is at most 12.5% too high.
-package enum LatencyBuckets {
+public enum LatencyBuckets {
     private static let firstExponent = 12
     private static let endExponent = 36
     private static let bucketsPerOctaveLog2 = 3
 
-    package static let count = 2 + (endExponent - firstExponent) << bucketsPerOctaveLog2
+    public static let count = 2 + (endExponent - firstExponent) << bucketsPerOctaveLog2
 
     @inline(__always)
     static func index(of duration: Nanoseconds) -> Int {
@@ -17,7 +17,7 @@ package enum LatencyBuckets {
     }
 
     /// Returns the exclusive upper bound of a bucket, or nil for the overflow bucket.
-    package static func upperBound(_ index: Int) -> Nanoseconds? {
+    public static func upperBound(_ index: Int) -> Nanoseconds? {
         if index == 0 { return Nanoseconds(1 << UInt64(firstExponent)) }
         if index >= count - 1 { return nil }
         let (octave, subBucket) = (index - 1).quotientAndRemainder(dividingBy: 1 << bucketsPerOctaveLog2)
@@ -26,37 +26,37 @@ package enum LatencyBuckets {
     }
 }
 
-package struct LatencyHistogram: Equatable, Sendable {
+public struct LatencyHistogram: Equatable, Sendable {
     /// The number of samples in each bucket of `LatencyBuckets`.
-    package private(set) var counts: [UInt64]
-    package private(set) var sum: Nanoseconds
+    public private(set) var counts: [UInt64]
+    public private(set) var sum: Nanoseconds
 
-    package init() {
+    public init() {
         counts = [UInt64](repeating: 0, count: LatencyBuckets.count)
         sum = .zero
     }
 
-    package init(counts: [UInt64], sum: Nanoseconds) {
+    public init(counts: [UInt64], sum: Nanoseconds) {
         precondition(counts.count == LatencyBuckets.count, "expected one count per bucket")
         self.counts = counts
         self.sum = sum
     }
 
-    package var total: UInt64 { counts.reduce(0, &+) }
+    public var total: UInt64 { counts.reduce(0, &+) }
 
-    package mutating func record(_ duration: Nanoseconds) {
+    public mutating func record(_ duration: Nanoseconds) {
         counts[LatencyBuckets.index(of: duration)] += 1
         sum = Nanoseconds(sum.count &+ duration.count)
     }
 
-    package mutating func add(_ other: LatencyHistogram) {
+    public mutating func add(_ other: LatencyHistogram) {
         for index in counts.indices { counts[index] &+= other.counts[index] }
         sum = Nanoseconds(sum.count &+ other.sum.count)
     }
 
     /// Returns the samples recorded since `earlier`, an older copy of this histogram. Returns all samples if the counts
     /// were reset in between.
-    package func since(_ earlier: LatencyHistogram) -> LatencyHistogram {
+    public func since(_ earlier: LatencyHistogram) -> LatencyHistogram {
         var difference = self
         for index in counts.indices {
             guard counts[index] >= earlier.counts[index] else { return self }
@@ -68,7 +68,7 @@ package struct LatencyHistogram: Equatable, Sendable {
 
     /// Returns the lowest bucket bound that at least `fraction` (0 to 1) of the samples are below, or nil if the
     /// histogram is empty.
-    package func quantile(_ fraction: Double) -> Nanoseconds? {
+    public func quantile(_ fraction: Double) -> Nanoseconds? {
         let total = total
         guard total > 0 else { return nil }
         let rank = max(1, UInt64((Double(total) * fraction).rounded(.up)))

@@ -3,11 +3,11 @@
 
     /// Replaces the standard library's `Mutex` in ThreadSanitizer builds. The sanitizer does not see that type's futex
     /// and would report every access that it protects as a race.
-    package struct Lock<Value: ~Copyable>: ~Copyable, @unchecked Sendable {
+    public struct Lock<Value: ~Copyable>: ~Copyable, @unchecked Sendable {
         private let lock: UnsafeMutablePointer<pthread_mutex_t>
         private let value: UnsafeMutablePointer<Value>
 
-        package init(_ initial: consuming sending Value) {
+        public init(_ initial: consuming sending Value) {
             lock = .allocate(capacity: 1)
             lock.initialize(to: pthread_mutex_t())
             pthread_mutex_init(lock, nil)
@@ -22,7 +22,7 @@
             value.deallocate()
         }
 
-        package borrowing func withLock<Result: ~Copyable, Failure: Error>(
+        public borrowing func withLock<Result: ~Copyable, Failure: Error>(
             _ body: (inout sending Value) throws(Failure) -> sending Result
         ) throws(Failure) -> sending Result {
             let (lock, value) = (lock, value)
@@ -35,5 +35,5 @@
     import Synchronization
 
     /// The mutex that all of gwnode uses, so that ThreadSanitizer builds can replace it in one place.
-    package typealias Lock<Value: ~Copyable> = Mutex<Value>
+    public typealias Lock<Value: ~Copyable> = Mutex<Value>
 #endif

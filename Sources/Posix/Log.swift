@@ -6,10 +6,10 @@ import Synchronization
 ///
 /// Lines are queued and written by a dedicated thread, so a full pipe or a slow terminal never delays consensus. If the
 /// queue is full, the line is dropped, and the number of dropped lines is logged later.
-package enum Log {
-    package enum Level: Int, Comparable, Sendable, CaseIterable {
+public enum Log {
+    public enum Level: Int, Comparable, Sendable, CaseIterable {
         case debug, info, warning, error
-        package static func < (left: Level, right: Level) -> Bool { left.rawValue < right.rawValue }
+        public static func < (left: Level, right: Level) -> Bool { left.rawValue < right.rawValue }
         var label: String {
             switch self {
             case .debug: "debug"
@@ -47,15 +47,15 @@ package enum Log {
     private static let wake = Result { () throws(SystemError) in try Mailbox<Void>(capacity: 1) }
 
     /// Sets the minimum level to log. Nil disables logging, which simulated nodes use.
-    package static func setLevel(_ level: Level?) { minimumLevel.store(level?.rawValue ?? .max, ordering: .relaxed) }
+    public static func setLevel(_ level: Level?) { minimumLevel.store(level?.rawValue ?? .max, ordering: .relaxed) }
 
     /// Sets the log format of this process and exports it to child processes, which adopt it with `inheritFormat`.
-    package static func setFormat(_ format: LogFormat) {
+    public static func setFormat(_ format: LogFormat) {
         self.format.withLock { $0 = format }
         setenv(formatVariable, format.rawValue, 1)
     }
 
-    package static func inheritFormat() {
+    public static func inheritFormat() {
         let inherited = getenv(formatVariable).flatMap { LogFormat(rawValue: String(cString: $0)) }
         format.withLock { $0 = inherited ?? .text }
     }
@@ -75,22 +75,22 @@ package enum Log {
             at: .now(), level, message, fields, format.withLock { $0 }, isForJournal: isForJournal)
     }
 
-    package static func debug(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
+    public static func debug(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
         write(.debug, message(), fields())
     }
-    package static func info(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
+    public static func info(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
         write(.info, message(), fields())
     }
-    package static func warning(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
+    public static func warning(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
         write(.warning, message(), fields())
     }
-    package static func error(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
+    public static func error(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {
         write(.error, message(), fields())
     }
 
     /// Writes all queued lines synchronously, waiting at most `flushTimeout` for a slow reader. Call this just before
     /// the process exits.
-    package static func flush() {
+    public static func flush() {
         flushDeadline.store((Instant.now() + flushTimeout).nanoseconds, ordering: .relaxed)
         writeQueued()
     }

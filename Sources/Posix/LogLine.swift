@@ -1,5 +1,5 @@
 /// The line format of the event log. The raw value is the name used in configuration files.
-package enum LogFormat: String, Hashable, Sendable, CaseIterable {
+public enum LogFormat: String, Hashable, Sendable, CaseIterable {
     /// Human-readable text: `2026-11-22T13:07:05.123Z info  vip: claimed 10.0.0.1 term=3`. The journal adds its own
     /// timestamps, so it gets `<6>info  vip: claimed 10.0.0.1 term=3`, with the syslog priority as a prefix.
     case text
@@ -11,7 +11,7 @@ package enum LogFormat: String, Hashable, Sendable, CaseIterable {
 }
 
 /// A machine-readable field that accompanies a log message. All field names are defined here.
-package enum LogField: Sendable {
+public enum LogField: Sendable {
     /// A stable name that identifies the kind of event.
     case event(String)
     case node(UInt64)
@@ -85,10 +85,10 @@ package enum LogField: Sendable {
     }
 }
 
-package enum LogLine {
+public enum LogLine {
     /// - Parameter isForJournal: Whether the line goes to the systemd journal, which adds its own timestamps and reads
     ///   the priority from a prefix.
-    package static func make(
+    public static func make(
         at time: WallTime, _ level: Log.Level, _ message: String, _ fields: [LogField], _ format: LogFormat,
         isForJournal: Bool
     ) -> String {

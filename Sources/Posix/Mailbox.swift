@@ -3,7 +3,7 @@ import Synchronization
 
 /// A bounded multi-producer, single-consumer queue. Any thread may post. The owning thread calls `wait` or polls
 /// `descriptor`, and then drains the messages.
-package final class Mailbox<Message: Sendable>: Sendable {
+public final class Mailbox<Message: Sendable>: Sendable {
     private struct Queue {
         var messages: [Message] = []
         /// Whether the owning thread has been, or is about to be, woken for the queued messages.
@@ -14,31 +14,31 @@ package final class Mailbox<Message: Sendable>: Sendable {
     private let wake: WakeEvent
     private let capacity: Int
 
-    package init(capacity: Int) throws(SystemError) {
+    public init(capacity: Int) throws(SystemError) {
         self.capacity = capacity
         wake = try WakeEvent()
     }
 
     /// The descriptor that becomes readable when messages are waiting.
-    package var descriptor: Int32 { wake.raw }
+    public var descriptor: Int32 { wake.raw }
 
     /// Queues a message and wakes the owning thread. Returns false and drops the message if the mailbox is full.
     @discardableResult
-    package func post(_ message: Message) -> Bool {
+    public func post(_ message: Message) -> Bool {
         guard postWithoutWaking(message) else { return false }
         wakeOwner()
         return true
     }
 
     /// Posts a message that must not be dropped, yielding the CPU until the mailbox has capacity.
-    package func post(blocking message: Message) {
+    public func post(blocking message: Message) {
         while !post(message) { sched_yield() }
     }
 
     /// Queues a message without waking the owning thread, so that it can handle a whole batch after `wakeOwner`.
     /// Returns false if the mailbox is full.
     @discardableResult
-    package func postWithoutWaking(_ message: Message) -> Bool {
+    public func postWithoutWaking(_ message: Message) -> Bool {
         queue.withLock { queue in
             if queue.messages.count >= capacity { return false }
             queue.messages.append(message)
@@ -47,7 +47,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
     }
 
     /// Wakes the owning thread if messages are waiting. Call this after `postWithoutWaking`.
-    package func wakeOwner() {
+    public func wakeOwner() {
         let needsWakeup = queue.withLock { queue in
             defer { queue.isSignalled = !queue.messages.isEmpty }
             return !queue.isSignalled && !queue.messages.isEmpty
@@ -56,14 +56,14 @@ package final class Mailbox<Message: Sendable>: Sendable {
     }
 
     /// Blocks until a message is waiting or `deadline` passes. Spurious wakeups are possible.
-    package func wait(until deadline: Instant = .distantFuture) {
+    public func wait(until deadline: Instant = .distantFuture) {
         var pollFD = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         let timeout = deadline == .distantFuture ? -1 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
         _ = poll(&pollFD, 1, Int32(timeout))
     }
 
     /// Removes and returns all waiting messages in the order in which they were posted.
-    package func drain() -> [Message] {
+    public func drain() -> [Message] {
         wake.clear()
         return queue.withLock { queue in
             let all = queue.messages

@@ -2,14 +2,14 @@ import CLinux
 import Glibc
 
 /// Returns how many descriptors this process may have open (the soft RLIMIT_NOFILE).
-package func openFileLimit() -> Int {
+public func openFileLimit() -> Int {
     var limit = rlimit()
     guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 1024 }
     return Int(clamping: limit.rlim_cur)
 }
 
 /// Raises the soft RLIMIT_NOFILE to the hard limit.
-package func raiseOpenFileLimit() {
+public func raiseOpenFileLimit() {
     var limit = rlimit()
     guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return }
     limit.rlim_cur = limit.rlim_max

@@ -2,23 +2,23 @@ import CLinux
 import Glibc
 
 /// A set of epoll event flags, used both to register interest and to report readiness.
-package struct Readiness: OptionSet, Sendable {
-    package let rawValue: UInt32
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
-    package static let read = Readiness(rawValue: EPOLLIN.rawValue)
-    package static let write = Readiness(rawValue: EPOLLOUT.rawValue)
-    package static let peerClosed = Readiness(rawValue: EPOLLRDHUP.rawValue)
-    package static let hangUp = Readiness(rawValue: EPOLLHUP.rawValue)
-    package static let error = Readiness(rawValue: EPOLLERR.rawValue)
-    package static let edgeTriggered = Readiness(rawValue: EPOLLET.rawValue)
+public struct Readiness: OptionSet, Sendable {
+    public let rawValue: UInt32
+    public init(rawValue: UInt32) { self.rawValue = rawValue }
+    public static let read = Readiness(rawValue: EPOLLIN.rawValue)
+    public static let write = Readiness(rawValue: EPOLLOUT.rawValue)
+    public static let peerClosed = Readiness(rawValue: EPOLLRDHUP.rawValue)
+    public static let hangUp = Readiness(rawValue: EPOLLHUP.rawValue)
+    public static let error = Readiness(rawValue: EPOLLERR.rawValue)
+    public static let edgeTriggered = Readiness(rawValue: EPOLLET.rawValue)
 }
 
 /// An epoll instance with its event buffer. Only one thread may wait on it.
-package struct Poller: ~Copyable {
+public struct Poller: ~Copyable {
     private let descriptor: FileDescriptor
     private let events: UnsafeMutableBufferPointer<epoll_event>
 
-    package init(capacity: Int = 256) throws(SystemError) {
+    public init(capacity: Int = 256) throws(SystemError) {
         let raw = epoll_create1(Int32(EPOLL_CLOEXEC))
         guard raw >= 0 else { throw SystemError("epoll_create1") }
         descriptor = FileDescriptor(owning: raw)
@@ -29,22 +29,22 @@ package struct Poller: ~Copyable {
     deinit { events.deallocate() }
 
     /// Registers the descriptor `target`. Each of its events is reported with `token`.
-    package borrowing func add(_ target: Int32, _ interest: Readiness, token: UInt64) throws(SystemError) {
+    public borrowing func add(_ target: Int32, _ interest: Readiness, token: UInt64) throws(SystemError) {
         try control(EPOLL_CTL_ADD, target, interest, token)
     }
 
-    package borrowing func modify(_ target: Int32, _ interest: Readiness, token: UInt64) throws(SystemError) {
+    public borrowing func modify(_ target: Int32, _ interest: Readiness, token: UInt64) throws(SystemError) {
         try control(EPOLL_CTL_MOD, target, interest, token)
     }
 
-    package borrowing func remove(_ target: Int32) {
+    public borrowing func remove(_ target: Int32) {
         var unused = epoll_event()
         _ = epoll_ctl(descriptor.raw, EPOLL_CTL_DEL, target, &unused)
     }
 
     /// Waits at most `timeoutMilliseconds` (-1 waits forever) and returns the number of events available through
     /// `event(_:)`. Returns 0 if a signal interrupts the wait.
-    package borrowing func wait(timeoutMilliseconds: Int32) throws(SystemError) -> Int {
+    public borrowing func wait(timeoutMilliseconds: Int32) throws(SystemError) -> Int {
         let count = epoll_wait(descriptor.raw, events.baseAddress!, Int32(events.count), timeoutMilliseconds)
         if count < 0 {
             if errno == EINTR { return 0 }
@@ -54,7 +54,7 @@ package struct Poller: ~Copyable {
     }
 
     @inline(__always)
-    package borrowing func event(_ index: Int) -> (token: UInt64, readiness: Readiness) {
+    public borrowing func event(_ index: Int) -> (token: UInt64, readiness: Readiness) {
         let event = events[index]
         return (event.data.u64, Readiness(rawValue: event.events))
     }

@@ -3,30 +3,30 @@ import Glibc
 
 /// A pidfd for a process that need not be a child of this one. It never refers to another process, even if the PID is
 /// reused.
-package final class ProcessHandle: Sendable {
+public final class ProcessHandle: Sendable {
     private let descriptor: FileDescriptor
 
-    package init?(pid: pid_t) {
+    public init?(pid: pid_t) {
         let raw = clinux_pidfd_open(pid)
         guard raw >= 0 else { return nil }
         descriptor = FileDescriptor(owning: raw)
     }
 
-    package init(owning raw: Int32) { descriptor = FileDescriptor(owning: raw) }
+    public init(owning raw: Int32) { descriptor = FileDescriptor(owning: raw) }
 
-    package var raw: Int32 { descriptor.raw }
+    public var raw: Int32 { descriptor.raw }
 
-    package func signal(_ number: Int32) { _ = clinux_pidfd_signal(descriptor.raw, number) }
+    public func signal(_ number: Int32) { _ = clinux_pidfd_signal(descriptor.raw, number) }
 
     /// Returns whether the process has a pending SIGKILL or its main thread has exited.
-    package static func isTerminating(_ pid: pid_t) -> Bool {
+    public static func isTerminating(_ pid: pid_t) -> Bool {
         guard let status = try? readFile("/proc/\(pid)/status", limit: 65536) else { return false }
         let lines = String(decoding: status, as: UTF8.self).split(separator: "\n")
         let pendingSignals = lines.first { $0.hasPrefix("ShdPnd:") }.flatMap { UInt64($0.suffix(16), radix: 16) } ?? 0
         return pendingSignals & 1 << UInt64(SIGKILL - 1) != 0 || lines.contains { $0.hasPrefix("State:\tZ") }
     }
 
-    package func waitForExit(until deadline: Instant) -> Bool {
+    public func waitForExit(until deadline: Instant) -> Bool {
         var pollFD = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
         let remaining = Int32(clamping: Int((deadline - Instant.now()).milliseconds.rounded(.up)))
         return retryingOnInterrupt { poll(&pollFD, 1, remaining) } > 0

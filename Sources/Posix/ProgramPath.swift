@@ -2,13 +2,13 @@ import CLinux
 import Glibc
 
 /// Returns the path from which the running executable was started. The file there may have been replaced since.
-package func installedPath() -> String? {
+public func installedPath() -> String? {
     guard let path = linkedPath() else { return nil }
     return path.hasSuffix(deletedSuffix) ? String(path.dropLast(deletedSuffix.count)) : path
 }
 
 /// Returns a path that leads to the running executable, even if its file has been replaced.
-package func executablePath() -> String? {
+public func executablePath() -> String? {
     guard let path = linkedPath() else { return nil }
     // If the file was replaced or removed, the running executable is still reachable through /proc.
     return path.hasSuffix(deletedSuffix) ? "/proc/self/exe" : path

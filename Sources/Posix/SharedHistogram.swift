@@ -2,10 +2,10 @@ import Synchronization
 
 /// A lock-free latency histogram with one writing thread and any number of readers. A reader may see a sample in the
 /// sum before it appears in its bucket.
-package final class SharedHistogram: @unchecked Sendable {
+public final class SharedHistogram: @unchecked Sendable {
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
-    package init() {
+    public init() {
         counters = .allocate(capacity: HistogramCounters.count)
         for index in 0..<HistogramCounters.count { (counters + index).initialize(to: Atomic(0)) }
     }
@@ -16,26 +16,26 @@ package final class SharedHistogram: @unchecked Sendable {
     }
 
     /// Records a sample. Only one thread may call this at a time.
-    package func record(_ duration: Nanoseconds) { HistogramCounters(counters).record(duration) }
+    public func record(_ duration: Nanoseconds) { HistogramCounters(counters).record(duration) }
 
-    package var snapshot: LatencyHistogram { HistogramCounters(counters).snapshot }
+    public var snapshot: LatencyHistogram { HistogramCounters(counters).snapshot }
 }
 
 /// A view of the counters of a single-writer histogram in memory that the caller owns. The sum in nanoseconds comes
 /// first, followed by the buckets.
-package struct HistogramCounters {
-    package static let count = 1 + LatencyBuckets.count
+public struct HistogramCounters {
+    public static let count = 1 + LatencyBuckets.count
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
     /// - Parameter counters: A pointer to `count` initialized counters.
-    package init(_ counters: UnsafeMutablePointer<Atomic<UInt64>>) { self.counters = counters }
+    public init(_ counters: UnsafeMutablePointer<Atomic<UInt64>>) { self.counters = counters }
 
-    package func record(_ duration: Nanoseconds) {
+    public func record(_ duration: Nanoseconds) {
         Self.increase(counters, by: duration.count)
         Self.increase(counters + 1 + LatencyBuckets.index(of: duration), by: 1)
     }
 
-    package var snapshot: LatencyHistogram {
+    public var snapshot: LatencyHistogram {
         let sum = Nanoseconds(counters.pointee.load(ordering: .relaxed))
         let counts = (0..<LatencyBuckets.count).map { counters[1 + $0].load(ordering: .relaxed) }
         return LatencyHistogram(counts: counts, sum: sum)

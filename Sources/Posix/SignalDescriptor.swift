@@ -2,12 +2,12 @@ import CLinux
 import Glibc
 
 /// A signalfd. It turns signals into poller events, so that one thread handles them in order.
-package struct SignalDescriptor: ~Copyable, Sendable {
+public struct SignalDescriptor: ~Copyable, Sendable {
     private let descriptor: FileDescriptor
 
     /// Blocks `signals` in the calling thread and in all threads that it starts afterwards. Call this before starting
     /// any other thread.
-    package init(_ signals: [Int32]) throws(SystemError) {
+    public init(_ signals: [Int32]) throws(SystemError) {
         var set = sigset_t()
         sigemptyset(&set)
         for signal in signals { sigaddset(&set, signal) }
@@ -18,16 +18,16 @@ package struct SignalDescriptor: ~Copyable, Sendable {
         descriptor = FileDescriptor(owning: raw)
     }
 
-    package var raw: Int32 { descriptor.raw }
+    public var raw: Int32 { descriptor.raw }
 
     /// Waits for a signal and consumes it. Returns false if none arrives in time.
-    package borrowing func waitForSignal(withinMilliseconds timeout: Int32) -> Bool {
+    public borrowing func waitForSignal(withinMilliseconds timeout: Int32) -> Bool {
         var pollFD = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
         return poll(&pollFD, 1, timeout) > 0 && next() != nil
     }
 
     /// Consumes and returns the next pending signal, or returns nil if there is none.
-    package borrowing func next() -> Int32? {
+    public borrowing func next() -> Int32? {
         var info = signalfd_siginfo()
         let size = MemoryLayout<signalfd_siginfo>.size
         guard read(descriptor.raw, &info, size) == size else { return nil }
@@ -36,4 +36,4 @@ package struct SignalDescriptor: ~Copyable, Sendable {
 }
 
 /// Ignores SIGPIPE, so that a write to a closed connection fails with EPIPE instead of killing the process.
-package func ignoreBrokenPipes() { signal(SIGPIPE, SIG_IGN) }
+public func ignoreBrokenPipes() { signal(SIGPIPE, SIG_IGN) }

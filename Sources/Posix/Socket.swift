@@ -2,17 +2,17 @@ import CLinux
 import Glibc
 
 /// Helpers for TCP and UDP sockets, which are always created non-blocking and close-on-exec.
-package enum Socket {
-    package struct ListenOptions: OptionSet, Sendable {
-        package let rawValue: Int
-        package init(rawValue: Int) { self.rawValue = rawValue }
+public enum Socket {
+    public struct ListenOptions: OptionSet, Sendable {
+        public let rawValue: Int
+        public init(rawValue: Int) { self.rawValue = rawValue }
         /// Lets several sockets share the port, with the kernel distributing connections among them (SO_REUSEPORT).
-        package static let reusePort = ListenOptions(rawValue: 1)
+        public static let reusePort = ListenOptions(rawValue: 1)
         /// Allows binding to an address that is not yet assigned to this machine (IP_FREEBIND).
-        package static let freeBind = ListenOptions(rawValue: 2)
+        public static let freeBind = ListenOptions(rawValue: 2)
     }
 
-    package static func listen(
+    public static func listen(
         on address: SocketAddress, options: ListenOptions = [], backlog: Int32 = 4096
     ) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family)
@@ -30,7 +30,7 @@ package enum Socket {
     }
 
     /// Starts a non-blocking connect. Once the socket is writable, `pendingError` returns the result.
-    package static func startConnecting(to address: SocketAddress) throws(SystemError) -> FileDescriptor {
+    public static func startConnecting(to address: SocketAddress) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family)
         setNoDelay(socket.raw)
         let result = address.withSockaddr { connect(socket.raw, $0, $1) }
@@ -39,7 +39,7 @@ package enum Socket {
     }
 
     /// Returns a UDP socket on an ephemeral port that only receives datagrams from `address`.
-    package static func connectDatagram(to address: SocketAddress) throws(SystemError) -> FileDescriptor {
+    public static func connectDatagram(to address: SocketAddress) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family, type: SOCK_DGRAM)
         guard address.withSockaddr({ connect(socket.raw, $0, $1) }) == 0 else {
             throw SystemError("connect to", address.description)
@@ -47,11 +47,11 @@ package enum Socket {
         return socket
     }
 
-    package static func localAddress(of descriptor: Int32) -> SocketAddress? {
+    public static func localAddress(of descriptor: Int32) -> SocketAddress? {
         address { getsockname(descriptor, $0, $1) }
     }
 
-    package static func peerAddress(of descriptor: Int32) -> SocketAddress? {
+    public static func peerAddress(of descriptor: Int32) -> SocketAddress? {
         address { getpeername(descriptor, $0, $1) }
     }
 
@@ -67,7 +67,7 @@ package enum Socket {
     }
 
     /// Accepts one pending connection and stores its remote address in `peer`. Returns nil if none is pending.
-    package static func accept(
+    public static func accept(
         from listener: Int32, peer: inout SocketAddress
     ) throws(SystemError) -> FileDescriptor? {
         var storage = sockaddr_storage()
@@ -87,50 +87,50 @@ package enum Socket {
         return socket
     }
 
-    package static func isListening(_ descriptor: Int32) -> Bool {
+    public static func isListening(_ descriptor: Int32) -> Bool {
         var value: Int32 = 0
         var length = socklen_t(MemoryLayout<Int32>.size)
         return getsockopt(descriptor, SOL_SOCKET, SO_ACCEPTCONN, &value, &length) == 0 && value != 0
     }
 
     /// Returns the socket's pending error (SO_ERROR), such as the result of a connect, or 0 if there is none.
-    package static func pendingError(_ descriptor: Int32) -> Int32 {
+    public static func pendingError(_ descriptor: Int32) -> Int32 {
         var code: Int32 = 0
         var length = socklen_t(MemoryLayout<Int32>.size)
         return getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &length) == 0 ? code : errno
     }
 
     /// Returns whether the peer has acknowledged every byte that was written to the socket.
-    package static func isAllAcknowledged(_ descriptor: Int32) -> Bool { unacknowledgedBytes(descriptor) == 0 }
+    public static func isAllAcknowledged(_ descriptor: Int32) -> Bool { unacknowledgedBytes(descriptor) == 0 }
 
-    package static func unacknowledgedBytes(_ descriptor: Int32) -> Int {
+    public static func unacknowledgedBytes(_ descriptor: Int32) -> Int {
         var count: Int32 = 0
         return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
     }
 
-    package static func setNoDelay(_ descriptor: Int32) {
+    public static func setNoDelay(_ descriptor: Int32) {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
     }
 
     /// Limits the unsent data that the kernel buffers for the connection (TCP_NOTSENT_LOWAT). Without a limit it
     /// buffers up to 4 MB, and a few hundred slow readers exhaust the machine's shared TCP memory (tcp_mem).
-    package static func limitUnsentBytes(_ descriptor: Int32) {
+    public static func limitUnsentBytes(_ descriptor: Int32) {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, 128 << 10)
     }
 
     /// Makes `close` send RST, which frees all resources at once and avoids TIME_WAIT.
-    package static func resetOnClose(_ descriptor: Int32) {
+    public static func resetOnClose(_ descriptor: Int32) {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
 
-    package enum Buffer {
+    public enum Buffer {
         case sending, receiving
     }
 
     /// Enlarges a kernel socket buffer. The size may exceed the system limit if the process is privileged, and is
     /// capped at the limit otherwise.
-    package static func enlarge(
+    public static func enlarge(
         _ descriptor: Int32, _ buffer: Buffer, toHold bytes: Int
     ) throws(SystemError) {
         let (forced, unprivileged) =
@@ -145,14 +145,14 @@ package enum Socket {
 
     /// Sends RST and terminates the connection immediately, even if other descriptors refer to it (connect(2) with
     /// AF_UNSPEC).
-    package static func abort(_ descriptor: Int32) {
+    public static func abort(_ descriptor: Int32) {
         var unspecified = sockaddr(
             sa_family: sa_family_t(AF_UNSPEC), sa_data: (0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0))
         _ = connect(descriptor, &unspecified, socklen_t(MemoryLayout<sockaddr>.size))
     }
 
     /// Lets the socket use non-local addresses (IP_TRANSPARENT in ip(7)). Requires CAP_NET_ADMIN.
-    package static func setTransparent(_ descriptor: Int32, isIPv4: Bool) throws(SystemError) {
+    public static func setTransparent(_ descriptor: Int32, isIPv4: Bool) throws(SystemError) {
         if isIPv4 {
             try set(descriptor, Int32(IPPROTO_IP), IP_TRANSPARENT, 1)
         } else {
@@ -160,7 +160,7 @@ package enum Socket {
         }
     }
 
-    package static func set(_ descriptor: Int32, _ level: Int32, _ option: Int32, _ value: Int32) throws(SystemError) {
+    public static func set(_ descriptor: Int32, _ level: Int32, _ option: Int32, _ value: Int32) throws(SystemError) {
         var value = value
         guard setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<Int32>.size)) == 0 else {
             throw SystemError("setsockopt", "\(level)/\(option)")
@@ -168,7 +168,7 @@ package enum Socket {
     }
 
     /// Attaches a classic BPF program (linux/filter.h) that filters each packet before the socket receives it.
-    package static func attachFilter(_ descriptor: Int32, _ program: [sock_filter]) throws(SystemError) {
+    public static func attachFilter(_ descriptor: Int32, _ program: [sock_filter]) throws(SystemError) {
         var program = program
         let count = UInt16(program.count)
         let result = program.withUnsafeMutableBufferPointer { program in

@@ -2,19 +2,19 @@ import CLinux
 import Glibc
 
 /// An IPv4 or IPv6 address without a port, stored in 16 bytes. IPv4 addresses are stored in IPv4-mapped form.
-package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
-    package var high: UInt64
-    package var low: UInt64
+public struct IPAddress: Hashable, Sendable, CustomStringConvertible {
+    public var high: UInt64
+    public var low: UInt64
 
-    package init(high: UInt64, low: UInt64) {
+    public init(high: UInt64, low: UInt64) {
         self.high = high
         self.low = low
     }
 
-    package init(v4 value: UInt32) { self.init(high: 0, low: 0x0000_ffff_0000_0000 | UInt64(value)) }
+    public init(v4 value: UInt32) { self.init(high: 0, low: 0x0000_ffff_0000_0000 | UInt64(value)) }
 
     /// Parses a numeric address. Host names are not resolved.
-    package init?(_ text: String) {
+    public init?(_ text: String) {
         var ipv4 = in_addr()
         if inet_pton(AF_INET, text, &ipv4) == 1 {
             self.init(v4: UInt32(bigEndian: ipv4.s_addr))
@@ -28,14 +28,14 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         self.init(high: UInt64(bigEndian: words.0), low: UInt64(bigEndian: words.1))
     }
 
-    package var isIPv4: Bool { high == 0 && low >> 32 == 0xffff }
-    package var v4: UInt32 { UInt32(truncatingIfNeeded: low) }
-    package var isLoopback: Bool { isIPv4 ? v4 >> 24 == 127 : high == 0 && low == 1 }
-    package var isUnspecified: Bool { isIPv4 ? v4 == 0 : high == 0 && low == 0 }
+    public var isIPv4: Bool { high == 0 && low >> 32 == 0xffff }
+    public var v4: UInt32 { UInt32(truncatingIfNeeded: low) }
+    public var isLoopback: Bool { isIPv4 ? v4 >> 24 == 127 : high == 0 && low == 1 }
+    public var isUnspecified: Bool { isIPv4 ? v4 == 0 : high == 0 && low == 0 }
     /// Whether this is a multicast address or the IPv4 broadcast address.
-    package var isMulticast: Bool { isIPv4 ? v4 >> 28 == 0xe || v4 == .max : high >> 56 == 0xff }
+    public var isMulticast: Bool { isIPv4 ? v4 >> 28 == 0xe || v4 == .max : high >> 56 == 0xff }
 
-    package var description: String {
+    public var description: String {
         var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         if isIPv4 {
             var ipv4 = in_addr(s_addr: v4.bigEndian)
@@ -53,17 +53,17 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// An IP address and a port, such as `127.0.0.1:8080` or `[::1]:8080`.
-package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
-    package var ip: IPAddress
-    package var port: UInt16
+public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
+    public var ip: IPAddress
+    public var port: UInt16
 
-    package init(ip: IPAddress, port: UInt16) {
+    public init(ip: IPAddress, port: UInt16) {
         self.ip = ip
         self.port = port
     }
 
     /// Parses `IPv4:port` or `[IPv6]:port`. Returns nil for anything else, including host names.
-    package init?(_ text: String) {
+    public init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":") else { return nil }
         let digits = text[text.index(after: colon)...]
         guard !digits.isEmpty, digits.utf8.allSatisfy({ $0 >= 48 && $0 <= 57 }), let port = UInt16(digits) else {
@@ -76,11 +76,11 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         self.init(ip: ip, port: port)
     }
 
-    package var description: String { ip.isIPv4 ? "\(ip):\(port)" : "[\(ip)]:\(port)" }
+    public var description: String { ip.isIPv4 ? "\(ip):\(port)" : "[\(ip)]:\(port)" }
 
-    package var family: Int32 { ip.isIPv4 ? AF_INET : AF_INET6 }
+    public var family: Int32 { ip.isIPv4 ? AF_INET : AF_INET6 }
 
-    package func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
+    public func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
         var storage = sockaddr_storage()
         let length = withUnsafeMutableBytes(of: &storage) { bytes -> Int in
             if ip.isIPv4 {
@@ -105,7 +105,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Converts a `sockaddr_storage`. Returns nil for families other than IPv4 and IPv6.
-    package init?(_ storage: borrowing sockaddr_storage) {
+    public init?(_ storage: borrowing sockaddr_storage) {
         var copy = copy storage
         let parsed: SocketAddress? = withUnsafeBytes(of: &copy) { bytes in
             if bytes.load(as: sa_family_t.self) == AF_INET {

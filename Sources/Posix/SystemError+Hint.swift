@@ -2,7 +2,7 @@ import Glibc
 
 extension SystemError {
     /// A short suggestion of how the operator can fix this error, to be appended to the error message.
-    package var hint: String {
+    public var hint: String {
         switch code {
         case EADDRINUSE: "stop the program that uses it (see `ss -lxtnp`), or choose another address, port or path"
         case EADDRNOTAVAIL: "use an address of this machine (see `ip address`)"

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-package final class Thread: @unchecked Sendable {
+public final class Thread: @unchecked Sendable {
     private final class StartContext {
         let name: String
         let body: @Sendable () -> Void
@@ -14,7 +14,7 @@ package final class Thread: @unchecked Sendable {
     private let handle: pthread_t
 
     /// Starts a thread that runs `body`. `name` appears in `top -H` and may be at most 15 bytes long.
-    package init(name: String, stackBytes: Int = 1 << 20, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
+    public init(name: String, stackBytes: Int = 1 << 20, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
         var attributes = pthread_attr_t()
         pthread_attr_init(&attributes)
         defer { pthread_attr_destroy(&attributes) }
@@ -29,10 +29,10 @@ package final class Thread: @unchecked Sendable {
         handle = created
     }
 
-    package func detach() { pthread_detach(handle) }
+    public func detach() { pthread_detach(handle) }
 
     /// Waits for the thread to exit. Call this at most once.
-    package func join() { pthread_join(handle, nil) }
+    public func join() { pthread_join(handle, nil) }
 
     private static let main: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
         let start = Unmanaged<StartContext>.fromOpaque(argument!).takeRetainedValue()
@@ -43,4 +43,4 @@ package final class Thread: @unchecked Sendable {
 }
 
 /// Returns the number of online processors.
-package func processorCount() -> Int { max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN)))) }
+public func processorCount() -> Int { max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN)))) }

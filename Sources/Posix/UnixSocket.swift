@@ -3,18 +3,18 @@ import Glibc
 
 /// Helpers for Unix stream sockets that have a file system path. They are always created non-blocking and
 /// close-on-exec.
-package enum UnixSocket {
+public enum UnixSocket {
     /// The size of `sun_path` minus the terminating NUL byte.
-    package static let maxPathLength = 107
+    public static let maxPathLength = 107
 
     /// The mode and ownership of a socket file. Connecting requires write permission on the file.
-    package struct Permissions: Sendable {
-        package var mode: UInt32
+    public struct Permissions: Sendable {
+        public var mode: UInt32
         /// The user ID that should own the socket file, or nil to leave the owner unchanged.
-        package var owner: UInt32?
-        package var group: UInt32?
+        public var owner: UInt32?
+        public var group: UInt32?
 
-        package init(mode: UInt32 = 0o600, owner: UInt32? = nil, group: UInt32? = nil) {
+        public init(mode: UInt32 = 0o600, owner: UInt32? = nil, group: UInt32? = nil) {
             self.mode = mode
             self.owner = owner
             self.group = group
@@ -23,7 +23,7 @@ package enum UnixSocket {
 
     /// Creates the socket file and applies `permissions` before any client can connect. A stale socket left by a dead
     /// process is replaced. A socket that is still listening, or a file of another type, causes an error.
-    package static func listen(
+    public static func listen(
         on path: String, permissions: Permissions, backlog: Int32 = 4096
     ) throws(SystemError) -> FileDescriptor {
         let socket = try open()
@@ -48,14 +48,14 @@ package enum UnixSocket {
     }
 
     /// Starts a non-blocking connect, like `Socket.startConnecting`.
-    package static func startConnecting(to path: String) throws(SystemError) -> FileDescriptor {
+    public static func startConnecting(to path: String) throws(SystemError) -> FileDescriptor {
         let socket = try open()
         let result = withAddress(path) { connect(socket.raw, $0, $1) }
         guard result == 0 || errno == EINPROGRESS || errno == EAGAIN else { throw SystemError("connect to", path) }
         return socket
     }
 
-    package static func accept(from listener: Int32) throws(SystemError) -> FileDescriptor? {
+    public static func accept(from listener: Int32) throws(SystemError) -> FileDescriptor? {
         let raw = retryingOnInterrupt { clinux_accept(listener, nil, nil) }
         if raw >= 0 { return FileDescriptor(owning: raw) }
         if errno == EAGAIN || errno == ECONNABORTED { return nil }
@@ -63,7 +63,7 @@ package enum UnixSocket {
     }
 
     /// Returns the user ID of the connected process (SO_PEERCRED).
-    package static func peerUser(of descriptor: Int32) -> UInt32? {
+    public static func peerUser(of descriptor: Int32) -> UInt32? {
         var credentials = (pid: Int32(0), user: UInt32(0), group: UInt32(0))
         var length = socklen_t(MemoryLayout.size(ofValue: credentials))
         return getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &credentials, &length) == 0 ? credentials.user : nil

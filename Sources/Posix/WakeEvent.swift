@@ -2,42 +2,42 @@ import CLinux
 import Glibc
 
 /// An eventfd through which any thread can wake the thread that polls it.
-package struct WakeEvent: ~Copyable, Sendable {
+public struct WakeEvent: ~Copyable, Sendable {
     private let descriptor: FileDescriptor
 
-    package init() throws(SystemError) {
+    public init() throws(SystemError) {
         let raw = eventfd(0, Int32(EFD_CLOEXEC) | Int32(EFD_NONBLOCK))
         guard raw >= 0 else { throw SystemError("eventfd") }
         descriptor = FileDescriptor(owning: raw)
     }
 
-    package var raw: Int32 { descriptor.raw }
+    public var raw: Int32 { descriptor.raw }
 
-    package borrowing func signal() {
+    public borrowing func signal() {
         var one: UInt64 = 1
         _ = write(descriptor.raw, &one, 8)
     }
 
-    package borrowing func clear() {
+    public borrowing func clear() {
         var count: UInt64 = 0
         _ = read(descriptor.raw, &count, 8)
     }
 }
 
 /// A timerfd on CLOCK_BOOTTIME, for deadlines that need more precision than the milliseconds of epoll_wait.
-package struct TimerDescriptor: ~Copyable {
+public struct TimerDescriptor: ~Copyable {
     private let descriptor: FileDescriptor
 
-    package init() throws(SystemError) {
+    public init() throws(SystemError) {
         let raw = timerfd_create(CLOCK_BOOTTIME, Int32(TFD_CLOEXEC) | Int32(TFD_NONBLOCK))
         guard raw >= 0 else { throw SystemError("timerfd_create") }
         descriptor = FileDescriptor(owning: raw)
     }
 
-    package var raw: Int32 { descriptor.raw }
+    public var raw: Int32 { descriptor.raw }
 
     /// Arms the timer to fire once at `instant`, or immediately if that is in the past. `distantFuture` disarms it.
-    package borrowing func arm(at instant: Instant) {
+    public borrowing func arm(at instant: Instant) {
         var setting = itimerspec()
         if instant != .distantFuture {
             let nanoseconds = max(instant.nanoseconds, 1)
@@ -47,7 +47,7 @@ package struct TimerDescriptor: ~Copyable {
         timerfd_settime(descriptor.raw, Int32(TFD_TIMER_ABSTIME), &setting, nil)
     }
 
-    package borrowing func clear() {
+    public borrowing func clear() {
         var count: UInt64 = 0
         _ = read(descriptor.raw, &count, 8)
     }

@@ -1,11 +1,11 @@
 import COpenSSL
 
 /// The application protocol that a TLS handshake negotiates through ALPN (RFC 7301).
-package enum ApplicationProtocol: Equatable, Sendable {
+public enum ApplicationProtocol: Equatable, Sendable {
     case http1, http2
 
     /// The ALPN protocols that a client offers in its ClientHello.
-    package enum Offer: Equatable, Sendable {
+    public enum Offer: Equatable, Sendable {
         /// The client sends no ALPN extension.
         case none
         case http2

@@ -1,21 +1,21 @@
 /// A TLS connection that works on memory instead of a socket and has its own buffers. The caller moves the ciphertext
 /// to and from the network. Meant for threads with few connections.
-package final class BufferedTLSConnection {
-    package enum Role {
+public final class BufferedTLSConnection {
+    public enum Role {
         case client
         case server
     }
 
-    package enum State: Equatable {
+    public enum State: Equatable {
         case handshake
         case open
         /// The peer has sent close_notify.
         case closed
     }
 
-    package private(set) var state = State.handshake
+    public private(set) var state = State.handshake
     /// The reason why the last call failed, described from the point of view of a TLS client.
-    package private(set) var outboundFailure: OutboundTLSFailure?
+    public private(set) var outboundFailure: OutboundTLSFailure?
     private let bio: SharedBIO
     private let connection: SSLHandle
     private var pendingOutput: [UInt8] = []
@@ -28,7 +28,7 @@ package final class BufferedTLSConnection {
     private static let bioCapacity = 64 << 10
 
     /// Creates a mutual TLS connection between two nodes, or between an operator and a node.
-    package init(_ context: ClusterTLSContext, _ role: Role) throws(TLSError) {
+    public init(_ context: ClusterTLSContext, _ role: Role) throws(TLSError) {
         bio = try SharedBIO(capacity: Self.bioCapacity)
         guard let connection = SSLHandle(role, of: context, on: bio) else {
             throw .fromErrorQueue("cannot start TLS on a connection")
@@ -37,7 +37,7 @@ package final class BufferedTLSConnection {
     }
 
     /// Creates a client connection. `address` is the server's numeric IP address without a port.
-    package init(
+    public init(
         connectingTo address: String, as client: TLSClientContext, offering offer: ApplicationProtocol.Offer = .none
     )
         throws(TLSError)
@@ -52,14 +52,14 @@ package final class BufferedTLSConnection {
     deinit { connection.free() }
 
     /// Starts the handshake. Only a client produces output at this point.
-    package func startHandshake() throws(TLSError) {
+    public func startHandshake() throws(TLSError) {
         defer { drainBIO() }
         try continueHandshake()
     }
 
     /// Processes ciphertext from the peer and passes the decrypted data to `plaintext` in chunks. Call `takeOutput`
     /// afterwards even if this throws, because the output may contain an alert.
-    package func receive(
+    public func receive(
         _ bytes: UnsafeRawBufferPointer, into plaintext: (UnsafeRawBufferPointer) -> Void
     ) throws(TLSError) {
         bio.setInput(bytes)
@@ -69,7 +69,7 @@ package final class BufferedTLSConnection {
     }
 
     /// Encrypts the data and queues it for `takeOutput`. The handshake must be complete.
-    package func send(_ plaintext: [UInt8]) throws(TLSError) {
+    public func send(_ plaintext: [UInt8]) throws(TLSError) {
         precondition(state != .handshake, "nothing is sent before the other end is known")
         var remaining = plaintext[...]
         while !remaining.isEmpty {
@@ -82,21 +82,21 @@ package final class BufferedTLSConnection {
     }
 
     /// Passes the pending ciphertext, if any, to `body`, which must send it to the peer.
-    package func takeOutput(_ body: (UnsafeRawBufferPointer) -> Void) {
+    public func takeOutput(_ body: (UnsafeRawBufferPointer) -> Void) {
         if pendingOutput.isEmpty { return }
         pendingOutput.withUnsafeBytes(body)
         pendingOutput = []
     }
 
     /// Returns an upper bound on the ciphertext size for a plaintext of the given size.
-    package static func maxCiphertextBytes(for plaintextBytes: Int) -> Int {
+    public static func maxCiphertextBytes(for plaintextBytes: Int) -> Int {
         plaintextBytes + (plaintextBytes / maxRecordBytes + 1) * recordOverhead
     }
 
-    package var applicationProtocol: ApplicationProtocol? { connection.applicationProtocol }
+    public var applicationProtocol: ApplicationProtocol? { connection.applicationProtocol }
 
     /// The subjectAltName URIs of the peer's certificate. Empty until the certificate has been received.
-    package var peerURIs: [String] { connection.peerURIs }
+    public var peerURIs: [String] { connection.peerURIs }
 
     /// Moves the BIO's output to `pendingOutput` and drops its input, which has been consumed or is no longer needed.
     private func drainBIO() {

@@ -1,7 +1,7 @@
 import COpenSSL
 import Posix
 
-package final class Certificate {
+public final class Certificate {
     let raw: OpaquePointer
 
     init(owning raw: OpaquePointer) { self.raw = raw }
@@ -9,11 +9,11 @@ package final class Certificate {
     deinit { X509_free(raw) }
 
     /// The URI entries of the certificate's subjectAltName extension.
-    package var uris: [String] { collectStrings { gw_for_each_uri(raw, $0, $1) } }
+    public var uris: [String] { collectStrings { gw_for_each_uri(raw, $0, $1) } }
 
     /// The host names that the certificate covers: the DNS entries of its subjectAltName extension, or its common name
     /// if there are none.
-    package var serverNames: [String] { collectStrings { gw_for_each_dns_name(raw, $0, $1) } }
+    public var serverNames: [String] { collectStrings { gw_for_each_dns_name(raw, $0, $1) } }
 
     private typealias Visitor =
         @convention(c) (UnsafePointer<UInt8>?, Int32, UnsafeMutableRawPointer?) -> Void
@@ -32,7 +32,7 @@ package final class Certificate {
     }
 
     /// The time at which the certificate expires, in seconds since the Unix epoch.
-    package var notAfterSeconds: Int { Self.seconds(X509_get0_notAfter(raw)) }
+    public var notAfterSeconds: Int { Self.seconds(X509_get0_notAfter(raw)) }
 
     /// The time at which the certificate becomes valid, in seconds since the Unix epoch.
     var notBeforeSeconds: Int { Self.seconds(X509_get0_notBefore(raw)) }
@@ -43,11 +43,11 @@ package final class Certificate {
         return timegm(&time)
     }
 
-    package var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_X509($0, raw) } }
+    public var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_X509($0, raw) } }
 
     /// Parses the certificates of a PEM file in order, up to the first one that is malformed. Throws if there is no
     /// valid certificate at the start.
-    package static func readAll(_ pem: [UInt8]) throws(TLSError) -> [Certificate] {
+    public static func readAll(_ pem: [UInt8]) throws(TLSError) -> [Certificate] {
         let (all, parseError) = scan(pem)
         if !all.isEmpty { return all }
         throw PEMDiagnostics.diagnose(in: pem, expected: .certificate) ?? parseError
@@ -55,7 +55,7 @@ package final class Certificate {
     }
 
     /// Returns the error at which `readAll` stops early, or nil if every certificate in the PEM text can be parsed.
-    package static func parseError(in pem: [UInt8]) -> TLSError? { scan(pem).flaw }
+    public static func parseError(in pem: [UInt8]) -> TLSError? { scan(pem).flaw }
 
     private static func scan(_ pem: [UInt8]) -> (certificates: [Certificate], flaw: TLSError?) {
         var all: [Certificate] = []
@@ -69,7 +69,7 @@ package final class Certificate {
     }
 }
 
-package final class PrivateKey {
+public final class PrivateKey {
     let raw: OpaquePointer
 
     init(owning raw: OpaquePointer) { self.raw = raw }
@@ -77,15 +77,15 @@ package final class PrivateKey {
     deinit { EVP_PKEY_free(raw) }
 
     /// Generates a new key on the curve P-256.
-    package static func generate() throws(TLSError) -> PrivateKey {
+    public static func generate() throws(TLSError) -> PrivateKey {
         guard let raw = gw_generate_key() else { throw .fromErrorQueue("cannot create a key") }
         return PrivateKey(owning: raw)
     }
 
     /// The private key in PEM, without a passphrase.
-    package var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_PrivateKey($0, raw, nil, nil, 0, nil, nil) } }
+    public var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_PrivateKey($0, raw, nil, nil, 0, nil, nil) } }
 
-    package static func read(_ pem: [UInt8]) throws(TLSError) -> PrivateKey {
+    public static func read(_ pem: [UInt8]) throws(TLSError) -> PrivateKey {
         // The callback refuses to supply a passphrase. Without it, OpenSSL would prompt for one on the terminal.
         let raw = MemoryBIO.reading(pem) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
         guard let raw else {

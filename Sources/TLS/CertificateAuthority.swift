@@ -1,15 +1,15 @@
 import COpenSSL
 
 /// A minimal CA that issues certificates for the nodes and operators of one cluster.
-package struct CertificateAuthority {
-    package let certificate: Certificate
+public struct CertificateAuthority {
+    public let certificate: Certificate
     private let key: PrivateKey
 
     /// Certificates are backdated by this amount, because a verifier's clock may lag behind the signer's.
     private static let clockSkewSeconds = 3600
     private static let secondsPerDay = 86_400
 
-    package init(_ certificate: Certificate, _ key: PrivateKey) throws(TLSError) {
+    public init(_ certificate: Certificate, _ key: PrivateKey) throws(TLSError) {
         guard X509_check_private_key(certificate.raw, key.raw) == 1 else {
             throw .fromErrorQueue("the CA's key does not match its certificate")
         }
@@ -21,7 +21,7 @@ package struct CertificateAuthority {
     }
 
     /// Generates a new self-signed CA. `name` may contain only letters, digits, spaces and `-_.`.
-    package static func generate(
+    public static func generate(
         name: String, days: Int
     ) throws(TLSError) -> (authority: CertificateAuthority, key: PrivateKey) {
         let key = try PrivateKey.generate()
@@ -39,7 +39,7 @@ package struct CertificateAuthority {
 
     /// Issues a certificate and a new key for a node. `hosts` are the DNS names or IP addresses at which the node is
     /// reached. The certificate becomes valid in `start` days and lasts for `days`.
-    package func issue(
+    public func issue(
         for node: CertificateNodeName, hosts: [String], days: Int, startingInDays start: Int = 0
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
         try issue(
@@ -48,7 +48,7 @@ package struct CertificateAuthority {
     }
 
     /// Issues a client certificate and a new key with which an operator authenticates to the admin API.
-    package func issue(
+    public func issue(
         forOperator name: String, of cluster: String, days: Int
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
         try issue(for: .operatorNamed(name, cluster: cluster), altNames: [], usage: "clientAuth", days: days, start: 0)

@@ -1,26 +1,26 @@
 import Posix
 
 /// The expiry time of a certificate that this node presents or trusts, with the file that it came from.
-package struct CertificateExpiry: Hashable, Sendable {
-    package var file: String
+public struct CertificateExpiry: Hashable, Sendable {
+    public var file: String
     /// The expiry time in seconds since the Unix epoch.
-    package var seconds: Int
+    public var seconds: Int
 
     /// How long before a certificate expires the warnings start. CAs and their tools renew a month ahead, so renewal is
     /// overdue by then.
-    package static let warningPeriodSeconds = 14 * 86_400
+    public static let warningPeriodSeconds = 14 * 86_400
 
-    package init(file: String, seconds: Int) {
+    public init(file: String, seconds: Int) {
         self.file = file
         self.seconds = seconds
     }
 
     /// Uses the latest expiry in a CA bundle, because a CA that is still valid may have replaced the expired ones.
-    package init(file: String, latestOf authorities: [Certificate]) {
+    public init(file: String, latestOf authorities: [Certificate]) {
         self.init(file: file, seconds: authorities.map(\.notAfterSeconds).max() ?? 0)
     }
 
-    package func warning(at now: Int) -> String? {
+    public func warning(at now: Int) -> String? {
         if seconds <= now { return "\(file) expired on \(WallTime(secondsSince1970: seconds).day): renew it" }
         return seconds - now <= Self.warningPeriodSeconds
             ? "\(file) expires on \(WallTime(secondsSince1970: seconds).day): renew it" : nil

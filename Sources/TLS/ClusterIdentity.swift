@@ -1,19 +1,19 @@
 /// The identity in a certificate issued by the cluster's CA: either a node or an operator.
-package enum ClusterIdentity: Equatable, Sendable, CustomStringConvertible {
+public enum ClusterIdentity: Equatable, Sendable, CustomStringConvertible {
     case node(CertificateNodeName)
     /// An operator, whose name may contain only letters, digits and `-_.`.
     case operatorNamed(String, cluster: String)
 
     /// The identity as a subjectAltName URI. Nodes require a node URI from their peers, so an operator's certificate
     /// cannot act as a node.
-    package var uri: String {
+    public var uri: String {
         switch self {
         case .node(let node): node.uri
         case .operatorNamed(let name, let cluster): "gwnode://\(cluster)/operator/\(name)"
         }
     }
 
-    package init?(uri: String) {
+    public init?(uri: String) {
         let scheme = "gwnode://"
         guard uri.hasPrefix(scheme) else { return nil }
         let parts = uri.dropFirst(scheme.count).split(separator: "/", omittingEmptySubsequences: false).map(String.init)
@@ -27,14 +27,14 @@ package enum ClusterIdentity: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    package var cluster: String {
+    public var cluster: String {
         switch self {
         case .node(let node): node.cluster
         case .operatorNamed(_, let cluster): cluster
         }
     }
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .node(let node): "node \(node.node)"
         case .operatorNamed(let name, _): "operator \(name)"
@@ -44,7 +44,7 @@ package enum ClusterIdentity: Equatable, Sendable, CustomStringConvertible {
 
 extension BufferedTLSConnection {
     /// Returns the peer's identity in `cluster`, or nil if its certificate has no URI for that cluster.
-    package func peer(in cluster: String) -> ClusterIdentity? {
+    public func peer(in cluster: String) -> ClusterIdentity? {
         peerURIs.compactMap(ClusterIdentity.init).first { $0.cluster == cluster }
     }
 }

@@ -2,11 +2,11 @@ import COpenSSL
 
 /// The OpenSSL context for mutual TLS between nodes: TLS 1.3 only, with a certificate from the cluster's CA on both
 /// sides.
-package final class ClusterTLSContext: @unchecked Sendable {
+public final class ClusterTLSContext: @unchecked Sendable {
     let raw: OpaquePointer
 
     /// Creates the context. `chain` must start with the node's own certificate.
-    package init(chain: [Certificate], key: PrivateKey, authorities: [Certificate]) throws(TLSError) {
+    public init(chain: [Certificate], key: PrivateKey, authorities: [Certificate]) throws(TLSError) {
         guard let raw = SSL_CTX_new(TLS_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         self.raw = raw
         gw_disable_resumption(raw)
@@ -18,7 +18,7 @@ package final class ClusterTLSContext: @unchecked Sendable {
         }
     }
 
-    package convenience init(_ files: NodeCertificateFiles, allowsPipes: Bool = false) throws(TLSError) {
+    public convenience init(_ files: NodeCertificateFiles, allowsPipes: Bool = false) throws(TLSError) {
         let authorities = try PEMFile.certificates(files.authority, allowsPipes: allowsPipes)
         let chain = try PEMFile.certificates(files.certificate, allowsPipes: allowsPipes)
         let key = try PEMFile.key(files.key, allowsPipes: allowsPipes)

@@ -3,21 +3,21 @@ import Posix
 
 /// The certificate with which a node authenticates to its peers. The files are reloaded when they change, so renewal
 /// needs no restart. If the new files are unusable, the previous certificate stays in use.
-package final class NodeCertificate {
-    package let name: CertificateNodeName
+public final class NodeCertificate {
+    public let name: CertificateNodeName
     private let files: NodeCertificateFiles
     private var fingerprints: [FileFingerprint]
     private var current: ClusterTLSContext
     private var nextReloadAt: Instant
     private var nextWarningAt: Instant
     /// The time at which the certificate expires, in seconds since the Unix epoch.
-    package private(set) var expirySeconds: Int
+    public private(set) var expirySeconds: Int
 
     private static let reloadInterval = Nanoseconds.seconds(1)
     private static let secondsPerDay = 86_400
 
     /// Loads the files and checks that the certificate was issued for the node `name`.
-    package init(_ files: NodeCertificateFiles, name: CertificateNodeName, at now: Instant) throws(TLSError) {
+    public init(_ files: NodeCertificateFiles, name: CertificateNodeName, at now: Instant) throws(TLSError) {
         self.name = name
         self.files = files
         fingerprints = Self.fingerprints(of: files)
@@ -27,7 +27,7 @@ package final class NodeCertificate {
     }
 
     /// Logs a warning, at most once a day, if the certificate has expired or expires soon.
-    package func logExpiryWarning(at now: Instant) {
+    public func logExpiryWarning(at now: Instant) {
         guard now >= nextWarningAt else { return }
         nextWarningAt = now + .seconds(UInt64(Self.secondsPerDay))
         if let warning = warning(atSeconds: time(nil)) { Log.warning("tls: \(warning)") }
@@ -35,7 +35,7 @@ package final class NodeCertificate {
 
     /// Returns the TLS context for new connections, after reloading the files if they changed. Checks the files at most
     /// once a second.
-    package func context(at now: Instant) -> ClusterTLSContext {
+    public func context(at now: Instant) -> ClusterTLSContext {
         guard now >= nextReloadAt else { return current }
         nextReloadAt = now + Self.reloadInterval
         let found = Self.fingerprints(of: files)
@@ -52,7 +52,7 @@ package final class NodeCertificate {
         return current
     }
 
-    package func warning(atSeconds now: Int) -> String? {
+    public func warning(atSeconds now: Int) -> String? {
         let days = (expirySeconds - now) / Self.secondsPerDay
         if expirySeconds <= now { return "\(files.certificate) has expired, and the other nodes refuse it; renew it" }
         return days < 30 ? "\(files.certificate) expires in \(days) days; renew it" : nil

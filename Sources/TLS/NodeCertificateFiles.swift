@@ -1,14 +1,14 @@
 /// The paths of the PEM files with a node's certificate, its key and the CAs that it trusts.
-package struct NodeCertificateFiles: Hashable, Sendable {
+public struct NodeCertificateFiles: Hashable, Sendable {
     /// The path of the file with one or more CA certificates. Nodes whose certificates these CAs issued are accepted as
     /// peers.
-    package var authority: String
+    public var authority: String
     /// The path of the file with this node's certificate, followed by any intermediates.
-    package var certificate: String
+    public var certificate: String
     /// The path of the node's private key, which must not have a passphrase.
-    package var key: String
+    public var key: String
 
-    package init(authority: String, certificate: String, key: String) {
+    public init(authority: String, certificate: String, key: String) {
         self.authority = authority
         self.certificate = certificate
         self.key = key

@@ -2,16 +2,16 @@ import Glibc
 import Posix
 
 /// Reads certificates and keys from PEM files. Errors include the file's path.
-package enum PEMFile {
+public enum PEMFile {
     private static let maxFileBytes = 1 << 20
 
-    package static func certificates(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> [Certificate] {
+    public static func certificates(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> [Certificate] {
         try reading(path, allowsPipes: allowsPipes) { text throws(TLSError) in try Certificate.readAll(text) }
     }
 
     /// Returns the error that keeps some certificates in the file from being loaded, or nil if all of them can be
     /// parsed.
-    package static func parseError(in path: String) -> TLSError? {
+    public static func parseError(in path: String) -> TLSError? {
         do throws(TLSError) {
             try reading(path) { text throws(TLSError) in
                 _ = try Certificate.readAll(text)
@@ -21,7 +21,7 @@ package enum PEMFile {
         } catch { return error }
     }
 
-    package static func key(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> PrivateKey {
+    public static func key(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> PrivateKey {
         try reading(path, allowsPipes: allowsPipes) { text throws(TLSError) in
             try checkPermissions(path)
             return try PrivateKey.read(text)
@@ -51,7 +51,7 @@ package enum PEMFile {
 }
 
 /// A file's inode, size and ctime, which reveal a change without reading the file.
-package struct FileFingerprint: Equatable, Sendable {
+public struct FileFingerprint: Equatable, Sendable {
     private var inode: UInt = 0
     private var size = 0
     /// The file's ctime. Unlike mtime, it also changes when the permissions of a world-readable key are fixed.
@@ -59,7 +59,7 @@ package struct FileFingerprint: Equatable, Sendable {
     private var changedNanoseconds = 0
 
     /// Takes the fingerprint of the file at `path`. A missing file has the all-zero fingerprint.
-    package init(_ path: String) {
+    public init(_ path: String) {
         var status = stat()
         guard stat(path, &status) == 0 else { return }
         inode = status.st_ino

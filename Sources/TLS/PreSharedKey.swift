@@ -1,17 +1,17 @@
 import COpenSSL
 
 /// A random TLS pre-shared key with which both endpoints authenticate instead of with certificates.
-package struct PreSharedKey: Equatable, Sendable {
-    package static let byteCount = Int(GW_PSK_BYTES)
+public struct PreSharedKey: Equatable, Sendable {
+    public static let byteCount = Int(GW_PSK_BYTES)
 
-    package let bytes: [UInt8]
+    public let bytes: [UInt8]
 
-    package init?(bytes: [UInt8]) {
+    public init?(bytes: [UInt8]) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = bytes
     }
 
-    package static func random() -> PreSharedKey {
+    public static func random() -> PreSharedKey {
         var generator = SystemRandomNumberGenerator()
         return PreSharedKey(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &generator) })!
     }

@@ -5,7 +5,7 @@ extension PrivateKey {
     private static let scalarBytes = 32
 
     /// The x and y coordinates of the public key, 32 bytes each.
-    package var publicPoint: [UInt8] {
+    public var publicPoint: [UInt8] {
         // The encoded point starts with one byte that marks it as uncompressed.
         var point = [UInt8](repeating: 0, count: 1 + 2 * Self.scalarBytes)
         var count = 0
@@ -15,7 +15,7 @@ extension PrivateKey {
     }
 
     /// Signs with ES256 (RFC 7518, section 3.4) and returns R followed by S, 32 bytes each.
-    package func signature(of bytes: [UInt8]) throws(TLSError) -> [UInt8] {
+    public func signature(of bytes: [UInt8]) throws(TLSError) -> [UInt8] {
         guard let context = EVP_MD_CTX_new() else { throw .fromErrorQueue("cannot sign") }
         defer { EVP_MD_CTX_free(context) }
         var count = Int(EVP_PKEY_get_size(raw))
@@ -39,7 +39,7 @@ extension PrivateKey {
     }
 
     /// Returns a DER-encoded certificate signing request (RFC 2986) for a single DNS name.
-    package func certificateRequest(for name: String) throws(TLSError) -> [UInt8] {
+    public func certificateRequest(for name: String) throws(TLSError) -> [UInt8] {
         let failure = "cannot create a certificate request"
         guard let request = X509_REQ_new(), let extensions = OPENSSL_sk_new_null() else {
             throw .fromErrorQueue(failure)

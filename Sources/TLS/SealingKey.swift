@@ -1,22 +1,22 @@
 import COpenSSL
 
 /// An AES-256-GCM key that encrypts and authenticates secrets that are stored where others can read them.
-package struct SealingKey: Equatable, Sendable {
-    package static let byteCount = 32
+public struct SealingKey: Equatable, Sendable {
+    public static let byteCount = 32
     private static let nonceBytes = 12
     private static let tagBytes = 16
 
-    package let bytes: [UInt8]
+    public let bytes: [UInt8]
     /// Identifies the key without revealing it. The ID is derived from the key's SHA-256 digest.
-    package let id: UInt64
+    public let id: UInt64
 
-    package init?(bytes: [UInt8]) {
+    public init?(bytes: [UInt8]) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = bytes
         id = bytes.withUnsafeBytes { SecretDigest(of: $0).words.first }
     }
 
-    package static func random() -> SealingKey { SealingKey(bytes: randomBytes(byteCount))! }
+    public static func random() -> SealingKey { SealingKey(bytes: randomBytes(byteCount))! }
 
     private static func randomBytes(_ count: Int) -> [UInt8] {
         var generator = SystemRandomNumberGenerator()
@@ -27,7 +27,7 @@ package struct SealingKey: Equatable, Sendable {
     ///
     /// - Parameter purpose: Authenticated as associated data. Decryption requires the same value, so one secret cannot
     ///   be substituted for another.
-    package func seal(_ secret: [UInt8], for purpose: String) throws(TLSError) -> SealedSecret {
+    public func seal(_ secret: [UInt8], for purpose: String) throws(TLSError) -> SealedSecret {
         let nonce = Self.randomBytes(Self.nonceBytes)
         var tag = [UInt8](repeating: 0, count: Self.tagBytes)
         guard let ciphertext = crypt(secret, nonce, purpose, tag: &tag, encrypts: true) else {
@@ -37,7 +37,7 @@ package struct SealingKey: Equatable, Sendable {
     }
 
     /// Decrypts a secret. Returns nil if it was sealed with another key or for another purpose, or was tampered with.
-    package func open(_ sealed: SealedSecret, for purpose: String) -> [UInt8]? {
+    public func open(_ sealed: SealedSecret, for purpose: String) -> [UInt8]? {
         let (nonce, rest) = (sealed.bytes.prefix(Self.nonceBytes), sealed.bytes.dropFirst(Self.nonceBytes))
         guard sealed.keyID == id, rest.count > Self.tagBytes else { return nil }
         var tag = Array(rest.prefix(Self.tagBytes))
@@ -65,11 +65,11 @@ package struct SealingKey: Equatable, Sendable {
 }
 
 /// A secret encrypted with a `SealingKey`.
-package struct SealedSecret: Equatable, Sendable {
-    package let keyID: UInt64
-    package let bytes: [UInt8]
+public struct SealedSecret: Equatable, Sendable {
+    public let keyID: UInt64
+    public let bytes: [UInt8]
 
-    package init(keyID: UInt64, bytes: [UInt8]) {
+    public init(keyID: UInt64, bytes: [UInt8]) {
         self.keyID = keyID
         self.bytes = bytes
     }

@@ -1,12 +1,12 @@
 import COpenSSL
 
 /// A certificate or TLS connection error, described in one human-readable line.
-package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
-    package let description: String
+public struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
+    public let description: String
 
-    package static let notTLS = TLSError("it does not speak TLS")
+    public static let notTLS = TLSError("it does not speak TLS")
 
-    package init(_ description: String) { self.description = description }
+    public init(_ description: String) { self.description = description }
 
     /// Drains this thread's OpenSSL error queue and appends the reason of the oldest entry to the message.
     static func fromErrorQueue(_ message: String) -> TLSError {

@@ -1,5 +1,5 @@
 /// Describes why binary input could not be decoded, and at which byte.
-package enum BinaryDecodingError: Error, Equatable, Sendable, CustomStringConvertible {
+public enum BinaryDecodingError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The input was written by a newer version of gwnode.
     case unknownVersion(UInt8)
     case unknownLevel(UInt8)
@@ -13,7 +13,7 @@ package enum BinaryDecodingError: Error, Equatable, Sendable, CustomStringConver
     case trailingBytes(offset: Int)
 
     /// The offset of the first invalid byte.
-    package var offset: Int {
+    public var offset: Int {
         switch self {
         case .unknownVersion, .unknownLevel: 0
         case .truncated(let offset), .invalid(_, let offset), .unexpected(let offset, _), .tooLong(_, _, let offset),
@@ -22,7 +22,7 @@ package enum BinaryDecodingError: Error, Equatable, Sendable, CustomStringConver
         }
     }
 
-    package var problem: String {
+    public var problem: String {
         switch self {
         case .unknownVersion(let version): "format version \(version) is unknown to this version of gwnode"
         case .unknownLevel(let level): "feature level \(level) is unknown to this version of gwnode"
@@ -35,7 +35,7 @@ package enum BinaryDecodingError: Error, Equatable, Sendable, CustomStringConver
         }
     }
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .unknownVersion, .unknownLevel: problem
         case .truncated, .invalid, .unexpected, .tooLong, .tooMany, .trailingBytes: "\(problem) at byte \(offset)"

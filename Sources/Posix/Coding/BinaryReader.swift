@@ -1,23 +1,23 @@
 /// Decodes the output of `BinaryWriter`. Malformed input throws a `BinaryDecodingError` and never causes a trap or a
 /// huge allocation.
-package struct BinaryReader {
+public struct BinaryReader {
     @usableFromInline let bytes: [UInt8]
     /// The position of the next read, counted from the start of the array.
-    package internal(set) var offset: Int
+    public internal(set) var offset: Int
     private let end: Int
     /// The feature level of the program that wrote the bytes, as far as their format version reveals it.
-    package var level = FeatureLevel.released
+    public var level = FeatureLevel.released
 
     /// Creates a reader for `range` of `bytes`, or for all of them if `range` is nil.
-    package init(_ bytes: [UInt8], in range: Range<Int>? = nil) {
+    public init(_ bytes: [UInt8], in range: Range<Int>? = nil) {
         self.bytes = bytes
         offset = range?.lowerBound ?? 0
         end = range?.upperBound ?? bytes.count
         precondition(offset >= 0 && end <= bytes.count, "range out of bounds")
     }
 
-    package var remaining: Int { end - offset }
-    package var isAtEnd: Bool { remaining == 0 }
+    public var remaining: Int { end - offset }
+    public var isAtEnd: Bool { remaining == 0 }
 
     /// Consumes `count` bytes and returns the offset of the first one.
     @usableFromInline
@@ -28,7 +28,7 @@ package struct BinaryReader {
     }
 
     @inlinable
-    package mutating func read<Number: FixedWidthInteger>(
+    public mutating func read<Number: FixedWidthInteger>(
         _: Number.Type = Number.self
     ) throws(BinaryDecodingError) -> Number {
         let start = try advance(MemoryLayout<Number>.size)
@@ -38,26 +38,26 @@ package struct BinaryReader {
     }
 
     /// Reads a 64-bit number that must not exceed `limit`. Errors refer to it as `label`.
-    package mutating func read(upTo limit: UInt64, _ label: String) throws(BinaryDecodingError) -> UInt64 {
+    public mutating func read(upTo limit: UInt64, _ label: String) throws(BinaryDecodingError) -> UInt64 {
         let start = offset
         let value = try read(UInt64.self)
         guard value <= limit else { throw .unexpected(at: start, expected: "\(label) up to \(limit)") }
         return value
     }
 
-    package mutating func readBool(_ label: String) throws(BinaryDecodingError) -> Bool {
+    public mutating func readBool(_ label: String) throws(BinaryDecodingError) -> Bool {
         let value = try read(UInt8.self)
         guard value <= 1 else { throw .invalid(label: label, offset: offset - 1) }
         return value == 1
     }
 
     @inlinable
-    package mutating func read<Value: BinaryCodable>(_: Value.Type = Value.self) throws(BinaryDecodingError) -> Value {
+    public mutating func read<Value: BinaryCodable>(_: Value.Type = Value.self) throws(BinaryDecodingError) -> Value {
         try Value(from: &self)
     }
 
     /// Reads a length-prefixed UTF-8 string of at most `limit` bytes. Errors refer to it as `label`.
-    package mutating func readString(_ label: String, limit: Int) throws(BinaryDecodingError) -> String {
+    public mutating func readString(_ label: String, limit: Int) throws(BinaryDecodingError) -> String {
         let count = try readCount(label, limit: limit, BinaryDecodingError.tooLong)
         let start = offset
         guard let text = String(validating: bytes[start..<start + count], as: UTF8.self) else {
@@ -68,18 +68,18 @@ package struct BinaryReader {
     }
 
     /// Reads a length-prefixed array of at most `limit` bytes. Errors refer to it as `label`.
-    package mutating func readBytes(_ label: String, limit: Int) throws(BinaryDecodingError) -> [UInt8] {
+    public mutating func readBytes(_ label: String, limit: Int) throws(BinaryDecodingError) -> [UInt8] {
         try readRaw(try readCount(label, limit: limit, BinaryDecodingError.tooLong))
     }
 
-    package mutating func readRaw(_ count: Int) throws(BinaryDecodingError) -> [UInt8] {
+    public mutating func readRaw(_ count: Int) throws(BinaryDecodingError) -> [UInt8] {
         let start = try advance(count)
         return Array(bytes[start..<start + count])
     }
 
     /// Reads a count-prefixed list of at most `limit` elements.
     @inlinable
-    package mutating func readList<Element>(
+    public mutating func readList<Element>(
         _ label: String, limit: Int, _ element: (inout BinaryReader) throws(BinaryDecodingError) -> Element
     ) throws(BinaryDecodingError) -> [Element] {
         let count = try readCount(label, limit: limit, BinaryDecodingError.tooMany)
@@ -89,20 +89,20 @@ package struct BinaryReader {
     }
 
     @inlinable
-    package mutating func readList<Element: BinaryCodable>(
+    public mutating func readList<Element: BinaryCodable>(
         of _: Element.Type = Element.self, _ label: String, limit: Int
     ) throws(BinaryDecodingError) -> [Element] {
         try readList(label, limit: limit, Element.init(from:))
     }
 
     @inlinable
-    package mutating func readOptional<Value: BinaryCodable>(
+    public mutating func readOptional<Value: BinaryCodable>(
         of _: Value.Type = Value.self, _ label: String
     ) throws(BinaryDecodingError) -> Value? {
         try readBool(label) ? try read(Value.self) : nil
     }
 
-    package mutating func readEnum<Value: RawRepresentable<String>>(
+    public mutating func readEnum<Value: RawRepresentable<String>>(
         of _: Value.Type = Value.self, _ label: String
     ) throws(BinaryDecodingError) -> Value {
         let start = offset
@@ -112,12 +112,12 @@ package struct BinaryReader {
         return value
     }
 
-    package mutating func expectVersion(_ version: UInt8) throws(BinaryDecodingError) {
+    public mutating func expectVersion(_ version: UInt8) throws(BinaryDecodingError) {
         let found = try read(UInt8.self)
         guard found == version else { throw .unknownVersion(found) }
     }
 
-    package func finish() throws(BinaryDecodingError) {
+    public func finish() throws(BinaryDecodingError) {
         guard isAtEnd else { throw .trailingBytes(offset: offset) }
     }
 

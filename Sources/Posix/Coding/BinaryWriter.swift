@@ -1,38 +1,38 @@
 /// Builds a binary encoding. Integers are little-endian, and strings and lists have a 32-bit length prefix.
-package struct BinaryWriter {
+public struct BinaryWriter {
     @usableFromInline var content: [UInt8] = []
     /// The feature level that readers must understand. Fields that were added in later levels are omitted.
-    package var level = FeatureLevel.released
+    public var level = FeatureLevel.released
 
-    package init(reserving capacity: Int = 0) { content.reserveCapacity(capacity) }
+    public init(reserving capacity: Int = 0) { content.reserveCapacity(capacity) }
 
-    package var bytes: [UInt8] { content }
-    package var count: Int { content.count }
+    public var bytes: [UInt8] { content }
+    public var count: Int { content.count }
 
     @inlinable
-    package mutating func write<Number: FixedWidthInteger>(_ number: Number) {
+    public mutating func write<Number: FixedWidthInteger>(_ number: Number) {
         withUnsafeBytes(of: number.littleEndian) { content.append(contentsOf: $0) }
     }
 
-    package mutating func write(_ flag: Bool) { content.append(flag ? 1 : 0) }
+    public mutating func write(_ flag: Bool) { content.append(flag ? 1 : 0) }
 
-    package mutating func write(_ text: String) { write(bytes: text.utf8) }
+    public mutating func write(_ text: String) { write(bytes: text.utf8) }
 
     /// Writes the byte count as 32 bits, followed by the bytes.
     @inlinable
-    package mutating func write(bytes: some Collection<UInt8>) {
+    public mutating func write(bytes: some Collection<UInt8>) {
         write(UInt32(bytes.count))
         content.append(contentsOf: bytes)
     }
 
     @inlinable
-    package mutating func write(raw bytes: some Collection<UInt8>) { content.append(contentsOf: bytes) }
+    public mutating func write(raw bytes: some Collection<UInt8>) { content.append(contentsOf: bytes) }
 
     @inlinable
-    package mutating func write(_ value: some BinaryCodable) { value.write(to: &self) }
+    public mutating func write(_ value: some BinaryCodable) { value.write(to: &self) }
 
     @inlinable
-    package mutating func write<Element>(
+    public mutating func write<Element>(
         list: some Collection<Element>, _ element: (inout BinaryWriter, Element) -> Void
     ) {
         write(UInt32(list.count))
@@ -40,18 +40,18 @@ package struct BinaryWriter {
     }
 
     @inlinable
-    package mutating func write(list: some Collection<some BinaryCodable>) {
+    public mutating func write(list: some Collection<some BinaryCodable>) {
         write(list: list) { writer, value in value.write(to: &writer) }
     }
 
     @inlinable
-    package mutating func write(optional value: (some BinaryCodable)?) {
+    public mutating func write(optional value: (some BinaryCodable)?) {
         write(UInt8(value == nil ? 0 : 1))
         if let value { write(value) }
     }
 
     /// Overwrites four bytes that were already written, to fill in a length or checksum that is only known at the end.
-    package mutating func patch(_ value: UInt32, at offset: Int) {
+    public mutating func patch(_ value: UInt32, at offset: Int) {
         withUnsafeBytes(of: value.littleEndian) { source in
             for (index, byte) in source.enumerated() { content[offset + index] = byte }
         }

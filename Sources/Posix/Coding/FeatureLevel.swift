@@ -3,13 +3,13 @@
 /// The cluster's level is part of the replicated state. It rises only when an operator's change requires it and every
 /// member runs a version that supports it. Until then all data is written in the old formats, so that any node can be
 /// downgraded. `docs/formats.md` lists the formats of each level.
-package enum FeatureLevel: UInt8, Hashable, Sendable, Comparable, CaseIterable {
+public enum FeatureLevel: UInt8, Hashable, Sendable, Comparable, CaseIterable {
     /// The level of versions that predate feature levels.
     case released = 1
     case second = 2
     case third = 3
 
-    package static let newest = FeatureLevel.allCases.last!
+    public static let newest = FeatureLevel.allCases.last!
 
-    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+    public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }

@@ -3,15 +3,15 @@ import Glibc
 
 /// A non-blocking raw socket that sends TCP segments from a local address and receives a copy of all segments for that
 /// address, alongside the kernel's TCP stack. Requires CAP_NET_RAW.
-package final class RawTCPSocket {
+public final class RawTCPSocket {
     /// The size of the receive buffer. The kernel charges more for each segment than its length.
     private static let receiveBufferBytes = 8 << 20
 
-    package let local: IPAddress
+    public let local: IPAddress
     private let descriptor: FileDescriptor
 
     /// - Parameter receives: If false, the socket is send-only and drops all incoming segments.
-    package init(at local: IPAddress, receives: Bool = true) throws(SystemError) {
+    public init(at local: IPAddress, receives: Bool = true) throws(SystemError) {
         let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(local.isIPv4 ? AF_INET : AF_INET6, type, Int32(IPPROTO_TCP))
         guard raw >= 0 else { throw SystemError("open a raw socket") }
@@ -27,10 +27,10 @@ package final class RawTCPSocket {
         }
     }
 
-    package var raw: Int32 { descriptor.raw }
+    public var raw: Int32 { descriptor.raw }
 
     /// Sends a TCP segment. Errors are ignored and treated like packet loss.
-    package func send(_ segment: [UInt8], to peer: IPAddress) {
+    public func send(_ segment: [UInt8], to peer: IPAddress) {
         _ = SocketAddress(ip: peer, port: 0).withSockaddr { address, length in
             sendto(descriptor.raw, segment, segment.count, Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL), address, length)
         }
@@ -40,7 +40,7 @@ package final class RawTCPSocket {
     ///
     /// - Returns: The range of `buffer` that holds the TCP segment, the segment's full length and its sender, or nil if
     ///   no packet is waiting. The range is empty for a malformed packet.
-    package func receive(_ buffer: inout [UInt8]) -> (bytes: Range<Int>, total: Int, peer: IPAddress)? {
+    public func receive(_ buffer: inout [UInt8]) -> (bytes: Range<Int>, total: Int, peer: IPAddress)? {
         var storage = sockaddr_storage()
         var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
         let count = withUnsafeMutablePointer(to: &storage) { pointer in

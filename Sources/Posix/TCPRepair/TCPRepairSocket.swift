@@ -6,7 +6,7 @@ import Glibc
 ///
 /// The kernel dictates the order of the calls (net/ipv4/tcp.c): addresses and sequence numbers before `connect`,
 /// options and queues after it, and windows last.
-package final class TCPRepairSocket {
+public final class TCPRepairSocket {
     private enum Queue: Int32 {
         // The raw values are TCP_RECV_QUEUE and TCP_SEND_QUEUE.
         case receive = 1
@@ -15,14 +15,14 @@ package final class TCPRepairSocket {
 
     private static let established: UInt8 = 1
 
-    package let image: TCPConnectionImage
+    public let image: TCPConnectionImage
     private var descriptor: FileDescriptor?
     /// The bytes that a restored connection had not sent yet. They are written after repair mode ends, because in
     /// repair mode they would count as sent.
     private let unsent: ArraySlice<UInt8>
 
     /// Returns the error that prevents this process from using TCP repair mode, or nil if the mode is available.
-    package static func unavailabilityReason() -> SystemError? {
+    public static func unavailabilityReason() -> SystemError? {
         do throws(SystemError) {
             let probe = try Socket.open(family: AF_INET)
             try Socket.set(probe.raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
@@ -36,7 +36,7 @@ package final class TCPRepairSocket {
     /// Puts a connection into repair mode and captures its state. The caller must already have blocked incoming
     /// packets, because data that is acknowledged after the capture is lost. Throws, and closes the socket silently,
     /// unless the connection is in the ESTABLISHED state.
-    package init(capturing descriptor: consuming FileDescriptor) throws(SystemError) {
+    public init(capturing descriptor: consuming FileDescriptor) throws(SystemError) {
         let raw = descriptor.raw
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         let info = try Self.tcpInfo(raw)
@@ -64,7 +64,7 @@ package final class TCPRepairSocket {
 
     /// Recreates a captured connection in this kernel. The local address need not be assigned to this machine yet.
     /// Until `resume`, nothing is sent and incoming packets are dropped, because the connection's state is incomplete.
-    package init(restoring image: TCPConnectionImage) throws(SystemError) {
+    public init(restoring image: TCPConnectionImage) throws(SystemError) {
         let socket = try Socket.open(family: image.local.family)
         let raw = socket.raw
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
@@ -93,7 +93,7 @@ package final class TCPRepairSocket {
 
     /// Leaves repair mode so that the connection continues on this machine. If there is unacknowledged data, a window
     /// probe immediately asks the peer what it has received. Call this at most once.
-    package func resume() throws(SystemError) -> FileDescriptor {
+    public func resume() throws(SystemError) -> FileDescriptor {
         guard let socket = descriptor.take() else { preconditionFailure("resumed twice") }
         let raw = socket.raw
         try Self.acceptIncomingPackets(raw)
@@ -106,24 +106,24 @@ package final class TCPRepairSocket {
     }
 
     /// Destroys the connection without notifying the peer, even if other descriptors refer to it.
-    package func abandon() {
+    public func abandon() {
         guard let socket = descriptor.take() else { return }
         Self.abandon(socket.raw)
     }
 
     /// The parts of a TCP connection's state that the kernel only reveals in repair mode.
-    package struct SequenceState: Sendable {
+    public struct SequenceState: Sendable {
         /// The next sequence number to send.
-        package var send: UInt32
-        package var receive: UInt32
+        public var send: UInt32
+        public var receive: UInt32
         /// The current value of the connection's TCP timestamp clock.
-        package var timestamp: UInt32
-        package var maximumSegmentSize: UInt32
+        public var timestamp: UInt32
+        public var maximumSegmentSize: UInt32
     }
 
     /// Reads the sequence state of a live connection by briefly entering repair mode. Call this only while there is
     /// nothing to send.
-    package static func sequenceState(of raw: Int32) throws(SystemError) -> SequenceState {
+    public static func sequenceState(of raw: Int32) throws(SystemError) -> SequenceState {
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         defer { try? endRepair(raw, TCP_REPAIR_OFF_NO_WP) }
         return SequenceState(
@@ -133,7 +133,7 @@ package final class TCPRepairSocket {
     }
 
     /// Destroys the connection of `raw` without notifying the peer, even if other descriptors refer to it.
-    package static func abandon(_ raw: Int32) {
+    public static func abandon(_ raw: Int32) {
         try? Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         Socket.abort(raw)
     }

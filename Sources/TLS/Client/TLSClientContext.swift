@@ -1,14 +1,14 @@
 import COpenSSL
 
 /// An immutable OpenSSL context for outbound TLS connections, with its trusted CAs and client certificate.
-package final class TLSClientContext: @unchecked Sendable {
+public final class TLSClientContext: @unchecked Sendable {
     private let raw: OpaquePointer
     private let name: String?
     /// The expiry times of the configured CA file and of the client certificate.
-    package let expiries: [CertificateExpiry]
+    public let expiries: [CertificateExpiry]
     private let secret: InstalledPreSharedKey?
 
-    package init(_ settings: TLSClientSettings) throws(TLSError) {
+    public init(_ settings: TLSClientSettings) throws(TLSError) {
         guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         do throws(TLSError) { expiries = try Self.configure(raw, settings) } catch {
             SSL_CTX_free(raw)
@@ -20,7 +20,7 @@ package final class TLSClientContext: @unchecked Sendable {
     }
 
     /// Creates a client context that accepts only servers that know the pre-shared key.
-    package init(_ secret: PreSharedKey) throws(TLSError) {
+    public init(_ secret: PreSharedKey) throws(TLSError) {
         guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_client(raw)
         // No CA is trusted, so a server that presents a certificate instead of the pre-shared key fails verification.
@@ -35,7 +35,7 @@ package final class TLSClientContext: @unchecked Sendable {
     }
 
     /// Shares the OpenSSL context of `client`, but uses `name` for SNI and host name verification.
-    package init(_ client: TLSClientContext, serverName name: String) {
+    public init(_ client: TLSClientContext, serverName name: String) {
         SSL_CTX_up_ref(client.raw)
         raw = client.raw
         expiries = client.expiries
@@ -90,7 +90,7 @@ package final class TLSClientContext: @unchecked Sendable {
 
 /// Client contexts compare by identity, so reloading the same files yields a different context.
 extension TLSClientContext: Hashable {
-    package static func == (one: TLSClientContext, other: TLSClientContext) -> Bool { one === other }
+    public static func == (one: TLSClientContext, other: TLSClientContext) -> Bool { one === other }
 
-    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
 }

@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// A TLS session (`SSL_SESSION`) that a client saves in order to resume it on a later connection.
-package final class TLSClientSession: @unchecked Sendable {
+public final class TLSClientSession: @unchecked Sendable {
     let raw: OpaquePointer
 
     init(owning raw: OpaquePointer) { self.raw = raw }

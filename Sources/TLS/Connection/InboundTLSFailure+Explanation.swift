@@ -25,7 +25,7 @@ extension InboundTLSFailure {
     }
 
     /// A generic description of the failure, without details from OpenSSL.
-    package var explanation: String {
+    public var explanation: String {
         switch self {
         case .plainHTTP: "it sent plain HTTP"
         case .malformed: "it sent invalid TLS data"
@@ -41,7 +41,7 @@ extension InboundTLSFailure {
     }
 
     /// Describes a TLS alert from a client (RFC 8446, section 6.2) and its most likely cause.
-    package static func explanation(ofAlert alert: UInt8) -> String {
+    public static func explanation(ofAlert alert: UInt8) -> String {
         let name = "it sent a fatal alert: \(OutboundTLSFailure.name(ofAlert: alert))"
         switch Int32(alert) {
         case SSL_AD_UNKNOWN_CA:

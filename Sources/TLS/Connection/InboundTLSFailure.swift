@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// The reason why a client's TLS handshake with this node failed.
-package enum InboundTLSFailure: Int, CaseIterable, Sendable {
+public enum InboundTLSFailure: Int, CaseIterable, Sendable {
     case plainHTTP
     /// The client sent data that is not TLS or violates the protocol.
     case malformed
@@ -17,7 +17,7 @@ package enum InboundTLSFailure: Int, CaseIterable, Sendable {
     case timeout
 
     /// The value that represents the failure in metric labels and logs.
-    package var name: String {
+    public var name: String {
         switch self {
         case .plainHTTP: "plain_http"
         case .malformed: "malformed"

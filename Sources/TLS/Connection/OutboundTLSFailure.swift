@@ -4,7 +4,7 @@ import Posix
 
 /// The reason why a TLS connection from this node to a server failed. The descriptions appear in the status, where "it"
 /// means the server.
-package enum OutboundTLSFailure: Equatable, Sendable, CustomStringConvertible {
+public enum OutboundTLSFailure: Equatable, Sendable, CustomStringConvertible {
     case notTLS
     /// The server closed the connection during the handshake.
     case closed
@@ -25,7 +25,7 @@ package enum OutboundTLSFailure: Equatable, Sendable, CustomStringConvertible {
     /// Any other error, with OpenSSL's reason string.
     case other(String)
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .notTLS: "it does not speak TLS"
         case .closed: "it closed the connection during the TLS handshake"

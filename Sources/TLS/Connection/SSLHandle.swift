@@ -2,14 +2,14 @@ import COpenSSL
 
 /// A thin wrapper around the OpenSSL `SSL` object of one connection, which does its I/O through the thread's
 /// `SharedBIO`. It is not reference-counted: the owner must call `free`.
-package struct SSLHandle: BitwiseCopyable {
-    package enum HandshakeResult {
+public struct SSLHandle: BitwiseCopyable {
+    public enum HandshakeResult {
         case done
         case wantRead
         case failed(InboundTLSFailure)
     }
 
-    package enum ReadResult {
+    public enum ReadResult {
         case bytes(Int)
         case wantRead
         /// The peer has sent close_notify.
@@ -22,14 +22,14 @@ package struct SSLHandle: BitwiseCopyable {
     init(owning ssl: OpaquePointer) { self.ssl = ssl }
 
     /// Creates the server side of a connection. Returns nil if OpenSSL runs out of memory.
-    package init?(serving server: TLSServerContext, on bio: SharedBIO) {
+    public init?(serving server: TLSServerContext, on bio: SharedBIO) {
         guard let ssl = gw_ssl_new(server.initialContext, bio.raw) else { return nil }
         self.ssl = ssl
         SSL_set_accept_state(ssl)
     }
 
     /// Creates the client side of a connection. `address` is the server's numeric IP address without a port.
-    package init?(
+    public init?(
         connectingTo address: String, as client: TLSClientContext, on bio: SharedBIO,
         offering protocols: ApplicationProtocol.Offer = .none
     ) {
@@ -41,17 +41,17 @@ package struct SSLHandle: BitwiseCopyable {
         self.ssl = ssl
     }
 
-    package func free() { gw_free_keeping_session(ssl) }
+    public func free() { gw_free_keeping_session(ssl) }
 
     /// The reason why the last call failed on a client connection. Read it before any other OpenSSL call on this
     /// thread.
-    package var outboundFailure: OutboundTLSFailure { OutboundTLSFailure.fromErrorQueue(of: ssl) }
+    public var outboundFailure: OutboundTLSFailure { OutboundTLSFailure.fromErrorQueue(of: ssl) }
 
     /// Describes why `continueHandshake` failed on a server connection. Call it before any other OpenSSL call on this
     /// thread.
-    package func explain(_ failure: InboundTLSFailure) -> String { failure.explanation(of: ssl) }
+    public func explain(_ failure: InboundTLSFailure) -> String { failure.explanation(of: ssl) }
 
-    package func continueHandshake() -> HandshakeResult {
+    public func continueHandshake() -> HandshakeResult {
         ERR_clear_error()
         let result = SSL_do_handshake(ssl)
         if result == 1 { return .done }
@@ -62,7 +62,7 @@ package struct SSLHandle: BitwiseCopyable {
     }
 
     @inline(__always)
-    package func read(into target: UnsafeMutableRawBufferPointer) -> ReadResult {
+    public func read(into target: UnsafeMutableRawBufferPointer) -> ReadResult {
         ERR_clear_error()
         var count = 0
         let result = SSL_read_ex(ssl, target.baseAddress, target.count, &count)
@@ -75,24 +75,24 @@ package struct SSLHandle: BitwiseCopyable {
     }
 
     @inline(__always)
-    package var hasPendingPlaintext: Bool { SSL_pending(ssl) > 0 }
+    public var hasPendingPlaintext: Bool { SSL_pending(ssl) > 0 }
 
     /// Encrypts the bytes into the BIO. Returns false if the connection is broken.
     @inline(__always)
-    package func write(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    public func write(_ bytes: UnsafeRawBufferPointer) -> Bool {
         ERR_clear_error()
         var count = 0
         return SSL_write_ex(ssl, bytes.baseAddress, bytes.count, &count) == 1
     }
 
-    package func sendCloseNotify() {
+    public func sendCloseNotify() {
         ERR_clear_error()
         _ = SSL_shutdown(ssl)
         ERR_clear_error()
     }
 
     /// Returns the session for a later connection to the same server, or nil if it cannot be resumed.
-    package func takeSession() -> TLSClientSession? {
+    public func takeSession() -> TLSClientSession? {
         guard let session = SSL_get1_session(ssl) else { return nil }
         if SSL_SESSION_is_resumable(session) == 1 { return TLSClientSession(owning: session) }
         SSL_SESSION_free(session)
@@ -100,19 +100,19 @@ package struct SSLHandle: BitwiseCopyable {
     }
 
     /// Offers a session for resumption, unless one of its certificates has expired. Call this before the handshake.
-    package func resume(_ session: TLSClientSession) { gw_offer_session(ssl, session.raw) }
+    public func resume(_ session: TLSClientSession) { gw_offer_session(ssl, session.raw) }
 
-    package var isResumed: Bool { SSL_session_reused(ssl) == 1 }
+    public var isResumed: Bool { SSL_session_reused(ssl) == 1 }
 
     /// The protocol that ALPN selected during the handshake, or nil if none was negotiated.
-    package var applicationProtocol: ApplicationProtocol? { .negotiated(by: ssl) }
+    public var applicationProtocol: ApplicationProtocol? { .negotiated(by: ssl) }
 
     /// The maximum length of a client certificate's subject. Certificates with a longer one fail verification.
-    package static var maxSubjectBytes: Int { Int(GW_MAX_SUBJECT_BYTES) }
+    public static var maxSubjectBytes: Int { Int(GW_MAX_SUBJECT_BYTES) }
 
     /// Writes the subject of the peer's verified certificate as an ASCII string (RFC 4514) and returns its length,
     /// which is 0 without such a certificate.
-    package func peerSubject(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+    public func peerSubject(into buffer: UnsafeMutableRawBufferPointer) -> Int {
         Int(gw_peer_subject(ssl, buffer.baseAddress?.assumingMemoryBound(to: CChar.self), Int32(buffer.count)))
     }
 }

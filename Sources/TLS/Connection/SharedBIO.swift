@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// A memory BIO that all TLS connections of one thread use in turn, so that an idle connection holds no buffer.
-package final class SharedBIO {
+public final class SharedBIO {
     private let state: UnsafeMutablePointer<gw_bio_buffers>
     let raw: OpaquePointer
 
@@ -10,7 +10,7 @@ package final class SharedBIO {
 
     /// Creates a BIO that buffers up to `capacity` bytes between calls of `clearOutput`. Writing more breaks the
     /// connection.
-    package init(capacity: Int) throws(TLSError) {
+    public init(capacity: Int) throws(TLSError) {
         state = .allocate(capacity: 1)
         let output = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
         state.initialize(
@@ -32,19 +32,19 @@ package final class SharedBIO {
     /// Sets the ciphertext that the next connection reads. The bytes are not copied and must stay valid until they are
     /// consumed.
     @inline(__always)
-    package func setInput(_ bytes: UnsafeRawBufferPointer) {
+    public func setInput(_ bytes: UnsafeRawBufferPointer) {
         state.pointee.input = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
         state.pointee.input_count = bytes.count
     }
 
     @inline(__always)
-    package var isInputConsumed: Bool { state.pointee.input_count == 0 }
+    public var isInputConsumed: Bool { state.pointee.input_count == 0 }
 
     @inline(__always)
-    package var output: UnsafeRawBufferPointer {
+    public var output: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: state.pointee.output, count: state.pointee.output_count)
     }
 
     @inline(__always)
-    package func clearOutput() { state.pointee.output_count = 0 }
+    public func clearOutput() { state.pointee.output_count = 0 }
 }

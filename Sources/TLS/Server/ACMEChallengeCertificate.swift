@@ -2,12 +2,12 @@ import COpenSSL
 import Posix
 
 /// The self-signed certificate that proves control of a domain in an ACME tls-alpn-01 challenge (RFC 8737).
-package final class ACMEChallengeCertificate: @unchecked Sendable {
+public final class ACMEChallengeCertificate: @unchecked Sendable {
     let certifiedKey: CertifiedKey
 
     /// Creates the challenge certificate for the domain `name`. It contains the SHA-256 digest of the ACME key
     /// authorization.
-    package init(name: String, keyAuthorization: String) throws(TLSError) {
+    public init(name: String, keyAuthorization: String) throws(TLSError) {
         let key = try PrivateKey.generate()
         let builder = try CertificateAuthority.CertificateBuilder(
             subject: "ACME challenge", publicKey: key, start: 0, days: 1)

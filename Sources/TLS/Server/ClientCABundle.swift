@@ -1,12 +1,12 @@
 import COpenSSL
 
 /// An immutable snapshot of the CA file against which client certificates are verified.
-package final class ClientCABundle: @unchecked Sendable {
+public final class ClientCABundle: @unchecked Sendable {
     let certificates: [Certificate]
     let digest: [UInt8]
-    package let expiry: CertificateExpiry
+    public let expiry: CertificateExpiry
 
-    package init(_ path: String) throws(TLSError) {
+    public init(_ path: String) throws(TLSError) {
         certificates = try PEMFile.certificates(path)
         expiry = CertificateExpiry(file: path, latestOf: certificates)
         digest = SHA256.digest(of: certificates.flatMap(\.pem))

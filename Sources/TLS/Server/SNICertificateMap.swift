@@ -1,13 +1,13 @@
 /// Selects a certificate by the server name that a client sends as SNI (RFC 6066, section 3; RFC 6125, section 6.4.3).
-package struct SNICertificateMap: Sendable {
+public struct SNICertificateMap: Sendable {
     private var exact: [String: Int] = [:]
     /// The certificate indices of wildcard names, keyed by the part after `*.`.
     private var wildcards: [String: Int] = [:]
 
-    package init() {}
+    public init() {}
 
     /// Registers the names of the certificate at `index`. If several certificates have a name, the first one wins.
-    package mutating func add(_ names: [String], index: Int) {
+    public mutating func add(_ names: [String], index: Int) {
         for name in names.map({ $0.lowercased() }) {
             if name.hasPrefix("*.") {
                 let suffix = String(name.dropFirst(2))
@@ -20,7 +20,7 @@ package struct SNICertificateMap: Sendable {
 
     /// Returns the index of the certificate for a server name. An exact match wins over a wildcard, which matches
     /// exactly one label.
-    package func certificate(for name: String) -> Int? {
+    public func certificate(for name: String) -> Int? {
         var name = name.lowercased()
         if name.hasSuffix(".") { name.removeLast() }
         if let index = exact[name] { return index }

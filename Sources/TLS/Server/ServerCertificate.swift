@@ -1,14 +1,14 @@
 import COpenSSL
 
 /// An immutable snapshot of a listener's certificate chain and private key.
-package final class ServerCertificate: @unchecked Sendable {
+public final class ServerCertificate: @unchecked Sendable {
     /// The files that the certificate was loaded from, or nil if the cluster obtained it through ACME.
-    package let files: TLSServerSettings.CertificateFiles?
-    package let expiry: CertificateExpiry
+    public let files: TLSServerSettings.CertificateFiles?
+    public let expiry: CertificateExpiry
     let certifiedKey: CertifiedKey
-    package let names: [String]
+    public let names: [String]
 
-    package convenience init(_ files: TLSServerSettings.CertificateFiles) throws(TLSError) {
+    public convenience init(_ files: TLSServerSettings.CertificateFiles) throws(TLSError) {
         let certifiedKey = try CertifiedKey(files)
         do throws(TLSError) { try self.init(certifiedKey, files, name: files.certificate) } catch {
             throw TLSError("\(files.certificate), \(files.key): \(error)")
@@ -17,7 +17,7 @@ package final class ServerCertificate: @unchecked Sendable {
 
     /// Creates a server certificate from memory. `chain` is in PEM and starts with the leaf. `name` replaces the file
     /// name in messages.
-    package convenience init(chain: [UInt8], key: PrivateKey, name: String) throws(TLSError) {
+    public convenience init(chain: [UInt8], key: PrivateKey, name: String) throws(TLSError) {
         try self.init(CertifiedKey(chain: try Certificate.readAll(chain), key: key), nil, name: name)
     }
 
@@ -34,8 +34,8 @@ package final class ServerCertificate: @unchecked Sendable {
     }
 
     /// The time at which the certificate becomes valid, in seconds since the Unix epoch.
-    package var notBeforeSeconds: Int { certifiedKey.chain[0].notBeforeSeconds }
+    public var notBeforeSeconds: Int { certifiedKey.chain[0].notBeforeSeconds }
 
     /// A warning about a chain that is usable but out of order, or nil.
-    package var warning: String? { certifiedKey.chainOrderWarning.map { "\(expiry.file): \($0)" } }
+    public var warning: String? { certifiedKey.chainOrderWarning.map { "\(expiry.file): \($0)" } }
 }

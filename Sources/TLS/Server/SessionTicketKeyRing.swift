@@ -4,20 +4,20 @@ import Posix
 import Synchronization
 
 /// A key that encrypts TLS session tickets (RFC 5077, section 4).
-package struct SessionTicketKey: Equatable, Sendable {
-    package static let byteCount = 80
+public struct SessionTicketKey: Equatable, Sendable {
+    public static let byteCount = 80
     fileprivate static let nameBytes = 16
     private static let cipherBytes = 32
 
     /// The key name, the AES-256 key and the HMAC-SHA-256 key, concatenated.
-    package let bytes: [UInt8]
+    public let bytes: [UInt8]
 
-    package init?(bytes: [UInt8]) {
+    public init?(bytes: [UInt8]) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = bytes
     }
 
-    package static func random() -> SessionTicketKey {
+    public static func random() -> SessionTicketKey {
         var generator = SystemRandomNumberGenerator()
         return SessionTicketKey(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &generator) })!
     }
@@ -41,7 +41,7 @@ package struct SessionTicketKey: Equatable, Sendable {
 }
 
 /// A node's session ticket keys, shared by all threads. The newest key encrypts; all keys decrypt.
-package final class SessionTicketKeyRing: Sendable {
+public final class SessionTicketKeyRing: Sendable {
     private let keys: Lock<[SessionTicketKey]>
     /// Returns the current time in seconds since the Unix epoch.
     let now: @Sendable () -> Int
@@ -51,13 +51,13 @@ package final class SessionTicketKeyRing: Sendable {
     private static let exDataIndex = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, nil, nil, nil, nil)
 
     /// Starts with a random process-local key, which is used until the cluster's replicated keys are known.
-    package init(now: @escaping @Sendable () -> Int = { time(nil) }) {
+    public init(now: @escaping @Sendable () -> Int = { time(nil) }) {
         keys = Lock([.random()])
         self.now = now
     }
 
     /// Replaces the ticket keys. `keys` must not be empty and must start with the newest key.
-    package func set(_ keys: [SessionTicketKey]) {
+    public func set(_ keys: [SessionTicketKey]) {
         precondition(!keys.isEmpty, "tickets need a key")
         self.keys.withLock { $0 = keys }
     }

@@ -3,14 +3,14 @@ import Posix
 
 /// The OpenSSL contexts of one TLS listener. Immutable: renewing a certificate creates a new instance, and open
 /// connections keep the one that they started with.
-package final class TLSServerContext: @unchecked Sendable {
+public final class TLSServerContext: @unchecked Sendable {
     /// One `SSL_CTX` per certificate, or a single one that rejects all handshakes if there is no certificate. The ACME
     /// challenge context, if any, comes last.
     private let contexts: [OpaquePointer]
     private let challenge: OpaquePointer?
     private let names: SNICertificateMap
     private let rejectsUnknownNames: Bool
-    package let supportsHTTP2: Bool
+    public let supportsHTTP2: Bool
     /// Retained here because OpenSSL's ticket callbacks use the keys for as long as the contexts live.
     private let ticketKeys: SessionTicketKeyRing
     private let secret: InstalledPreSharedKey?
@@ -25,7 +25,7 @@ package final class TLSServerContext: @unchecked Sendable {
     ///   - clientCAs: The CAs for client certificates, or nil if the settings request none.
     ///   - name: The listener's name.
     ///   - challenge: The certificate to present to an ACME server that validates a challenge.
-    package init(
+    public init(
         _ settings: TLSServerSettings, _ certificates: [ServerCertificate], clientCAs: ClientCABundle?, name: String,
         ticketKeys: SessionTicketKeyRing, challenge: ACMEChallengeCertificate? = nil
     ) throws(TLSError) {
@@ -72,7 +72,7 @@ package final class TLSServerContext: @unchecked Sendable {
     }
 
     /// Creates a server context that accepts only clients that know the pre-shared key.
-    package init(_ secret: PreSharedKey) throws(TLSError) {
+    public init(_ secret: PreSharedKey) throws(TLSError) {
         guard let context = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_server(context)
         gw_disable_tickets(context)
@@ -101,13 +101,13 @@ package final class TLSServerContext: @unchecked Sendable {
 
     /// Returns whether a request for `host` may use a connection that was opened with a different SNI name. It may
     /// unless a handshake for `host` would have been rejected.
-    package func mayServe(_ host: UnsafeRawBufferPointer) -> Bool {
+    public func mayServe(_ host: UnsafeRawBufferPointer) -> Bool {
         !rejectsUnknownNames || names.certificate(for: String(decoding: host, as: UTF8.self)) != nil
     }
 
     /// Returns whether the handshake was an ACME validation, which skips client authentication. The negotiated ALPN
     /// protocol is not a reliable sign, because a client can offer a different one after a HelloRetryRequest.
-    package func presentedChallenge(on connection: SSLHandle) -> Bool {
+    public func presentedChallenge(on connection: SSLHandle) -> Bool {
         guard let challenge else { return false }
         return SSL_get_SSL_CTX(connection.ssl) == challenge
     }

@@ -1,8 +1,8 @@
 import COpenSSL
 
 /// The TLS settings of a listener. They hold only file paths; each node reads the files itself.
-package struct TLSServerSettings: Equatable, Sendable {
-    package enum MinimumVersion: String, CaseIterable, Sendable {
+public struct TLSServerSettings: Equatable, Sendable {
+    public enum MinimumVersion: String, CaseIterable, Sendable {
         case tls12 = "1.2"
         case tls13 = "1.3"
 
@@ -15,13 +15,13 @@ package struct TLSServerSettings: Equatable, Sendable {
     }
 
     /// The cipher profiles of Mozilla's "Server Side TLS", https://wiki.mozilla.org/Security/Server_Side_TLS.
-    package enum Profile: String, CaseIterable, Sendable {
+    public enum Profile: String, CaseIterable, Sendable {
         case intermediate
         /// Allows only TLS 1.3.
         case modern
     }
 
-    package enum UnknownNamePolicy: String, CaseIterable, Sendable {
+    public enum UnknownNamePolicy: String, CaseIterable, Sendable {
         /// Presents the first certificate if none matches the client's SNI name.
         case firstCertificate = "default"
         /// Aborts the handshake with an unrecognized_name alert if no certificate matches or the client sends no SNI.
@@ -29,42 +29,42 @@ package struct TLSServerSettings: Equatable, Sendable {
     }
 
     /// The paths of a PEM certificate chain and its private key.
-    package struct CertificateFiles: Hashable, Sendable {
-        package var certificate: String
-        package var key: String
+    public struct CertificateFiles: Hashable, Sendable {
+        public var certificate: String
+        public var key: String
 
-        package init(certificate: String, key: String) {
+        public init(certificate: String, key: String) {
             self.certificate = certificate
             self.key = key
         }
     }
 
-    package struct ClientCertificates: Equatable, Sendable {
-        package enum Mode: String, CaseIterable, Sendable {
+    public struct ClientCertificates: Equatable, Sendable {
+        public enum Mode: String, CaseIterable, Sendable {
             case optional
             case required
         }
 
         /// The path of the PEM file with the CAs that issue client certificates.
-        package var authority: String
-        package var mode: Mode
+        public var authority: String
+        public var mode: Mode
 
-        package init(authority: String, mode: Mode) {
+        public init(authority: String, mode: Mode) {
             self.authority = authority
             self.mode = mode
         }
     }
 
     /// The listener's certificates, of which there is at least one.
-    package var certificates: [CertificateFiles]
-    package var minimumVersion: MinimumVersion
-    package var profile: Profile
-    package var unknownName: UnknownNamePolicy
-    package var clientCertificates: ClientCertificates?
-    package var issuesTickets: Bool
-    package var supportsHTTP2: Bool
+    public var certificates: [CertificateFiles]
+    public var minimumVersion: MinimumVersion
+    public var profile: Profile
+    public var unknownName: UnknownNamePolicy
+    public var clientCertificates: ClientCertificates?
+    public var issuesTickets: Bool
+    public var supportsHTTP2: Bool
 
-    package init(
+    public init(
         certificates: [CertificateFiles], minimumVersion: MinimumVersion = .tls12, profile: Profile = .intermediate,
         unknownName: UnknownNamePolicy = .firstCertificate, clientCertificates: ClientCertificates? = nil,
         issuesTickets: Bool = true, supportsHTTP2: Bool = true
@@ -78,7 +78,7 @@ package struct TLSServerSettings: Equatable, Sendable {
         self.supportsHTTP2 = supportsHTTP2
     }
 
-    package var paths: [String] {
+    public var paths: [String] {
         certificates.flatMap { [$0.certificate, $0.key] } + (clientCertificates.map { [$0.authority] } ?? [])
     }
 }

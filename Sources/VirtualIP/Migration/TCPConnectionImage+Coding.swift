@@ -3,7 +3,7 @@ import Posix
 extension TCPConnectionImage: BinaryCodable {
     var encodedSize: Int { 128 + unread.count + unacknowledged.count }
 
-    package func write(to writer: inout BinaryWriter) {
+    public func write(to writer: inout BinaryWriter) {
         writer.write(local)
         writer.write(peer)
         writer.write(options)
@@ -19,7 +19,7 @@ extension TCPConnectionImage: BinaryCodable {
         writer.write(bytes: unread)
     }
 
-    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+    public init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let (local, peer): (SocketAddress, SocketAddress) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
             throw .invalid(label: "pair of addresses", offset: reader.offset)
@@ -46,7 +46,7 @@ extension TCPConnectionImage.Options: BinaryCodable {
         static let timestamps: UInt8 = 4
     }
 
-    package func write(to writer: inout BinaryWriter) {
+    public func write(to writer: inout BinaryWriter) {
         writer.write(
             (windowScales == nil ? 0 : Flag.windowScales)
                 | (hasSelectiveAcknowledgements ? Flag.selectiveAcknowledgements : 0)
@@ -57,7 +57,7 @@ extension TCPConnectionImage.Options: BinaryCodable {
         writer.write(timestamp ?? 0)
     }
 
-    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+    public init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let flags = try reader.read(UInt8.self)
         let segment = try reader.read(UInt32.self)
         let scales = TCPConnectionImage.WindowScales(sending: try reader.read(), receiving: try reader.read())

@@ -3,13 +3,13 @@ import TLS
 
 /// A blocking HTTP/1.1 client that opens one connection per request. It is for threads that may block, never for
 /// workers that serve clients.
-package struct HTTPClient: Sendable {
-    package struct Limits: Sendable {
+public struct HTTPClient: Sendable {
+    public struct Limits: Sendable {
         /// The timeout for the whole exchange. Name resolution is not included.
-        package var timeout: Nanoseconds
-        package var maxBodyBytes: Int
+        public var timeout: Nanoseconds
+        public var maxBodyBytes: Int
 
-        package init(timeout: Nanoseconds = .seconds(10), maxBodyBytes: Int = 1 << 20) {
+        public init(timeout: Nanoseconds = .seconds(10), maxBodyBytes: Int = 1 << 20) {
             self.timeout = timeout
             self.maxBodyBytes = maxBodyBytes
         }
@@ -25,7 +25,7 @@ package struct HTTPClient: Sendable {
     /// Creates a client.
     ///
     /// - Parameter caFile: A file with the CA certificates that verify servers, or nil to use the system's trust store.
-    package init(
+    public init(
         caFile: String? = nil, limits: Limits = Limits(),
         lookUp: @escaping HostResolver.LookUp = HostResolver.system
     ) {
@@ -35,7 +35,7 @@ package struct HTTPClient: Sendable {
     }
 
     /// Sends the request on a new thread and calls `completion` on that thread with the result.
-    package func sendAsync(
+    public func sendAsync(
         _ request: HTTPClientRequest,
         completion: @escaping @Sendable (Result<HTTPClientResponse, HTTPClientError>) -> Void
     ) {
@@ -50,7 +50,7 @@ package struct HTTPClient: Sendable {
     }
 
     /// Sends the request and blocks until the response is complete. Redirects are returned, not followed.
-    package func send(_ request: HTTPClientRequest) throws(HTTPClientError) -> HTTPClientResponse {
+    public func send(_ request: HTTPClientRequest) throws(HTTPClientError) -> HTTPClientResponse {
         let host = request.url.hostPort.host
         let (addresses, problem) = IPAddress(host).map { ([$0], "") } ?? lookUp(host)
         guard !addresses.isEmpty else { throw .unknownHost(host, reason: problem.isEmpty ? "no address" : problem) }

@@ -2,7 +2,7 @@ extension HTTPClientConnection {
     private static let maxInterimResponses = 8
 
     /// Blocks until the complete final response to one request has arrived. Interim responses are skipped.
-    package func receiveResponse(
+    public func receiveResponse(
         to method: HTTPMethod, bodyLimit: Int
     ) throws(HTTPClientError) -> HTTPClientResponse {
         let fields = FieldTable()

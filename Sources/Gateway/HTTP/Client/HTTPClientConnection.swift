@@ -3,14 +3,14 @@ import Posix
 import TLS
 
 /// A blocking wrapper around `HTTPClientSocket`. Every operation waits at most until a shared deadline.
-package struct HTTPClientConnection {
+public struct HTTPClientConnection {
     let socket: HTTPClientSocket
     private let deadline: Instant
     /// The timeout from which the deadline was computed, for error messages.
     private let timeout: Nanoseconds
 
     /// Blocks until the socket has connected, or throws if `connectDeadline` passes first.
-    package init(
+    public init(
         _ socket: HTTPClientSocket, until connectDeadline: Instant, deadline: Instant, timeout: Nanoseconds
     ) throws(HTTPClientError) {
         self.socket = socket
@@ -21,15 +21,15 @@ package struct HTTPClientConnection {
     }
 
     /// True once any bytes of a response have arrived.
-    package var hasReceived: Bool { socket.hasReceived }
+    public var hasReceived: Bool { socket.hasReceived }
 
     /// Performs the TLS handshake, which verifies the server's identity.
-    package func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+    public func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
         try socket.startTLS(session)
         while try !socket.continueConnecting() { try wait() }
     }
 
-    package func send(_ bytes: [UInt8]) throws(HTTPClientError) { try socket.send(bytes) }
+    public func send(_ bytes: [UInt8]) throws(HTTPClientError) { try socket.send(bytes) }
 
     /// Blocks until more data arrives and appends it to `input`. Returns false at EOF.
     func receive(_ input: inout [UInt8]) throws(HTTPClientError) -> Bool {

@@ -3,8 +3,8 @@ import TLS
 
 /// The reason why one of the gateway's own HTTP requests got no response. The description is a one-line message for
 /// operators.
-package enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertible {
-    package enum ErrorSource: Sendable {
+public enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertible {
+    public enum ErrorSource: Sendable {
         /// This machine or its configuration caused the error.
         case local
         /// The network failed, or the server is not reachable.
@@ -25,7 +25,7 @@ package enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertibl
     case closedEarly
     case responseTooLarge(limit: Int)
 
-    package var source: ErrorSource {
+    public var source: ErrorSource {
         switch self {
         case .tlsSetupFailed, .system: .local
         case .unknownHost, .unreachable, .connectionLost, .timedOut: .network
@@ -33,7 +33,7 @@ package enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertibl
         }
     }
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .tlsSetupFailed(let failure): "\(failure)"
         case .system(let error): "\(error)"

@@ -1,14 +1,14 @@
 /// An HTTP request that the gateway itself sends to a web server.
-package struct HTTPClientRequest: Sendable {
-    package typealias Field = (name: String, value: String)
+public struct HTTPClientRequest: Sendable {
+    public typealias Field = (name: String, value: String)
 
-    package var method: HTTPMethod
-    package var url: HTTPURL
+    public var method: HTTPMethod
+    public var url: HTTPURL
     /// Header fields in addition to Host, User-Agent, Connection and Content-Length, which are generated.
-    package var fields: [Field]
-    package var body: [UInt8]
+    public var fields: [Field]
+    public var body: [UInt8]
 
-    package init(_ method: HTTPMethod, _ url: HTTPURL, fields: [Field] = [], body: [UInt8] = []) {
+    public init(_ method: HTTPMethod, _ url: HTTPURL, fields: [Field] = [], body: [UInt8] = []) {
         self.method = method
         self.url = url
         self.fields = fields
@@ -20,7 +20,7 @@ package struct HTTPClientRequest: Sendable {
     }
 
     /// Serializes a complete HTTP/1.1 request with `Connection: close`.
-    package static func serialized(
+    public static func serialized(
         _ method: HTTPMethod, _ target: String, host: String, userAgent: String = "gwnode", fields: [Field] = [],
         body: [UInt8] = []
     ) -> [UInt8] {
@@ -33,21 +33,21 @@ package struct HTTPClientRequest: Sendable {
 }
 
 /// A complete response, with any status, to one of the gateway's own requests.
-package struct HTTPClientResponse: Sendable {
-    package var status: Int
-    package var fields: [HTTPClientRequest.Field]
-    package var body: [UInt8]
+public struct HTTPClientResponse: Sendable {
+    public var status: Int
+    public var fields: [HTTPClientRequest.Field]
+    public var body: [UInt8]
 
-    package init(status: Int, fields: [HTTPClientRequest.Field] = [], body: [UInt8] = []) {
+    public init(status: Int, fields: [HTTPClientRequest.Field] = [], body: [UInt8] = []) {
         self.status = status
         self.fields = fields
         self.body = body
     }
 
     /// Returns the first value of the header field with the given case-insensitive name.
-    package subscript(name: String) -> String? { values(name).first }
+    public subscript(name: String) -> String? { values(name).first }
 
-    package func values(_ name: String) -> [String] {
+    public func values(_ name: String) -> [String] {
         let lowercasedName = name.lowercased()
         return fields.filter { $0.name.lowercased() == lowercasedName }.map(\.value)
     }

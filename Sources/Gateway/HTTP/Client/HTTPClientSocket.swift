@@ -4,7 +4,7 @@ import TLS
 
 /// A non-blocking client connection, with or without TLS, for gwnode's own requests: health checks, drills, CLI
 /// commands and requests to web servers. The caller polls `pollEntry` and continues when the socket is ready.
-package final class HTTPClientSocket {
+public final class HTTPClientSocket {
     enum EOFKind {
         /// The server closed the connection cleanly. With TLS this requires a close_notify alert, because anyone on the
         /// path can close a TCP connection.
@@ -17,19 +17,19 @@ package final class HTTPClientSocket {
     private let socket: FileDescriptor
     /// The server's address or socket path, for error messages.
     let peerName: String
-    package private(set) var session: BufferedTLSConnection?
+    public private(set) var session: BufferedTLSConnection?
     private var isConnected = false
     /// Bytes that still have to be written to the socket, already encrypted if TLS is used.
     private var unsent: ArraySlice<UInt8> = []
     /// Received plaintext. The caller removes the bytes that it has consumed.
-    package var input: [UInt8] = []
+    public var input: [UInt8] = []
     private(set) var hasReceived = false
     private(set) var eof: EOFKind?
 
     /// Starts a non-blocking connect.
     ///
     /// - Parameter proxyHeader: A PROXY protocol header to send first, before any TLS handshake.
-    package init(to address: SocketAddress, proxyHeader: [UInt8] = []) throws(HTTPClientError) {
+    public init(to address: SocketAddress, proxyHeader: [UInt8] = []) throws(HTTPClientError) {
         peerName = "\(address)"
         unsent = proxyHeader[...]
         do throws(SystemError) { socket = try Socket.startConnecting(to: address) } catch {
@@ -37,31 +37,31 @@ package final class HTTPClientSocket {
         }
     }
 
-    package init(toUnix path: String) throws(HTTPClientError) {
+    public init(toUnix path: String) throws(HTTPClientError) {
         peerName = path
         do throws(SystemError) { socket = try UnixSocket.startConnecting(to: path) } catch {
             throw .unreachable(path, error.code)
         }
     }
 
-    package var descriptor: Int32 { socket.raw }
+    public var descriptor: Int32 { socket.raw }
 
-    package var pollEntry: pollfd {
+    public var pollEntry: pollfd {
         let events = isConnected ? POLLIN | (unsent.isEmpty ? 0 : POLLOUT) : POLLOUT
         return pollfd(fd: socket.raw, events: Int16(events), revents: 0)
     }
 
-    package var isAtEOF: Bool { eof != nil }
+    public var isAtEOF: Bool { eof != nil }
 
     /// Starts the TLS handshake. Call this before sending anything.
-    package func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+    public func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
         self.session = session
         do throws(TLSError) { try session.startHandshake() } catch { throw .tlsSetupFailed(error) }
         try flush()
     }
 
     /// Advances the TCP connect and the TLS handshake. Returns true once a request can be sent.
-    package func continueConnecting() throws(HTTPClientError) -> Bool {
+    public func continueConnecting() throws(HTTPClientError) -> Bool {
         if !isConnected {
             let code = Socket.pendingError(socket.raw)
             if code != 0 { throw .unreachable(peerName, code) }
@@ -80,7 +80,7 @@ package final class HTTPClientSocket {
 
     /// Sends the bytes without blocking. Bytes that the kernel does not accept at once are flushed while the response
     /// is being received.
-    package func send(_ bytes: [UInt8]) throws(HTTPClientError) {
+    public func send(_ bytes: [UInt8]) throws(HTTPClientError) {
         if let session {
             do throws(TLSError) { try session.send(bytes) } catch { throw .tlsFailed(.other("\(error)")) }
         } else {
@@ -91,7 +91,7 @@ package final class HTTPClientSocket {
 
     /// Reads once from the socket. Returns false if there was neither data nor EOF. If this throws, `input` still holds
     /// the data that arrived before the error.
-    package func receive() throws(HTTPClientError) -> Bool {
+    public func receive() throws(HTTPClientError) -> Bool {
         try flush()
         var buffer = [UInt8](repeating: 0, count: Self.readSize)
         let count = retryingOnInterrupt { recv(socket.raw, &buffer, Self.readSize, 0) }

@@ -1,15 +1,15 @@
 import Posix
 
 /// An `http` or `https` URL (RFC 9110 section 4.2).
-package struct HTTPURL: Sendable, CustomStringConvertible {
-    package let isHTTPS: Bool
-    package let hostPort: HostPort
+public struct HTTPURL: Sendable, CustomStringConvertible {
+    public let isHTTPS: Bool
+    public let hostPort: HostPort
     /// The request target: the percent-encoded path and query.
-    package let target: String
+    public let target: String
 
     /// Parses a URL and drops its fragment. Returns nil if the URL has no host, has userinfo, or contains invalid
     /// characters.
-    package init?(_ text: String) {
+    public init?(_ text: String) {
         guard text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }),
             let scheme = ["http://", "https://"].first(where: { text.lowercased().hasPrefix($0) })
         else { return nil }
@@ -27,10 +27,10 @@ package struct HTTPURL: Sendable, CustomStringConvertible {
     }
 
     /// The value for the Host field. The scheme's default port is omitted.
-    package var authority: String {
+    public var authority: String {
         let defaultPort: UInt16 = isHTTPS ? 443 : 80
         return hostPort.port == defaultPort ? String("\(hostPort)".dropLast(":\(defaultPort)".count)) : "\(hostPort)"
     }
 
-    package var description: String { "\(isHTTPS ? "https" : "http")://\(authority)\(target)" }
+    public var description: String { "\(isHTTPS ? "https" : "http")://\(authority)\(target)" }
 }

@@ -48,7 +48,7 @@ extension Exchange {
 
     /// Replaces the failure that was just decided with a stale cached response. Nothing has been sent to the client
     /// yet.
-    package mutating func serveCachedInstead() {
+    public mutating func serveCachedInstead() {
         failure = nil
         hasResponseStarted = true
         phase = .responding

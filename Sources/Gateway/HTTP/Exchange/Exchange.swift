@@ -5,16 +5,16 @@ import Posix
 /// A worker reports events and carries out the returned actions. The exchange decides on retries, interim and early
 /// responses, upgrades and lost connections (RFC 9110). `HTTP1Session` decides what the end of a request means for the
 /// client's connection.
-package struct Exchange: Sendable {
+public struct Exchange: Sendable {
     /// The hard limit on resending a request that a backend may have seen: the largest configurable retry count, plus
     /// one for a dead pooled connection. The worker enforces the upstream's own retry count, and the time limit for a
     /// request that no backend has seen, by reporting `unavailable`.
-    package static let maxResends: UInt8 = 11
+    public static let maxResends: UInt8 = 11
     /// The maximum number of interim responses that are forwarded for one request. It is high because some servers send
     /// one every few seconds while they work.
-    package static let maxInterimResponses: UInt8 = 250
+    public static let maxInterimResponses: UInt8 = 250
 
-    package enum Phase: UInt8 {
+    public enum Phase: UInt8, Sendable {
         /// A backend is being selected or connected to.
         case connecting
         /// The request is being sent, and no final response head has arrived yet.
@@ -26,20 +26,20 @@ package struct Exchange: Sendable {
         case finished
     }
 
-    package var phase = Phase.connecting
+    public var phase = Phase.connecting
     /// The traits of the request, or those of a plain GET if its head could not be parsed.
-    package let request: RequestTraits
+    public let request: RequestTraits
     /// True once the whole request has been read from the client. This is always true in a tunnel.
-    package internal(set) var requestEnded: Bool
+    public internal(set) var requestEnded: Bool
     /// True while all request bytes sent so far are still buffered, so that the request can be sent again.
     var isReplayable = true
     /// True once any byte of a response has arrived. It is never true while connecting, and always true once the client
     /// has a response head.
     var hasResponseStarted = false
-    package internal(set) var isRetried = false
+    public internal(set) var isRetried = false
     /// The number of retries after attempts that a backend may have seen, at most `maxResends`.
     var resends: UInt8 = 0
-    package internal(set) var interimResponses: UInt8 = 0
+    public internal(set) var interimResponses: UInt8 = 0
     var isBackendPersistent = false
     var responseFraming = BodyFraming.none
     /// True once the client has half-closed its connection and will send nothing more.
@@ -48,41 +48,41 @@ package struct Exchange: Sendable {
     var backendEnded = false
 
     /// The response to send on the `respond` action. Between attempts it holds the failure of the latest one.
-    package internal(set) var localResponse = LocalResponse.noBackend
+    public internal(set) var localResponse = LocalResponse.noBackend
 
     /// The reason why the client gets no complete response from a backend. It is nil until the exchange has finished.
-    package internal(set) var failure: LocalResponse?
+    public internal(set) var failure: LocalResponse?
 
     /// Starts an exchange in the `connecting` phase, for a request that still needs a backend.
-    package init(_ request: RequestTraits) {
+    public init(_ request: RequestTraits) {
         self.request = request
         requestEnded = request.framing.isEmpty
     }
 
     /// An exchange for a request whose head is malformed or never arrived, and which therefore needs a local error
     /// response.
-    package static var forUnparsedHead: Exchange {
+    public static var forUnparsedHead: Exchange {
         var exchange = Exchange(RequestTraits())
         exchange.requestEnded = false
         return exchange
     }
 
-    package var isTunnel: Bool { phase == .tunnel }
-    package var isFinished: Bool { phase == .finished }
+    public var isTunnel: Bool { phase == .tunnel }
+    public var isFinished: Bool { phase == .finished }
 
     /// True if a retry is still possible: the request is replayable, the resend limit is not reached, and the client
     /// has not been sent any response.
-    package var canRetry: Bool {
+    public var canRetry: Bool {
         phase == .awaitingResponse && interimResponses == 0 && isReplayable && resends < Exchange.maxResends
     }
 
     /// True if a retry is possible and also harmless should a backend have processed the request already, because the
     /// method is idempotent.
-    package var canRetrySafely: Bool { canRetry && request.method.isIdempotent }
+    public var canRetrySafely: Bool { canRetry && request.method.isIdempotent }
 
     /// Handles one event and returns the actions to carry out. Traps on an event that is impossible in the current
     /// phase, which is always a bug in the caller and cannot be provoked by a client or backend.
-    package mutating func handle(_ event: ExchangeEvent) -> ExchangeActions {
+    public mutating func handle(_ event: ExchangeEvent) -> ExchangeActions {
         defer { assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "") after \(event)") }
         return switch phase {
         case .connecting: whenConnecting(event)
@@ -95,7 +95,7 @@ package struct Exchange: Sendable {
 
     /// Describes the first violated invariant of the exchange's state, or is nil if all hold. Debug builds and tests
     /// check it after each event.
-    package var brokenInvariant: StaticString? {
+    public var brokenInvariant: StaticString? {
         if resends > Self.maxResends { return "too many resends" }
         if failure != nil, phase != .finished { return "still running after a failure" }
         switch phase {

@@ -2,7 +2,7 @@
 ///
 /// Drain a socket before reporting its EOF or loss, because a backend may send a response and then reset the
 /// connection.
-package enum ExchangeEvent: Sendable {
+public enum ExchangeEvent: Sendable {
     // MARK: Events from the client
 
     /// The request head or the framing of the request body is malformed.
@@ -57,7 +57,7 @@ package enum ExchangeEvent: Sendable {
 }
 
 /// How far a request got on a backend connection that died.
-package enum RequestDelivery: Sendable, CaseIterable {
+public enum RequestDelivery: Sendable, CaseIterable {
     /// No byte of the request was handed to the kernel.
     case unsent
     /// The backend's kernel has acknowledged no byte of the request (`tcpi_bytes_acked` is unchanged).
@@ -65,7 +65,7 @@ package enum RequestDelivery: Sendable, CaseIterable {
     case possiblyReceived
 }
 
-package enum ExchangeTimeout: Sendable {
+public enum ExchangeTimeout: Sendable {
     /// The rest of the request did not arrive in time.
     case request
     case connect

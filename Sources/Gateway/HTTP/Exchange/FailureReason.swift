@@ -1,5 +1,5 @@
 /// The reason why a request got no complete response from a backend, as reported in the access log and metrics.
-package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
+public enum FailureReason: Int, Hashable, Sendable, CaseIterable {
     case faultyRequest, incompleteRequest, requestTimeout, noRoute, tooManyConnections
     case noBackend, tooManyWaiting, waitedTooLong
     case connectFailed, connectTimeout, closedWithoutResponse, invalidResponse, refusedByBackends, responseTimeout
@@ -11,7 +11,7 @@ package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
     case unverifiable
     case ambiguousRequest
 
-    package var name: StaticString {
+    public var name: StaticString {
         switch self {
         case .faultyRequest: "faulty-request"
         case .incompleteRequest: "incomplete-request"
@@ -43,14 +43,14 @@ package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
 
     /// True if the failed request spent its time waiting for a backend, so that its duration belongs in the latency
     /// histogram.
-    package var reflectsBackendLatency: Bool {
+    public var reflectsBackendLatency: Bool {
         self == .responseTimeout || self == .totalTimeout || self == .refusedByBackends
     }
 }
 
 extension LocalResponse {
     /// The reason to log and count, or nil if this local response is intended, such as a redirect.
-    package var failureReason: FailureReason? {
+    public var failureReason: FailureReason? {
         switch self {
         case .malformedRequest: .faultyRequest
         case .incompleteRequest: .incompleteRequest
@@ -81,7 +81,7 @@ extension LocalResponse {
         }
     }
 
-    package var httpError: HTTPError? {
+    public var httpError: HTTPError? {
         switch self {
         case .malformedRequest(let httpError), .malformedResponse(let httpError): httpError
         case .incompleteRequest, .requestTimeout, .noRoute, .tooManyConnections, .maxForwardsReached, .httpsRedirect,

@@ -1,6 +1,6 @@
 /// A response that the gateway generates itself, or the reason why an exchange was aborted before its response was
 /// complete.
-package enum LocalResponse: Equatable, Sendable {
+public enum LocalResponse: Equatable, Sendable {
     case malformedRequest(HTTPError)
     case incompleteRequest
     case requestTimeout
@@ -48,7 +48,7 @@ package enum LocalResponse: Equatable, Sendable {
     case clientGone
     case clientTooSlow
 
-    package var status: UInt16 {
+    public var status: UInt16 {
         switch self {
         case .malformedRequest(let httpError): httpError.status
         case .incompleteRequest, .ambiguousRequest: 400
@@ -70,7 +70,7 @@ package enum LocalResponse: Equatable, Sendable {
         }
     }
 
-    package var retryAfterSeconds: Int? {
+    public var retryAfterSeconds: Int? {
         switch self {
         case .queueFull, .queueTimeout, .authUnavailable: 1
         case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
@@ -85,7 +85,7 @@ package enum LocalResponse: Equatable, Sendable {
     }
 
     /// A one-line explanation for the response body and the log.
-    package var reason: StaticString {
+    public var reason: StaticString {
         switch self {
         case .malformedRequest(let httpError), .malformedResponse(let httpError): httpError.reason
         case .incompleteRequest: "the request ended before its body was complete"

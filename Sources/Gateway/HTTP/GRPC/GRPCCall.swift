@@ -1,16 +1,16 @@
 import Posix
 
 /// The gRPC-specific information in a request head.
-package struct GRPCCall: Equatable, Sendable {
+public struct GRPCCall: Equatable, Sendable {
     private static let maxTimeout = Nanoseconds.seconds(365 * 86_400)
 
     /// The client's timeout from the `grpc-timeout` field, or nil if the call has no deadline.
-    package private(set) var timeout: Nanoseconds?
+    public private(set) var timeout: Nanoseconds?
 
     /// Returns nil if the request is not a gRPC call. Every call sends `TE: trailers`, so most other requests are ruled
     /// out without scanning their fields.
     @inline(__always)
-    package init?(_ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
+    public init?(_ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
         guard head.acceptsTrailers else { return nil }
         self.init(source, fields, count: head.fieldCount)
     }
@@ -30,7 +30,7 @@ package struct GRPCCall: Equatable, Sendable {
     }
 
     /// Returns whether a Content-Type value denotes gRPC. gRPC-Web is a different protocol and does not match.
-    package static func isGRPCContentType(_ value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+    public static func isGRPCContentType(_ value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let type: StaticString = "application/grpc"
         let count = type.utf8CodeUnitCount
         guard value.count >= count, source.equalsIgnoringCase(ByteSlice(offset: value.start, count: count), type) else {

@@ -1,5 +1,5 @@
 /// The gRPC status codes that the gateway generates or acts on.
-package enum GRPCStatus: UInt8 {
+public enum GRPCStatus: UInt8 {
     case cancelled = 1
     case unknown = 2
     case deadlineExceeded = 4
@@ -12,7 +12,7 @@ package enum GRPCStatus: UInt8 {
     case unauthenticated = 16
 
     /// Reads the status from a gRPC Trailers-Only response. Returns nil for any other response.
-    package init?(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
+    public init?(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
         guard head.traits.status == 200, head.traits.framing.isEmpty,
             let index = (0..<head.fieldCount).first(where: { source.equalsIgnoringCase(fields[$0].name, "grpc-status") }
             )
@@ -24,7 +24,7 @@ package enum GRPCStatus: UInt8 {
 
     /// Maps a local response to a gRPC status in the way that gRPC clients map HTTP status codes. The exceptions are
     /// 429 and the total timeout, which would map to UNAVAILABLE and make clients retry at once.
-    package init(_ response: LocalResponse) {
+    public init(_ response: LocalResponse) {
         if response == .totalTimeout {
             self = .deadlineExceeded
             return

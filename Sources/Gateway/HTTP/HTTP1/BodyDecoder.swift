@@ -1,15 +1,15 @@
-package struct BodyDecodeResult: Equatable, Sendable {
+public struct BodyDecodeResult: Equatable, Sendable {
     /// The number of input bytes that belonged to the body, including framing. If the body is complete, the remaining
     /// bytes belong to the next message. Otherwise they must be passed in again, ahead of the next input.
-    package var consumed: Int
+    public var consumed: Int
     /// The location of the decoded body data within the input buffer.
-    package var data: Range<Int>
+    public var data: Range<Int>
     /// The location of the trailer fields to forward within the input buffer. They are complete lines that follow the
     /// data.
-    package var trailer = 0..<0
-    package var isComplete: Bool
+    public var trailer = 0..<0
+    public var isComplete: Bool
 
-    package init(consumed: Int, data: Range<Int>, isComplete: Bool) {
+    public init(consumed: Int, data: Range<Int>, isComplete: Bool) {
         self.consumed = consumed
         self.data = data
         self.isComplete = isComplete
@@ -18,12 +18,12 @@ package struct BodyDecodeResult: Equatable, Sendable {
 
 /// The side that sent a body. A client's body is parsed strictly, because an attacker could craft it to be read in two
 /// ways.
-package enum BodySender: UInt8, Sendable {
+public enum BodySender: UInt8, Sendable {
     case client, backend
 }
 
 /// Finds the end of a message body and strips the framing from its data.
-package struct BodyDecoder: Sendable {
+public struct BodyDecoder: Sendable {
     private enum Mode {
         case fixedLength(remaining: UInt64)
         case chunked(ChunkedDecoder)
@@ -32,7 +32,7 @@ package struct BodyDecoder: Sendable {
 
     private var mode: Mode
 
-    package init(_ framing: BodyFraming, from sender: BodySender = .client) {
+    public init(_ framing: BodyFraming, from sender: BodySender = .client) {
         mode =
             switch framing {
             case .none: .fixedLength(remaining: 0)
@@ -43,7 +43,7 @@ package struct BodyDecoder: Sendable {
     }
 
     /// Decodes the next bytes of the body. A chunked body is compacted in place.
-    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
+    public mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
         switch mode {
         case .fixedLength(let remaining):
             let count = Int(min(remaining, UInt64(bytes.count)))
@@ -59,14 +59,14 @@ package struct BodyDecoder: Sendable {
     }
 
     /// Accounts for body bytes that were spliced and so never decoded. This is valid only for a body of known length.
-    package mutating func skip(_ count: UInt64) {
+    public mutating func skip(_ count: UInt64) {
         guard case .fixedLength(let remaining) = mode, count <= remaining else {
             preconditionFailure("skipped \(count) bytes that the body does not have")
         }
         mode = .fixedLength(remaining: remaining - count)
     }
 
-    package var isUntilClose: Bool {
+    public var isUntilClose: Bool {
         switch mode {
         case .untilClose: true
         case .fixedLength, .chunked: false
@@ -74,7 +74,7 @@ package struct BodyDecoder: Sendable {
     }
 
     /// True if invalid chunked framing was tolerated. The sender's connection must then not be reused.
-    package var isRepaired: Bool {
+    public var isRepaired: Bool {
         switch mode {
         case .chunked(let decoder): decoder.isRepaired
         case .fixedLength, .untilClose: false
@@ -83,7 +83,7 @@ package struct BodyDecoder: Sendable {
 
     /// True if the last chunk has arrived but the trailer section or the final CRLF has not. The body already counts as
     /// complete (RFC 9112 section 8).
-    package var awaitsOnlyTrailer: Bool {
+    public var awaitsOnlyTrailer: Bool {
         switch mode {
         case .chunked(let decoder): decoder.awaitsOnlyTrailer
         case .fixedLength, .untilClose: false
@@ -91,7 +91,7 @@ package struct BodyDecoder: Sendable {
     }
 
     /// The number of body bytes still expected, or nil if the length is not known.
-    package var remaining: UInt64? {
+    public var remaining: UInt64? {
         switch mode {
         case .fixedLength(let remaining): remaining
         case .chunked, .untilClose: nil

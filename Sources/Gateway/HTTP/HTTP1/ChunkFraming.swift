@@ -1,16 +1,16 @@
 /// The framing for chunked bodies that the gateway writes (RFC 9112 section 7.1).
-package enum ChunkFraming {
+public enum ChunkFraming {
     /// The space to reserve before a chunk's data for `writeSizeLine`.
-    package static let maxSizeLineBytes = 18
-    package static let dataEnd: StaticString = "\r\n"
+    public static let maxSizeLineBytes = 18
+    public static let dataEnd: StaticString = "\r\n"
     /// The zero-size chunk that ends the data. The trailer section and an empty line must follow it.
-    package static let lastChunk: StaticString = "0\r\n"
+    public static let lastChunk: StaticString = "0\r\n"
     /// The last chunk followed by an empty trailer section.
-    package static let bodyEnd: StaticString = "0\r\n\r\n"
+    public static let bodyEnd: StaticString = "0\r\n\r\n"
 
     /// Writes the size line for a non-empty chunk of `count` bytes so that it ends at `index`, and returns where the
     /// line starts. `buffer` must have `maxSizeLineBytes` free before `index`.
-    package static func writeSizeLine(_ count: Int, endingAt index: Int, of buffer: UnsafeMutableRawBufferPointer)
+    public static func writeSizeLine(_ count: Int, endingAt index: Int, of buffer: UnsafeMutableRawBufferPointer)
         -> Int
     {
         precondition(count > 0, "an empty chunk would end the body")

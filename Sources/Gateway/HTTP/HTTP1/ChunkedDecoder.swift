@@ -2,7 +2,7 @@
 ///
 /// Chunk extensions are validated and then dropped, as a recipient that does not recognize them must do. Invalid
 /// framing is tolerated from backends as long as it is unambiguous.
-package struct ChunkedDecoder: Sendable {
+public struct ChunkedDecoder: Sendable {
     private static let sizeLimit: UInt64 = 1 << 60
     /// The number of digits in a chunk size, including leading zeros, that do not count as overhead.
     private static let freeSizeDigits: UInt8 = 15
@@ -24,12 +24,12 @@ package struct ChunkedDecoder: Sendable {
     private var remaining: UInt64 = 0
     private var overhead: UInt64 = 0
 
-    package init(from sender: BodySender = .client) { self.sender = sender }
+    public init(from sender: BodySender = .client) { self.sender = sender }
 
     var awaitsOnlyTrailer: Bool { state == .trailer }
 
     /// Decodes `bytes` and moves the chunk data to the front of the buffer.
-    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
+    public mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
         var progress = BodyDecodeResult(consumed: 0, data: 0..<0, isComplete: false)
         var written = 0
         while progress.consumed < bytes.count, state != .done {

@@ -1,9 +1,9 @@
 /// Parses the field lines of a head or a trailer section (RFC 9112 section 5).
-package enum FieldLineParser {
+public enum FieldLineParser {
     /// Parses the field line at `position` and advances past it. Returns false after consuming the empty line that ends
     /// the section.
     @inline(__always)
-    package static func next(
+    public static func next(
         _ bytes: RawSpan, at position: inout Int, into field: inout HeaderField
     ) throws(HeadParseError) -> Bool {
         let start = position

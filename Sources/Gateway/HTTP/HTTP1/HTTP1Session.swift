@@ -1,8 +1,8 @@
 /// The state of a client's HTTP/1 connection, without buffers, sockets or clock. It decides how each response is framed
 /// and whether the connection takes another request (RFC 9112 sections 6, 7 and 9). `Exchange` handles the individual
 /// requests.
-package struct HTTP1Session: Sendable {
-    package enum ConnectionDisposition: Sendable {
+public struct HTTP1Session: Sendable {
+    public enum ConnectionDisposition: Sendable {
         case keepAlive
         /// Send all pending bytes, half-close, drain the input for a while and then close. Closing with unread input
         /// would reset the connection and could lose the response in transit.
@@ -11,32 +11,32 @@ package struct HTTP1Session: Sendable {
         case reset
     }
 
-    package struct ResponseFraming: Sendable {
-        package var framing = BodyFraming.none
-        package var announcesClose = false
+    public struct ResponseFraming: Sendable {
+        public var framing = BodyFraming.none
+        public var announcesClose = false
 
-        package init() {}
+        public init() {}
     }
 
     /// True if neither the request nor the response rules out another request on this connection.
     private var isPersistent = true
     /// True once the client has sent a FIN.
-    package var clientEnded = false
+    public var clientEnded = false
     /// True if the next response announces `Connection: close` and ends the connection. An idle connection stays open
     /// until then.
-    package var closesAfterResponse = false
+    public var closesAfterResponse = false
     /// True if the latest request has been read completely, so that none of its bytes can still be in flight.
-    package var isRequestRead = false
+    public var isRequestRead = false
 
-    package init() {}
+    public init() {}
 
     private var staysOpen: Bool { isPersistent && !clientEnded && !closesAfterResponse }
 
-    package mutating func startRequest(_ request: RequestTraits) { isPersistent = request.isPersistent }
+    public mutating func startRequest(_ request: RequestTraits) { isPersistent = request.isPersistent }
 
     /// Chooses the framing for forwarding a backend's response. A body of unknown length is chunked for HTTP/1.1
     /// clients, and delimited by closing the connection for HTTP/1.0 clients.
-    package mutating func forward(_ response: BodyFraming, to request: RequestTraits, isRequestRead: Bool)
+    public mutating func forward(_ response: BodyFraming, to request: RequestTraits, isRequestRead: Bool)
         -> ResponseFraming
     {
         var result = ResponseFraming()
@@ -55,14 +55,14 @@ package struct HTTP1Session: Sendable {
     ///
     /// Interim responses may still be queued for a slow client, and the worker may then omit the final response.
     /// Nothing may follow a missing response, so the connection always closes if there were interim responses.
-    package mutating func respondLocally(isRequestRead: Bool, hasInterim: Bool) -> ResponseFraming {
+    public mutating func respondLocally(isRequestRead: Bool, hasInterim: Bool) -> ResponseFraming {
         isPersistent = isPersistent && isRequestRead && !hasInterim
         var result = ResponseFraming()
         result.announcesClose = !staysOpen
         return result
     }
 
-    package mutating func startTunnel() -> ResponseFraming {
+    public mutating func startTunnel() -> ResponseFraming {
         isPersistent = false
         return ResponseFraming()
     }
@@ -72,7 +72,7 @@ package struct HTTP1Session: Sendable {
     /// - Parameters:
     ///   - actions: The actions with which the exchange ended.
     ///   - framing: The framing of the response.
-    package func disposition(after actions: ExchangeActions, _ framing: BodyFraming) -> ConnectionDisposition {
+    public func disposition(after actions: ExchangeActions, _ framing: BodyFraming) -> ConnectionDisposition {
         if actions.contains(.end) { return staysOpen ? .keepAlive : .close }
         // If the body has a length or is chunked, the client can detect truncation even after an orderly close.
         return actions.contains(.truncate) && framing != .untilClose ? .close : .reset

@@ -1,5 +1,5 @@
 /// Writes the fields that each hop generates for itself: Via, Upgrade and the framing fields.
-package enum HopFieldWriter {
+public enum HopFieldWriter {
     /// Returns the Via line for a message that was received with `version`. The gateway uses a pseudonym instead of its
     /// host name.
     @inline(__always)
@@ -12,7 +12,7 @@ package enum HopFieldWriter {
     }
 
     @inline(__always)
-    package static func writeFraming(_ framing: BodyFraming, to output: inout HeadWriter) {
+    public static func writeFraming(_ framing: BodyFraming, to output: inout HeadWriter) {
         switch framing {
         case .none, .untilClose: break
         case .length(let count): writeContentLength(count, to: &output)

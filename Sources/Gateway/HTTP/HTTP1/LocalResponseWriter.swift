@@ -1,10 +1,10 @@
 /// Serializes a complete response that the gateway generates itself.
-package enum LocalResponseWriter {
+public enum LocalResponseWriter {
     /// Large enough for any local response head: a Location value can be as long as a request head, and a route may add
     /// field lines.
-    package static let headCapacity = HeadLimits.standardBytes + HeadEdits.maximumBytes + (8 << 10)
+    public static let headCapacity = HeadLimits.standardBytes + HeadEdits.maximumBytes + (8 << 10)
     /// Large enough for any configured response body, with its variables expanded for an ordinary request.
-    package static let bodyCapacity = 128 << 10
+    public static let bodyCapacity = 128 << 10
 
     /// Writes the response head directly before `body` and returns the bytes to send. `body` must start at offset
     /// `headCapacity` of `buffer`.
@@ -12,7 +12,7 @@ package enum LocalResponseWriter {
     /// - Parameters:
     ///   - contentType: The media type of the body, or empty if there is no body.
     ///   - isHead: True for a HEAD request, whose response omits the body.
-    package static func write(
+    public static func write(
         status: UInt16, contentType: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, isHead: Bool,
         settings: ResponseWriteSettings,
         retryAfterSeconds: Int? = nil, into buffer: UnsafeMutableRawBufferPointer

@@ -3,11 +3,11 @@
 ///
 /// A line is validated only once its LF has arrived. So a head is parsed at most once per line, and the result does not
 /// depend on how the bytes were split across reads.
-package struct ParseProgress: Sendable {
+public struct ParseProgress: Sendable {
     private var scannedBytes = 0
     private var hasStartLine = false
 
-    package init() {}
+    public init() {}
 
     /// Returns whether parsing again could give a different result, because a new line is complete or a limit is
     /// reached.
@@ -28,7 +28,7 @@ package struct ParseProgress: Sendable {
     }
 }
 
-package enum HeadParseResult<Head: Sendable>: Sendable {
+public enum HeadParseResult<Head: Sendable>: Sendable {
     /// The head is not complete yet. Parse again when more bytes have been appended.
     case incomplete
     case complete(Head)

@@ -1,6 +1,6 @@
 /// The reason phrases (RFC 9110 section 15, RFC 6585) for the status codes of local responses.
-package enum ReasonPhrase {
-    package static func of(_ status: UInt16) -> StaticString {
+public enum ReasonPhrase {
+    public static func of(_ status: UInt16) -> StaticString {
         switch status {
         case 200: "OK"
         case 201: "Created"

@@ -1,31 +1,31 @@
 import Posix
 
 /// The facts about the client's connection that go into the forwarding fields of a proxied request.
-package struct ForwardingContext: @unchecked Sendable {
-    package enum Scheme: Sendable {
+public struct ForwardingContext: @unchecked Sendable {
+    public enum Scheme: Sendable {
         case http, https
     }
 
     /// The address of the original client. It equals `peer` unless the peer is a trusted proxy.
-    package var client: IPAddress
+    public var client: IPAddress
     /// The remote address of the connection on which the request arrived.
-    package var peer: IPAddress
-    package var scheme: Scheme
+    public var peer: IPAddress
+    public var scheme: Scheme
     /// The backend's address, which is used as the Host of HTTP/1.0 requests that have none.
-    package var backend: SocketAddress
+    public var backend: SocketAddress
     /// The field in which the peer's list of earlier hops is trusted and preserved, or nil if the peer is not a trusted
     /// proxy.
-    package var trustedField: ClientAddressField?
+    public var trustedField: ClientAddressField?
     /// The subject of the client's verified certificate, or empty if there is none. The bytes must stay valid while the
     /// context is in use.
-    package var certificateSubject: UnsafeRawBufferPointer
+    public var certificateSubject: UnsafeRawBufferPointer
     /// True if the request is a cache fetch from another node, which has already written the forwarding fields.
-    package var isFromCachePeer = false
+    public var isFromCachePeer = false
     /// The trusted proxy networks, if they use the Forwarded field. They determine which element of that field holds
     /// the client's scheme.
-    package var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
+    public var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
 
-    package init(
+    public init(
         client: IPAddress, peer: IPAddress? = nil, scheme: Scheme, backend: SocketAddress,
         trustedField: ClientAddressField? = nil, certificateSubject: UnsafeRawBufferPointer = .empty
     ) {
@@ -43,10 +43,10 @@ package struct ForwardingContext: @unchecked Sendable {
 /// Hop-by-hop fields and fields named in Connection are removed before the gateway's own fields are added. So a client
 /// cannot strip or forge the gateway's fields, or spoof them with a name that backends treat as equal. Framing fields
 /// are regenerated from the parsed framing, and `ForwardingFieldsWriter` writes the fields that describe the client.
-package enum RequestHeadWriter {
+public enum RequestHeadWriter {
     /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
     /// parsed into `head` and `fields`, and must not overlap `buffer`.
-    package static func write(
+    public static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable,
         context: ForwardingContext, trace: RequestTrace = .none, edits: RequestEdits = RequestEdits(),
         into buffer: UnsafeMutableRawBufferPointer
@@ -72,7 +72,7 @@ package enum RequestHeadWriter {
 
     /// Returns whether a field of the client's request is copied to the backend unchanged.
     @inline(__always)
-    package static func forwards(
+    public static func forwards(
         _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ trace: RequestTrace
     ) -> Bool {

@@ -1,11 +1,11 @@
 /// Parses request heads (RFC 9112 sections 2 to 6) with the strictness that a gateway needs: anything that two
 /// recipients could interpret differently is rejected.
-package enum RequestParser {
+public enum RequestParser {
     /// Parses the head at the start of `message`. The bytes may be modified, because dot segments are removed in place.
     ///
     /// On `complete`, the first `fieldCount` entries of `fields` and all slices of the head refer to `message`, and the
     /// bytes after `byteCount` are the body or the next request. Use a fresh `progress` value for each head.
-    package static func parse(
+    public static func parse(
         _ message: UnsafeMutableRawBufferPointer, fields: borrowing FieldTable, progress: inout ParseProgress,
         limits: HeadLimits = .standard
     ) -> HeadParseResult<RequestHead> {

@@ -1,14 +1,14 @@
-package struct ResponseWriteSettings: @unchecked Sendable {
-    package var framing: BodyFraming
-    package var announcesClose: Bool
+public struct ResponseWriteSettings: @unchecked Sendable {
+    public var framing: BodyFraming
+    public var announcesClose: Bool
     /// The HTTP version of the request. HTTP/1.0 clients need an explicit `Connection: keep-alive`.
-    package var clientVersion: HTTPVersion
+    public var clientVersion: HTTPVersion
     /// The date to add to a response that has no Date field (RFC 9110 section 6.6.1).
-    package var date: HTTPDate
+    public var date: HTTPDate
     /// Field lines that are added to final responses, but not to interim ones.
-    package var edits: HeadEdits
+    public var edits: HeadEdits
 
-    package init(
+    public init(
         framing: BodyFraming, announcesClose: Bool, clientVersion: HTTPVersion, date: HTTPDate,
         edits: HeadEdits = HeadEdits()
     ) {
@@ -22,10 +22,10 @@ package struct ResponseWriteSettings: @unchecked Sendable {
 
 /// Writes the response head that is sent to the client. Hop-by-hop fields and fields named in Connection are removed
 /// before the gateway's own fields are added, and framing fields are regenerated.
-package enum ResponseHeadWriter {
+public enum ResponseHeadWriter {
     /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
     /// parsed into `head` and `fields`, and must not overlap `buffer`.
-    package static func write(
+    public static func write(
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable,
         settings: ResponseWriteSettings,
         into buffer: UnsafeMutableRawBufferPointer

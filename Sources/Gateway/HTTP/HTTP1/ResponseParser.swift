@@ -1,11 +1,11 @@
 /// Parses response heads (RFC 9112 sections 4 to 6). A malformed head is repaired if it is unambiguous. A head that two
 /// recipients could interpret differently is rejected, and its connection must be discarded.
-package enum ResponseParser {
+public enum ResponseParser {
     /// Parses the head at the start of `message`, which is the response to a request with `method`.
     ///
     /// On `complete`, the first `fieldCount` entries of `fields` and all slices of the head refer to `message`. Use a
     /// fresh `progress` value for each head.
-    package static func parse(
+    public static func parse(
         _ message: UnsafeRawBufferPointer, to method: HTTPMethod, fields: borrowing FieldTable,
         progress: inout ParseProgress, limits: HeadLimits = .standard
     ) -> HeadParseResult<ResponseHead> {
@@ -44,7 +44,7 @@ extension ResponseHead {
 
 extension ResponseTraits {
     @inline(__always)
-    package func mayHaveBody(requestMethod method: HTTPMethod) -> Bool {
+    public func mayHaveBody(requestMethod method: HTTPMethod) -> Bool {
         method != .head && status >= 200 && status != 204 && status != 304
     }
 }

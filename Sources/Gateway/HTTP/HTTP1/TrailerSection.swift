@@ -2,8 +2,8 @@
 ///
 /// Trailer fields are forwarded, except for those that belong in the head. A recipient that merges trailers into the
 /// head would otherwise see a different length, host or identity than the gateway did (RFC 9110 section 6.5.1).
-package struct TrailerSection {
-    package static let maximumBytes = 8 * 1024
+public struct TrailerSection {
+    public static let maximumBytes = 8 * 1024
 
     /// The offset just after the empty line that ends the trailer section.
     private(set) var end: Int

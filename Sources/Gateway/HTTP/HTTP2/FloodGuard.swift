@@ -2,7 +2,7 @@ import Posix
 
 /// A kind of HTTP/2 traffic that is cheap for a client to send but costs the gateway work, and so can be used for
 /// denial of service (RFC 9113 section 10.5).
-package enum FloodKind: Int, CaseIterable, Sendable {
+public enum FloodKind: Int, CaseIterable, Sendable {
     /// Requests that the client cancels with RST_STREAM.
     case resets
     /// Header blocks that are split into more CONTINUATION frames than necessary.
@@ -17,7 +17,7 @@ package enum FloodKind: Int, CaseIterable, Sendable {
     case malformed
 
     /// The label for this kind of flood in logs and metrics.
-    package var name: String {
+    public var name: String {
         switch self {
         case .resets: "resets"
         case .continuations: "continuations"
@@ -30,7 +30,7 @@ package enum FloodKind: Int, CaseIterable, Sendable {
     }
 
     /// A phrase that completes "too many …" in a log message.
-    package var explanation: String {
+    public var explanation: String {
         switch self {
         case .resets: "cancelled requests"
         case .continuations: "CONTINUATION frames"
@@ -58,14 +58,14 @@ package enum FloodKind: Int, CaseIterable, Sendable {
 }
 
 /// Detects HTTP/2 floods on one client connection, with one leaky bucket for each `FloodKind`.
-package struct FloodGuard {
+public struct FloodGuard {
     private var levels = InlineArray<7, Int32>(repeating: 0)
     private var drainedAt = Instant.zero
 
-    package init() {}
+    public init() {}
 
     /// Counts one event of the given kind. Returns false if the client has exceeded the limit.
-    package mutating func record(_ kind: FloodKind, at now: Instant) -> Bool {
+    public mutating func record(_ kind: FloodKind, at now: Instant) -> Bool {
         let elapsedSeconds = (now - drainedAt).count / 1_000_000_000
         if elapsedSeconds > 0 { drain(by: Int32(min(elapsedSeconds, 10_000)), at: now) }
         levels[kind.rawValue] += 1
@@ -73,7 +73,7 @@ package struct FloodGuard {
     }
 
     /// The more frequent of the two frame types that require an ACK, SETTINGS and PING.
-    package var dominantAckedKind: FloodKind {
+    public var dominantAckedKind: FloodKind {
         levels[FloodKind.settings.rawValue] > levels[FloodKind.pings.rawValue] ? .settings : .pings
     }
 

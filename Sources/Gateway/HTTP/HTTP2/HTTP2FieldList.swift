@@ -1,5 +1,5 @@
 /// The fields of one message, collected for HPACK encoding. Names and values are referenced, not copied.
-package struct HTTP2FieldList {
+public struct HTTP2FieldList {
     struct Field {
         var name: UnsafeRawBufferPointer
         var value: UnsafeRawBufferPointer
@@ -9,20 +9,20 @@ package struct HTTP2FieldList {
     private(set) var count = 0
     private var textBytes = 0
 
-    package init() {}
+    public init() {}
 
-    package func deallocate() { storage.deallocate() }
+    public func deallocate() { storage.deallocate() }
 
     @inline(__always)
     subscript(index: Int) -> Field { storage[index] }
 
-    package var maxEncodedSize: Int { textBytes + (count + 1) * HPACKEncoder.maxOverhead }
+    public var maxEncodedSize: Int { textBytes + (count + 1) * HPACKEncoder.maxOverhead }
 
     @inline(__always)
-    package mutating func clear() { (count, textBytes) = (0, 0) }
+    public mutating func clear() { (count, textBytes) = (0, 0) }
 
     @inline(__always)
-    package mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+    public mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if count == storage.count { grow() }
         (storage.baseAddress! + count).initialize(to: Field(name: name, value: value))
         count &+= 1

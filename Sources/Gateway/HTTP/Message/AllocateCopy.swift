@@ -1,5 +1,5 @@
 /// Copies the elements into a newly allocated buffer, which the caller must deallocate.
-package func allocateCopy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
+public func allocateCopy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
     let buffer = UnsafeMutableBufferPointer<Element>.allocate(capacity: elements.count)
     _ = buffer.initialize(from: elements)
     return UnsafeBufferPointer(buffer)

@@ -2,7 +2,7 @@
 ///
 /// Only one field can be trusted, because a proxy that maintains one may pass the other through unchanged from the
 /// client.
-package enum ClientAddressField: String, Hashable, Sendable, CaseIterable {
+public enum ClientAddressField: String, Hashable, Sendable, CaseIterable {
     /// X-Forwarded-For, together with X-Forwarded-Proto and X-Forwarded-Host.
     case xForwardedFor = "x-forwarded-for"
     /// The Forwarded field of RFC 7239.

@@ -1,8 +1,8 @@
 /// A supported content coding (RFC 9110 section 8.4.1). The raw value is its name in configuration files.
-package enum ContentCoding: String, Hashable, Sendable, CaseIterable {
+public enum ContentCoding: String, Hashable, Sendable, CaseIterable {
     case zstd, br, gzip
 
-    package func matches(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
+    public func matches(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .zstd: source.equalsIgnoringCase(name, "zstd")
         case .br: source.equalsIgnoringCase(name, "br")
@@ -10,7 +10,7 @@ package enum ContentCoding: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    package var fieldLine: StaticString {
+    public var fieldLine: StaticString {
         switch self {
         case .zstd: "Content-Encoding: zstd\r\n"
         case .br: "Content-Encoding: br\r\n"

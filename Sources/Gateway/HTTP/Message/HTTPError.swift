@@ -1,6 +1,6 @@
 /// A protocol error in an HTTP message. A malformed request gets a response with `status`, and its connection is
 /// closed. For a malformed response, the backend connection is discarded and the client gets 502.
-package enum HTTPError: UInt8, Error, CaseIterable, Sendable {
+public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
     case invalidMethod
     case methodCase
     case invalidRequestLine
@@ -56,7 +56,7 @@ package enum HTTPError: UInt8, Error, CaseIterable, Sendable {
     case misdirected
 
     /// The status code of the response to a request that has this error.
-    package var status: UInt16 {
+    public var status: UInt16 {
         switch self {
         case .targetTooLong: 414
         case .bodyTooLarge: 413
@@ -80,7 +80,7 @@ package enum HTTPError: UInt8, Error, CaseIterable, Sendable {
     }
 
     /// A one-line explanation for the response body and the log.
-    package var reason: StaticString {
+    public var reason: StaticString {
         switch self {
         case .invalidMethod: "the method is not a token"
         case .methodCase: "a standard method must be written in capitals"
@@ -133,7 +133,7 @@ package enum HTTPError: UInt8, Error, CaseIterable, Sendable {
         }
     }
 
-    package var rfcSection: StaticString {
+    public var rfcSection: StaticString {
         switch self {
         case .invalidMethod, .methodCase: "RFC 9110 9.1"
         case .invalidRequestLine: "RFC 9112 3"

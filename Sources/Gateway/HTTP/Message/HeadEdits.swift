@@ -2,20 +2,20 @@
 ///
 /// Request steps never rewrite a head themselves. They mark the fields to remove with `FieldTable.drop` and add new
 /// lines here. The head writers apply both in the single pass that they make anyway.
-package struct HeadEdits: @unchecked Sendable {
+public struct HeadEdits: @unchecked Sendable {
     /// The limit for the field lines that a route adds. Together with the largest head that an engine buffers, they fit
     /// in the headroom before a received body.
-    package static let maximumBytes = 32 << 10
+    public static let maximumBytes = 32 << 10
     private static let capacity = 4
 
     private var blocks = InlineArray<4, UnsafeRawBufferPointer>(repeating: .empty)
     private var count = 0
 
-    package init() {}
+    public init() {}
 
     /// Adds a block of complete field lines. The bytes must stay valid until the head has been written.
     @inline(__always)
-    package mutating func add(_ lines: UnsafeRawBufferPointer) {
+    public mutating func add(_ lines: UnsafeRawBufferPointer) {
         if lines.isEmpty { return }
         precondition(count < HeadEdits.capacity, "too many blocks of added field lines")
         blocks[count] = lines
@@ -29,13 +29,13 @@ package struct HeadEdits: @unchecked Sendable {
 }
 
 /// The changes to make to a client's request head when it is written for the backend.
-package struct RequestEdits: @unchecked Sendable {
-    package var lines = HeadEdits()
+public struct RequestEdits: @unchecked Sendable {
+    public var lines = HeadEdits()
     /// The part of the client's path that is forwarded after `pathPrefix`, or nil to forward the path unchanged.
-    package var pathSuffix: ByteSlice?
-    package var pathPrefix = UnsafeRawBufferPointer.empty
+    public var pathSuffix: ByteSlice?
+    public var pathPrefix = UnsafeRawBufferPointer.empty
     /// The Host value to send to the backend, or empty to keep the host that the client requested.
-    package var host = UnsafeRawBufferPointer.empty
+    public var host = UnsafeRawBufferPointer.empty
 
-    package init() {}
+    public init() {}
 }

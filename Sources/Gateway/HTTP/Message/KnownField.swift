@@ -1,6 +1,6 @@
 /// The fields that the gateway acts on. They are classified during parsing, so that later steps need not search by
 /// name.
-package enum KnownField: UInt8, Sendable {
+public enum KnownField: UInt8, Sendable {
     case unknown
     case host, connection, contentLength, transferEncoding, te, trailer, upgrade, http2Settings
     case expect, keepAlive, proxyConnection, date

@@ -1,50 +1,50 @@
 /// A parsed request head. It holds offsets into the message and the facts derived from it, but owns no bytes.
-package struct RequestHead: Sendable {
+public struct RequestHead: Sendable {
     /// The properties that `Exchange` needs. The rest of the head is for routing and forwarding.
-    package var traits = RequestTraits()
+    public var traits = RequestTraits()
     /// The method token exactly as the client sent it.
-    package var methodName = ByteSlice.empty
+    public var methodName = ByteSlice.empty
     /// The path that is forwarded to backends. It is never empty, and is `/` for the asterisk-form. Routing uses
     /// `normalizedPath` instead.
-    package var path = ByteSlice.empty
+    public var path = ByteSlice.empty
     /// The length of the normalized path in the field table, or 0 if `path` is already normalized.
-    package var normalizedPathLength = 0
+    public var normalizedPathLength = 0
     /// The query as the client sent it, without the question mark.
-    package var query = ByteSlice.empty
-    package var hasQuery = false
+    public var query = ByteSlice.empty
+    public var hasQuery = false
     /// True for `OPTIONS *`, and for OPTIONS with an absolute-form target that has no path or query (RFC 9112 section
     /// 3.2.4).
-    package var isAsterisk = false
+    public var isAsterisk = false
     /// True if `authority` is forwarded instead of the client's Host field, because the target is in absolute-form (RFC
     /// 9112 section 3.2.2) or the host had to be normalized.
-    package var replacesHost = false
+    public var replacesHost = false
     /// The requested host and optional port. It is empty only for an HTTP/1.0 request without a Host field.
-    package var authority = ByteSlice.empty
+    public var authority = ByteSlice.empty
     /// The authority without its port. An IPv6 address keeps its brackets.
-    package var host = ByteSlice.empty
+    public var host = ByteSlice.empty
     /// True if the Connection field names fields other than the hop-by-hop fields that are always removed.
-    package var connectionNamesFields = false
+    public var connectionNamesFields = false
     /// True if the TE field lists `trailers` (RFC 9110 section 10.1.4).
-    package var acceptsTrailers = false
-    package var hasForwardedField = false
+    public var acceptsTrailers = false
+    public var hasForwardedField = false
     /// True if the request has a `traceparent` or `tracestate` field.
-    package var hasTraceFields = false
+    public var hasTraceFields = false
     /// The Max-Forwards value of an OPTIONS request (RFC 9110 section 7.6.2). At 0 the gateway responds itself. It is
     /// nil for other methods, whose field is forwarded unchanged.
-    package var maxForwards: UInt32?
+    public var maxForwards: UInt32?
     /// The number of entries in the field table that belong to this head.
-    package var fieldCount = 0
+    public var fieldCount = 0
     /// The length of the head, including the final empty line.
-    package var byteCount = 0
+    public var byteCount = 0
 
-    package init() {}
+    public init() {}
 
     /// Returns the normalized path, on which routing, access control and all other decisions are based. See
     /// `PathNormalizer`.
     ///
     /// The result is valid until another head is parsed into `fields`. `source` is the message that was parsed.
     @inline(__always)
-    package func normalizedPath(
+    public func normalizedPath(
         of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> UnsafeRawBufferPointer {
         normalizedPathLength == 0
@@ -55,7 +55,7 @@ package struct RequestHead: Sendable {
 
 extension RequestHead {
     /// Returns the value of the first field with the given case-insensitive name, or nil if there is none.
-    package func value(
+    public func value(
         of name: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> UnsafeRawBufferPointer? {
         for index in 0..<fieldCount where fields[index].name.count == name.count {
@@ -67,17 +67,17 @@ extension RequestHead {
 }
 
 /// The properties of a request that determine framing, connection reuse and retries.
-package struct RequestTraits: Equatable, Sendable {
-    package var method = HTTPMethod.get
-    package var version = HTTPVersion.http11
-    package var framing = BodyFraming.none
+public struct RequestTraits: Equatable, Sendable {
+    public var method = HTTPMethod.get
+    public var version = HTTPVersion.http11
+    public var framing = BodyFraming.none
     /// True if the client is willing to reuse the connection for another request.
-    package var isPersistent = true
+    public var isPersistent = true
     /// True for an HTTP/1.1 request that has a body and `Expect: 100-continue` (RFC 9110 section 10.1.1).
-    package var expectsContinue = false
+    public var expectsContinue = false
     /// True if the request asks for an upgrade that may be forwarded: it uses HTTP/1.1 and does not upgrade to HTTP/2.
     /// The new protocol starts after the request body.
-    package var wantsUpgrade = false
+    public var wantsUpgrade = false
 
-    package init() {}
+    public init() {}
 }

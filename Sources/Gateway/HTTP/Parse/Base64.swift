@@ -1,13 +1,13 @@
 import COpenSSL
 
 /// Strict Base64 (RFC 4648) on top of OpenSSL. Unlike OpenSSL alone, it rejects whitespace and misplaced padding.
-package enum Base64: Sendable {
+public enum Base64: Sendable {
     /// The standard alphabet with `+` and `/`. Padding is written, but is optional when decoding.
     case standard
     /// The URL-safe alphabet with `-` and `_`, without padding, as JOSE uses it (RFC 7515 section 2).
     case url
 
-    package func encode(_ bytes: [UInt8]) -> String {
+    public func encode(_ bytes: [UInt8]) -> String {
         // Reserve one extra byte for the NUL terminator that OpenSSL writes.
         var text = [UInt8](repeating: 0, count: (bytes.count + 2) / 3 * 4 + 1)
         EVP_EncodeBlock(&text, bytes, Int32(bytes.count))
@@ -26,7 +26,7 @@ package enum Base64: Sendable {
     }
 
     /// Decodes `text`. Returns nil for any input that `encode` would not produce, except that padding may be missing.
-    package func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
+    public func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
         let text = Array(text)
         var bytes = [UInt8](repeating: 0, count: text.count + Self.decodeSlack)
         let count = text.withUnsafeBytes { source in bytes.withUnsafeMutableBytes { decode(source, into: $0) } }
@@ -38,7 +38,7 @@ package enum Base64: Sendable {
 
     /// Decodes `text` into `target` and returns the decoded length. Returns nil if the text is not valid Base64 or
     /// `target` is too small.
-    package func decode(_ text: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer) -> Int? {
+    public func decode(_ text: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer) -> Int? {
         var count = text.count
         if self == .standard, count % 4 == 0 {
             for _ in 0..<2 where count > 0 && text[count - 1] == UInt8(ascii: "=") { count -= 1 }

@@ -1,12 +1,12 @@
 /// The part of a representation that a Range field requests (RFC 9110 section 14.1.2).
-package enum ByteRange {
+public enum ByteRange {
     /// The Range field is invalid or unsupported, so the full content is served.
     case full
     case partial(Range<Int>)
     case unsatisfiable
 
     /// Parses a Range field value for content that is `count` bytes long.
-    package init(_ value: UnsafeRawBufferPointer, of count: Int) {
+    public init(_ value: UnsafeRawBufferPointer, of count: Int) {
         let unit: StaticString = "bytes="
         let unitCount = unit.utf8CodeUnitCount
         guard value.count > unitCount, value.equalsIgnoringCase(ByteSlice(offset: 0, count: unitCount), unit),

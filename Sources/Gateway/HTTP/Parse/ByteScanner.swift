@@ -1,18 +1,18 @@
 /// The reason why parsing stopped before the end of a head.
-package enum HeadParseError: Error {
+public enum HeadParseError: Error {
     case incomplete
     case invalid(HTTPError)
 }
 
 /// Scans untrusted bytes, eight at a time where that is faster. `RawSpan` bounds-checks every load.
-package enum ByteScanner {
+public enum ByteScanner {
     private static let highBits: UInt64 = 0x8080_8080_8080_8080
 
     @inline(__always)
     private static func broadcast(_ byte: UInt64) -> UInt64 { byte &* 0x0101_0101_0101_0101 }
 
     @inline(__always)
-    package static func byte(_ bytes: RawSpan, _ index: Int) -> UInt8 {
+    public static func byte(_ bytes: RawSpan, _ index: Int) -> UInt8 {
         bytes.unsafeLoad(fromByteOffset: index, as: UInt8.self)
     }
 
@@ -44,7 +44,7 @@ package enum ByteScanner {
 
     /// Returns the index of the first byte from `start` that is not a token character (RFC 9110 section 5.6.2).
     @inline(__always)
-    package static func tokenEnd(_ bytes: RawSpan, from start: Int) -> Int {
+    public static func tokenEnd(_ bytes: RawSpan, from start: Int) -> Int {
         tokenEnd(bytes, after: plainTokenEnd(bytes, from: start))
     }
 
@@ -89,7 +89,7 @@ package enum ByteScanner {
     /// Returns the length of the prefix of an ASCII path that has no uppercase letter, percent sign or semicolon,
     /// rounded down to a multiple of eight.
     @inline(__always)
-    package static func plainPathEnd(_ path: RawSpan) -> Int {
+    public static func plainPathEnd(_ path: RawSpan) -> Int {
         var index = 0
         while index &+ 8 <= path.byteCount {
             let bytes = word(path, index)
@@ -102,7 +102,7 @@ package enum ByteScanner {
         return index
     }
 
-    package static func firstLineFeed(_ bytes: RawSpan, from start: Int, to end: Int) -> Int? {
+    public static func firstLineFeed(_ bytes: RawSpan, from start: Int, to end: Int) -> Int? {
         var index = start
         while index < end {
             if byte(bytes, index) == .lineFeed { return index }
@@ -114,14 +114,14 @@ package enum ByteScanner {
     /// Returns the index of the first byte in `start..<end` that is neither a space nor a tab, or `end` if there is
     /// none.
     @inline(__always)
-    package static func skipWhitespace(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
+    public static func skipWhitespace(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
         var index = start
         while index < end, byte(bytes, index).isWhitespace { index &+= 1 }
         return index
     }
 
     @inline(__always)
-    package static func trimWhitespace(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
+    public static func trimWhitespace(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
         var end = end
         while end > start, byte(bytes, end &- 1).isWhitespace { end &-= 1 }
         return end
@@ -131,7 +131,7 @@ package enum ByteScanner {
     /// hyphens. The slice must consist of token characters, because only then does setting bit 5 lowercase it without
     /// false matches.
     @inline(__always)
-    package static func matches(_ bytes: RawSpan, _ slice: ByteSlice, _ lowercased: StaticString) -> Bool {
+    public static func matches(_ bytes: RawSpan, _ slice: ByteSlice, _ lowercased: StaticString) -> Bool {
         let count = lowercased.utf8CodeUnitCount
         guard Int(slice.count) == count else { return false }
         let expected = UnsafeRawPointer(lowercased.utf8Start)
@@ -183,35 +183,35 @@ package enum ByteScanner {
 
 extension UInt8 {
     static let horizontalTab: UInt8 = 0x09
-    package static let lineFeed: UInt8 = 0x0a
-    package static let carriageReturn: UInt8 = 0x0d
-    package static let space: UInt8 = 0x20
-    package static let percent: UInt8 = 0x25
-    package static let comma: UInt8 = 0x2c
-    package static let period: UInt8 = 0x2e
-    package static let slash: UInt8 = 0x2f
-    package static let colon: UInt8 = 0x3a
-    package static let semicolon: UInt8 = 0x3b
-    package static let questionMark: UInt8 = 0x3f
+    public static let lineFeed: UInt8 = 0x0a
+    public static let carriageReturn: UInt8 = 0x0d
+    public static let space: UInt8 = 0x20
+    public static let percent: UInt8 = 0x25
+    public static let comma: UInt8 = 0x2c
+    public static let period: UInt8 = 0x2e
+    public static let slash: UInt8 = 0x2f
+    public static let colon: UInt8 = 0x3a
+    public static let semicolon: UInt8 = 0x3b
+    public static let questionMark: UInt8 = 0x3f
 
-    package static let doubleQuote: UInt8 = 0x22
-    package static let backslash: UInt8 = 0x5c
+    public static let doubleQuote: UInt8 = 0x22
+    public static let backslash: UInt8 = 0x5c
 
     /// This field name character, folded in the way that CGI variable names are (RFC 3875 section 4.1.18): letters are
     /// lowercased, and anything but a letter or digit becomes a hyphen.
     @inline(__always)
-    package var cgiNormalized: UInt8 {
+    public var cgiNormalized: UInt8 {
         let letter = self | 0x20
         return letter &- 0x61 < 26 ? letter : self &- 0x30 < 10 ? self : 0x2d
     }
 
     @inline(__always)
-    package var isWhitespace: Bool { self == .space || self == .horizontalTab }
+    public var isWhitespace: Bool { self == .space || self == .horizontalTab }
 
     /// The uppercase hexadecimal digit for this value, which must be below 16.
-    package var hexadecimalDigit: UInt8 { self < 10 ? 0x30 + self : 0x41 + self - 10 }
+    public var hexadecimalDigit: UInt8 { self < 10 ? 0x30 + self : 0x41 + self - 10 }
 
-    package var hexadecimalValue: UInt8? {
+    public var hexadecimalValue: UInt8? {
         switch self {
         case 0x30...0x39: self - 0x30
         case 0x41...0x46: self - 0x41 + 10

@@ -2,13 +2,13 @@ import Glibc
 import Posix
 
 /// Determines the original client of a request that came through trusted proxies.
-package enum ClientAddressResolver {
+public enum ClientAddressResolver {
     /// Returns the nearest address in the chain of hops that is not a trusted proxy, walking back from `peer`.
     ///
     /// Claims that an untrusted hop makes about earlier hops are ignored. An element that is not an address, such as
     /// `unknown`, counts as a hidden untrusted hop, and the trusted proxy after it is returned as the best known
     /// address.
-    package static func find(
+    public static func find(
         from peer: IPAddress, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int,
         in field: ClientAddressField, trusted: UnsafeBufferPointer<IPNetwork>
     ) -> IPAddress {
@@ -17,7 +17,7 @@ package enum ClientAddressResolver {
 
     /// Returns whether a trusted proxy reports that the client used HTTPS. In a Forwarded field, the element that
     /// describes the client decides.
-    package static func isHTTPS(
+    public static func isHTTPS(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ClientAddressField,
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> Bool {
@@ -32,7 +32,7 @@ package enum ClientAddressResolver {
     }
 
     /// Returns the address in X-Real-IP. This field is trusted only from other nodes of the cluster.
-    package static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int)
+    public static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int)
         -> IPAddress?
     {
         for index in 0..<count where fields[index].known == .realIP {

@@ -1,8 +1,8 @@
 /// Splits a comma-separated list of tokens in a field value (RFC 9110 section 5.6.1).
-package enum CommaSeparatedList {
+public enum CommaSeparatedList {
     /// Returns the next list element and advances `position` past its comma, or returns nil at `end`. An empty element
     /// yields an empty slice.
-    package static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> ByteSlice? {
+    public static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> ByteSlice? {
         guard position < end else { return nil }
         let start = ByteScanner.skipWhitespace(bytes, from: position, to: end)
         var stop = start

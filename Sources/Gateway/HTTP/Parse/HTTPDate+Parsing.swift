@@ -3,7 +3,7 @@ extension HTTPDate {
 
     /// Parses an HTTP date in any of the three formats of RFC 9110 section 5.6.7 into seconds since 1970. Returns nil
     /// if the text is not a date.
-    package static func seconds(in text: UnsafeRawBufferPointer) -> Int64? {
+    public static func seconds(in text: UnsafeRawBufferPointer) -> Int64? {
         guard text.count <= maxLength else { return nil }
         var numbers = InlineArray<5, Int64>(repeating: 0)
         var (count, month, monthPosition, index) = (0, Int64(0), 0, 0)

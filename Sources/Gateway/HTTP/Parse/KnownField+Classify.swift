@@ -1,6 +1,6 @@
 extension KnownField {
     /// Classifies a field by its name, which must consist of token characters.
-    package static func classifyToken(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
+    public static func classifyToken(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         ByteScanner.plainTokenEnd(bytes, from: name.start) < name.end
             ? classifyLookalike(bytes, name) : classifyPlain(bytes, name)
     }
@@ -18,7 +18,7 @@ extension KnownField {
 
     /// Classifies a field name that consists only of letters, digits and hyphens.
     @inline(__always)
-    package static func classifyPlain(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
+    public static func classifyPlain(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         let known = exactMatch(bytes, name)
         return known == .unknown && ProxyAssertedField.matches(bytes, name) ? .proxyAsserted : known
     }

@@ -10,9 +10,9 @@
 /// An encoded slash or backslash stays encoded because it is data (RFC 3986 section 2.2), which registries and forges
 /// rely on. A `.` or `..` next to one, or before a semicolon, is rejected: a backend that decodes first or strips path
 /// parameters would escape from the path that was checked. An encoded NUL is rejected too.
-package enum PathNormalizer {
+public enum PathNormalizer {
     /// The factor by which percent-encoding can make the normalized path longer than the original.
-    package static let maxExpansion = 3
+    public static let maxExpansion = 3
 
     /// Removes the dot segments from `buffer[slice]`, which must start with a slash, and writes the normalized path to
     /// the start of `normalized`. Returns the shortened path and the length of the normalized path.
@@ -48,7 +48,7 @@ package enum PathNormalizer {
     }
 
     /// Normalizes a configured path, so that it can be compared with normalized request paths.
-    package static func normalizedForm(of path: String) -> [UInt8] {
+    public static func normalizedForm(of path: String) -> [UInt8] {
         var bytes = Array(path.utf8)
         var normalized = [UInt8](repeating: 0, count: maxExpansion * bytes.count)
         let count = bytes.withUnsafeMutableBytes { bytes in

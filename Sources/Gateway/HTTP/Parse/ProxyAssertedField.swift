@@ -4,7 +4,7 @@
 /// The list contains the fields that servers, frameworks and their middleware trust by default, not the fields that
 /// proxies send. It includes everything that starts with `X-Forwarded-`, because such fields also carry user names and
 /// certificates.
-package enum ProxyAssertedField {
+public enum ProxyAssertedField {
     /// The field reports the scheme, host, port or path that the client originally requested.
     case url
     /// The field names a machine on the request's path, as X-Forwarded-For does.
@@ -13,7 +13,7 @@ package enum ProxyAssertedField {
     case identity
 
     /// Categorizes a field for whose name `matches` returns true.
-    package init(_ name: ByteSlice, of source: UnsafeRawBufferPointer) {
+    public init(_ name: ByteSlice, of source: UnsafeRawBufferPointer) {
         if Self.urlNames.contains(where: { source.equalsIgnoringCase(name, $0) }) {
             self = .url
         } else {

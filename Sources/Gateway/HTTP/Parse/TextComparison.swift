@@ -1,7 +1,7 @@
 import Glibc
 
 extension UnsafeRawBufferPointer {
-    package func equalsIgnoringCase(_ range: Range<Int>, _ text: UnsafeRawBufferPointer) -> Bool {
+    public func equalsIgnoringCase(_ range: Range<Int>, _ text: UnsafeRawBufferPointer) -> Bool {
         guard range.count == text.count else { return false }
         guard let ownBase = baseAddress, let otherBase = text.baseAddress else { return true }
         var index = 0
@@ -18,27 +18,27 @@ extension UnsafeRawBufferPointer {
         return true
     }
 
-    package func equalsIgnoringCase(_ slice: ByteSlice, _ text: UnsafeRawBufferPointer) -> Bool {
+    public func equalsIgnoringCase(_ slice: ByteSlice, _ text: UnsafeRawBufferPointer) -> Bool {
         equalsIgnoringCase(slice.range, text)
     }
 
-    package func equalsIgnoringCase(_ slice: ByteSlice, _ text: StaticString) -> Bool {
+    public func equalsIgnoringCase(_ slice: ByteSlice, _ text: StaticString) -> Bool {
         slice.count == text.utf8CodeUnitCount
             && equalsIgnoringCase(slice, UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     @inline(__always)
-    package func equalsExactly(_ text: StaticString) -> Bool {
+    public func equalsExactly(_ text: StaticString) -> Bool {
         equalsExactly(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     @inline(__always)
-    package func equalsExactly(_ other: UnsafeRawBufferPointer) -> Bool {
+    public func equalsExactly(_ other: UnsafeRawBufferPointer) -> Bool {
         count == other.count && (isEmpty || memcmp(baseAddress!, other.baseAddress!, count) == 0)
     }
 
     @inline(__always)
-    package func isEqualIgnoringCase(to other: UnsafeRawBufferPointer) -> Bool {
+    public func isEqualIgnoringCase(to other: UnsafeRawBufferPointer) -> Bool {
         guard count == other.count else { return false }
         guard let ownBase = baseAddress, let otherBase = other.baseAddress else { return true }
         return strncasecmp(
@@ -47,7 +47,7 @@ extension UnsafeRawBufferPointer {
 }
 
 extension UInt8 {
-    package var isASCIILetterOrDigit: Bool {
+    public var isASCIILetterOrDigit: Bool {
         switch self {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
             UInt8(ascii: "0")...UInt8(ascii: "9"):
@@ -57,10 +57,10 @@ extension UInt8 {
     }
 
     @inline(__always)
-    package var lowercased: UInt8 { self >= 0x41 && self <= 0x5a ? self | 0x20 : self }
+    public var lowercased: UInt8 { self >= 0x41 && self <= 0x5a ? self | 0x20 : self }
 
     @inline(__always)
-    package var uppercased: UInt8 { self >= 0x61 && self <= 0x7a ? self & ~0x20 : self }
+    public var uppercased: UInt8 { self >= 0x61 && self <= 0x7a ? self & ~0x20 : self }
 }
 
 extension UInt64 {

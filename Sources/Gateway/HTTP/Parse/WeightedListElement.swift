@@ -1,12 +1,12 @@
 /// An element with its quality value in a list field such as Accept (RFC 9110 section 12.4.2).
-package struct WeightedListElement {
+public struct WeightedListElement {
     /// The list element without its parameters.
-    package let name: ByteSlice
+    public let name: ByteSlice
     /// The quality value in thousandths. It is 1000 if the element has no `q` parameter.
-    package let quality: Int
+    public let quality: Int
 
     /// Returns the next list element and advances `position` past its comma, or returns nil at `end`.
-    package static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> WeightedListElement? {
+    public static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> WeightedListElement? {
         guard let element = CommaSeparatedList.next(bytes, at: &position, to: end) else { return nil }
         var nameEnd = element.start
         while nameEnd < element.end, ByteScanner.byte(bytes, nameEnd) != .semicolon { nameEnd += 1 }

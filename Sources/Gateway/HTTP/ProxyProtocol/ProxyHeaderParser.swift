@@ -3,14 +3,14 @@ import Posix
 
 /// Parses the PROXY header at the start of a connection. The parser is stateless, so call it again with all bytes when
 /// more have arrived.
-package enum ProxyHeaderParser {
+public enum ProxyHeaderParser {
     /// The maximum length of a version 1 header (section 2.1 of the PROXY protocol specification).
     private static let maxV1Bytes = 107
     /// The length of the fixed part of a version 2 header: signature, version and command, family and protocol, and
     /// length (section 2.2 of the PROXY protocol specification).
     private static let v2FixedBytes = 16
 
-    package static func parse(_ bytes: RawSpan) -> ProxyHeaderParseResult {
+    public static func parse(_ bytes: RawSpan) -> ProxyHeaderParseResult {
         switch bytes.isEmpty ? 0 : ByteScanner.byte(bytes, 0) {
         case 0 where bytes.isEmpty: .incomplete
         case UInt8(ascii: "P"): matchSignature(bytes, with: "PROXY ") { parseV1(bytes) }

@@ -1,13 +1,13 @@
 import Posix
 
-package enum ProxyHeaderWriter {
-    package static let maxBytes = 107
+public enum ProxyHeaderWriter {
+    public static let maxBytes = 107
 
     /// Writes the PROXY header for a connection from `client` to the gateway's address `server`. `target` must hold
     /// `maxBytes`.
     ///
     /// - Returns: The number of bytes written.
-    package static func write(
+    public static func write(
         _ version: ProxyHeaderVersion, client: SocketAddress, server: SocketAddress,
         into target: UnsafeMutableRawBufferPointer
     ) -> Int {
@@ -24,7 +24,7 @@ package enum ProxyHeaderWriter {
     }
 
     /// Returns the PROXY header for a connection that the gateway opens for itself, such as a health check.
-    package static func localHeader(_ version: ProxyHeaderVersion) -> [UInt8] {
+    public static func localHeader(_ version: ProxyHeaderVersion) -> [UInt8] {
         switch version {
         case .v1: Array("PROXY UNKNOWN\r\n".utf8)
         case .v2: Array("\r\n\r\n\0\r\nQUIT\n".utf8) + [0x20, 0, 0, 0]

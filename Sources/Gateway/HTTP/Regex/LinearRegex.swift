@@ -2,7 +2,7 @@
 ///
 /// It is a Glushkov automaton, an NFA without epsilon transitions. Each state is a position in the expression together
 /// with the bytes allowed there, and matching tracks all active states at once.
-package struct LinearRegex: Sendable {
+public struct LinearRegex: Sendable {
     static let maxPositions = 128
 
     struct Position: Sendable {
@@ -16,7 +16,7 @@ package struct LinearRegex: Sendable {
     private(set) var last = RegexPositionSet()
     private(set) var matchesEmpty = false
 
-    package init(_ source: String) throws(RegexSyntaxError) {
+    public init(_ source: String) throws(RegexSyntaxError) {
         let fragment = try add(RegexParser.parse(source))
         (first, last, matchesEmpty) = (fragment.first, fragment.last, fragment.isOptional)
     }
@@ -82,7 +82,7 @@ package struct LinearRegex: Sendable {
 }
 
 /// A `LinearRegex` in arena memory, which workers can match without allocating.
-package struct CompiledRegex {
+public struct CompiledRegex {
     fileprivate let positions: UnsafeBufferPointer<LinearRegex.Position>
     fileprivate let first: RegexPositionSet
     fileprivate let last: RegexPositionSet
@@ -96,13 +96,13 @@ package struct CompiledRegex {
     }
 
     /// - Parameter source: A regular expression that configuration validation has already accepted.
-    package init(source: String, in arena: MemoryArena) {
+    public init(source: String, in arena: MemoryArena) {
         guard let regex = try? LinearRegex(source) else { preconditionFailure("the regex was validated earlier") }
         self.init(regex, in: arena)
     }
 
     @inline(__always)
-    package func matches(_ text: some Sequence<UInt8>, ignoringCase: Bool = false) -> Bool {
+    public func matches(_ text: some Sequence<UInt8>, ignoringCase: Bool = false) -> Bool {
         var state = RegexMatchState(self)
         for byte in text {
             guard ignoringCase ? state.advance(byte.lowercased, or: byte.uppercased) : state.advance(byte, or: byte)
@@ -117,7 +117,7 @@ package struct CompiledRegex {
 extension LinearRegex {
     /// Whether some position accepts an uppercase letter but not its lowercase form. Only then can ignoring case change
     /// the result for a lowercase string.
-    package var requiresUppercase: Bool {
+    public var requiresUppercase: Bool {
         positions.contains { position in
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains {
                 position.bytes.contains($0) && !position.bytes.contains($0.lowercased)
@@ -126,7 +126,7 @@ extension LinearRegex {
     }
 
     /// Whether the whole of `text` matches. This allocates, so do not call it on the hot path.
-    package func matches(_ text: String) -> Bool {
+    public func matches(_ text: String) -> Bool {
         let arena = MemoryArena()
         return withExtendedLifetime(arena) { CompiledRegex(self, in: arena).matches(text.utf8) }
     }

@@ -1,5 +1,5 @@
 /// The reason why a string is not a valid `LinearRegex`.
-package enum RegexSyntaxError: Error {
+public enum RegexSyntaxError: Error {
     /// A metacharacter appears where it has no meaning, such as an unmatched `)` or a leading `*`.
     case unexpected(String)
     case unterminated
@@ -8,7 +8,7 @@ package enum RegexSyntaxError: Error {
     case unsupported(String)
     case tooLong
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .unexpected(let text):
             "unexpected \(quoted(text)); to match the character itself, write \(quoted("\\" + text))"

@@ -1,29 +1,29 @@
 import Posix
 
 /// A host name or IP address with a port: `gw1.example.org:8101`, `10.0.0.1:8101`, `[fd00::1]:8101`.
-package struct HostPort: Hashable, Sendable, CustomStringConvertible {
+public struct HostPort: Hashable, Sendable, CustomStringConvertible {
     /// A lowercase host name, or an IP address without brackets.
-    package var host: String
-    package var port: UInt16
+    public var host: String
+    public var port: UInt16
 
-    package init(host: String, port: UInt16) {
+    public init(host: String, port: UInt16) {
         self.host = host
         self.port = port
     }
 
-    package init(_ address: SocketAddress) {
+    public init(_ address: SocketAddress) {
         self.init(host: address.ip.description, port: address.port)
     }
 
     /// The IP address and port, or nil if the host is a name that must be resolved.
-    package var numericAddress: SocketAddress? { IPAddress(host).map { SocketAddress(ip: $0, port: port) } }
+    public var numericAddress: SocketAddress? { IPAddress(host).map { SocketAddress(ip: $0, port: port) } }
 
-    package var description: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    public var description: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
 extension HostPort {
     /// Parses `name:port`, `IPv4:port` or `[IPv6]:port`. The port must not be 0.
-    package init?(parsing text: String) {
+    public init?(parsing text: String) {
         if let address = SocketAddress(text) {
             guard address.port > 0 else { return nil }
             self.init(address)
@@ -39,7 +39,7 @@ extension HostPort {
 /// Returns true if the text is a host name: one or more labels of letters, digits and inner hyphens (RFC 1123 section
 /// 2.1), plus underscores, which occur in practice. The last label must not be numeric, because that would be an IPv4
 /// address (RFC 3986 section 3.2.2).
-package func isHostName(_ text: Substring) -> Bool {
+public func isHostName(_ text: Substring) -> Bool {
     let labels = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
     guard 1...253 ~= text.utf8.count, let last = labels.last, !last.allSatisfy({ 0x30...0x39 ~= $0 }) else {
         return false

@@ -2,7 +2,7 @@
 ///
 /// Consecutive copies are adjacent and equal strings are stored once, because with thousands of routes, CPU cache
 /// misses dominate the time of a lookup.
-package final class MemoryArena {
+public final class MemoryArena {
     private static let alignment = 16
 
     private var blocks: [UnsafeMutableRawPointer] = []
@@ -12,12 +12,12 @@ package final class MemoryArena {
 
     /// - Parameter blockSize: The size of each underlying allocation. It wastes least when it is close to the total
     ///   size of the contents.
-    package init(blockSize: Int = 4096) { self.blockSize = blockSize }
+    public init(blockSize: Int = 4096) { self.blockSize = blockSize }
 
     deinit { for block in blocks { block.deallocate() } }
 
     /// - Parameter elements: Values of a trivial type, because the arena never releases references.
-    package func copy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
+    public func copy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
         precondition(_isPOD(Element.self), "the arena never releases references")
         if elements.isEmpty { return UnsafeBufferPointer(start: nil, count: 0) }
         let address = allocate(elements.count * MemoryLayout<Element>.stride)
@@ -27,9 +27,9 @@ package final class MemoryArena {
         return UnsafeBufferPointer(copy)
     }
 
-    package func copy<Value>(_ value: Value) -> UnsafePointer<Value> { copy([value]).baseAddress! }
+    public func copy<Value>(_ value: Value) -> UnsafePointer<Value> { copy([value]).baseAddress! }
 
-    package func copy(_ text: String) -> UnsafeRawBufferPointer {
+    public func copy(_ text: String) -> UnsafeRawBufferPointer {
         if let interned = internedStrings[text] { return interned }
         let copy = UnsafeRawBufferPointer(copy(Array(text.utf8)))
         internedStrings[text] = copy

@@ -1,8 +1,8 @@
 import Posix
 
 /// The request ID and the W3C trace context that are sent to the backend with a request.
-package struct RequestTrace {
-    package enum RequestIDSource: Equatable {
+public struct RequestTrace {
+    public enum RequestIDSource: Equatable {
         /// Request IDs are disabled, so the client's field is forwarded like any other.
         case untouched
         /// The client's request ID is forwarded.
@@ -12,7 +12,7 @@ package struct RequestTrace {
     }
 
     /// Where the forwarded W3C trace context (https://www.w3.org/TR/trace-context/) comes from.
-    package enum TraceContextSource {
+    public enum TraceContextSource {
         /// Neither `traceparent` nor `tracestate` is forwarded.
         case none
         /// `traceparent` and `tracestate` are forwarded unchanged. The slice is the trace ID.
@@ -21,20 +21,20 @@ package struct RequestTrace {
         case generated(trace: TraceID, span: UInt64, isSampled: Bool)
     }
 
-    package var requestID: RequestIDSource
-    package var context: TraceContextSource
+    public var requestID: RequestIDSource
+    public var context: TraceContextSource
     /// The name of the request ID field, or nil if request IDs are disabled.
     var field: RequestIDField?
     var addsVia = false
 
     /// Adds nothing to a request and forwards its fields unchanged, except that the trace context fields are dropped.
-    package static var none: RequestTrace { RequestTrace(requestID: .untouched, context: .none, field: nil) }
+    public static var none: RequestTrace { RequestTrace(requestID: .untouched, context: .none, field: nil) }
 
     /// Chooses the request ID and the trace context for the request that was parsed into `head` and `fields`.
     ///
     /// - Parameter isTrusted: True if the request came from a trusted proxy.
     @inline(__always)
-    package static func decide(
+    public static func decide(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ settings: TracingRules,
         isTrusted: Bool, _ generator: inout TraceIDGenerator
@@ -93,11 +93,11 @@ package struct RequestTrace {
 
     /// Returns whether the given client field holds the request ID that is being preserved.
     @inline(__always)
-    package func preserves(_ other: HeaderField) -> Bool { requestID == .preserved(other.value) }
+    public func preserves(_ other: HeaderField) -> Bool { requestID == .preserved(other.value) }
 
     /// Returns whether the given client field must be dropped in favor of the generated request ID.
     @inline(__always)
-    package func replaces(_ other: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
+    public func replaces(_ other: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         guard case .generated = requestID, let field else { return false }
         return field.matches(source, other.name)
     }
@@ -121,11 +121,11 @@ package struct RequestTrace {
 }
 
 /// A non-zero 128-bit trace ID or request ID, which is written as 32 hexadecimal digits.
-package struct TraceID: Equatable, Sendable {
-    package var high: UInt64
-    package var low: UInt64
+public struct TraceID: Equatable, Sendable {
+    public var high: UInt64
+    public var low: UInt64
 
-    package init(high: UInt64, low: UInt64) {
+    public init(high: UInt64, low: UInt64) {
         self.high = high
         self.low = low
     }
@@ -133,11 +133,11 @@ package struct TraceID: Equatable, Sendable {
 
 /// Generates a worker's trace IDs and span IDs. It uses two random generators so that an ID has 128 random bits. The
 /// IDs are unique, but not secret.
-package struct TraceIDGenerator {
+public struct TraceIDGenerator {
     private var high: RandomSource
     private var low: RandomSource
 
-    package init(highSeed: UInt64, lowSeed: UInt64) {
+    public init(highSeed: UInt64, lowSeed: UInt64) {
         high = RandomSource(seed: highSeed)
         low = RandomSource(seed: lowSeed)
     }

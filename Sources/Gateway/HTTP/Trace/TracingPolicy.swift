@@ -1,7 +1,7 @@
 /// Configures the request ID that identifies a request in all logs, and the handling of W3C Trace Context.
-package struct TracingPolicy: Equatable, Sendable {
+public struct TracingPolicy: Equatable, Sendable {
     /// How requests get their ID. The raw value is the name in configuration files.
-    package enum RequestIDMode: String, Hashable, Sendable, CaseIterable {
+    public enum RequestIDMode: String, Hashable, Sendable, CaseIterable {
         /// Every request gets a new ID, except that trusted proxies may supply their own.
         case create
         /// Any client may supply a request ID. Requests without one get a new ID.
@@ -11,7 +11,7 @@ package struct TracingPolicy: Equatable, Sendable {
     }
 
     /// How the `traceparent` field is handled. The raw value is the name in configuration files.
-    package enum TraceparentMode: String, Hashable, Sendable, CaseIterable {
+    public enum TraceparentMode: String, Hashable, Sendable, CaseIterable {
         /// A valid `traceparent` is forwarded together with `tracestate`, and an invalid one is dropped.
         case pass
         /// A valid `traceparent` is forwarded, and a request without one starts a new trace.
@@ -20,17 +20,17 @@ package struct TracingPolicy: Equatable, Sendable {
         case restart
     }
 
-    package var requestID: RequestIDMode
+    public var requestID: RequestIDMode
     /// The name of the request ID field: a token of 1 to 64 characters that the gateway does not use for anything else.
-    package var requestIDField: String
-    package var traceparent: TraceparentMode
+    public var requestIDField: String
+    public var traceparent: TraceparentMode
     /// The percentage of new traces that are flagged as sampled, from 0 to 100.
-    package var sampledPercent: Int
+    public var sampledPercent: Int
     /// True if requests to backends get a Via field (RFC 9110 section 7.6.3). Many servers disable compression when
     /// they see that field.
-    package var addsVia: Bool
+    public var addsVia: Bool
 
-    package init(
+    public init(
         requestID: RequestIDMode = .create, requestIDField: String = "X-Request-Id",
         traceparent: TraceparentMode = .pass,
         sampledPercent: Int = 100, addsVia: Bool = false
@@ -42,5 +42,5 @@ package struct TracingPolicy: Equatable, Sendable {
         self.addsVia = addsVia
     }
 
-    package static let standard = TracingPolicy()
+    public static let standard = TracingPolicy()
 }

@@ -1,12 +1,12 @@
 /// A `TracingPolicy` compiled for the workers into unmanaged memory, which the containing `RoutingTable` owns.
-package struct TracingRules {
+public struct TracingRules {
     let requestID: TracingPolicy.RequestIDMode
-    package let field: RequestIDField
+    public let field: RequestIDField
     let traceparent: TracingPolicy.TraceparentMode
     let sampledPercent: UInt32
     let addsVia: Bool
 
-    package init(_ policy: TracingPolicy) {
+    public init(_ policy: TracingPolicy) {
         requestID = policy.requestID
         field = RequestIDField(policy.requestIDField)
         traceparent = policy.traceparent
@@ -14,10 +14,10 @@ package struct TracingRules {
         addsVia = policy.addsVia
     }
 
-    package func deallocate() { field.deallocate() }
+    public func deallocate() { field.deallocate() }
 }
 
-package struct RequestIDField {
+public struct RequestIDField {
     /// The maximum length of a client-supplied request ID that is preserved.
     static let maxIDLength = 128
 
@@ -29,7 +29,7 @@ package struct RequestIDField {
 
     /// The field name followed by a colon and a space.
     @inline(__always)
-    package var linePrefix: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
+    public var linePrefix: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
 
     /// Returns whether backends would treat `name` as the request ID field. See `KnownField.classifyLookalike`.
     @inline(__always)

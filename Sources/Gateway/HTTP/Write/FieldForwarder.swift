@@ -1,9 +1,9 @@
 /// Copies the field lines that are forwarded to the next hop.
 ///
 /// The lines of a head are contiguous, so each run of forwarded lines takes a single copy.
-package enum FieldForwarder {
+public enum FieldForwarder {
     @inline(__always)
-    package static func write(
+    public static func write(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, headEnd: Int,
         to output: inout HeadWriter, keeping keeps: (HeaderField) -> Bool
     ) {
@@ -20,7 +20,7 @@ package enum FieldForwarder {
     }
 
     /// Returns whether a Connection field lists `name`, which makes that field hop-by-hop (RFC 9110 section 7.6.1).
-    package static func isNamedInConnection(
+    public static func isNamedInConnection(
         _ name: ByteSlice, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int
     ) -> Bool {
         let bytes = source.bytes

@@ -6,9 +6,9 @@ import Posix
 /// Values from an untrusted peer are dropped. For a trusted peer, the configured field is preserved and extended, and
 /// the other one is still dropped because a client may have written it. X-Real-IP and X-Forwarded-* are always written,
 /// and Forwarded is written if the request had it, so that a backend never sees a forged value.
-package enum ForwardingFieldsWriter {
+public enum ForwardingFieldsWriter {
     @inline(__always)
-    package static func write(
+    public static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, to output: inout HeadWriter
     ) {

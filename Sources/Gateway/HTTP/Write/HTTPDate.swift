@@ -3,10 +3,10 @@ import Posix
 
 /// A preformatted HTTP date, such as `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110 section 5.6.7). Each worker formats one
 /// per second.
-package struct HTTPDate: Sendable {
+public struct HTTPDate: Sendable {
     private var text = InlineArray<29, UInt8>(repeating: 0x20)
 
-    package init(_ time: WallTime) {
+    public init(_ time: WallTime) {
         var seconds = time_t(time.millisecondsSince1970 / 1000)
         var parts = tm()
         gmtime_r(&seconds, &parts)

@@ -1,8 +1,8 @@
 /// Writes the Location field (RFC 9110 section 10.2.2) that redirects a request to the same host and target over HTTPS.
-package enum HTTPSRedirectLocation {
+public enum HTTPSRedirectLocation {
     private static let defaultPort: UInt16 = 443
 
-    package static func write(
+    public static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, port: UInt16, to output: inout HeadWriter
     ) {
         output.write("Location: https://")

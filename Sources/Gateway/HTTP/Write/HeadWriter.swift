@@ -1,29 +1,29 @@
 import Posix
 
 extension UnsafeRawBufferPointer {
-    package static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
+    public static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }
 
 /// Appends the bytes of a message head to a caller-owned buffer. A write that does not fit is skipped and marks the
 /// writer as overflowed.
-package struct HeadWriter {
+public struct HeadWriter {
     private let buffer: UnsafeMutableRawBufferPointer
     /// The number of bytes in the buffer, not counting writes that did not fit.
-    package private(set) var end = 0
+    public private(set) var end = 0
     private var overflowed = false
 
-    package init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
+    public init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
     /// The number of bytes written, or nil if the buffer overflowed.
-    package var count: Int? { overflowed ? nil : end }
+    public var count: Int? { overflowed ? nil : end }
 
     @inline(__always)
-    package mutating func write(_ text: StaticString) {
+    public mutating func write(_ text: StaticString) {
         write(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     @inline(__always)
-    package mutating func write(_ bytes: UnsafeRawBufferPointer) {
+    public mutating func write(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count <= buffer.count &- end else {
             overflowed = true
             return
@@ -52,17 +52,17 @@ package struct HeadWriter {
     }
 
     @inline(__always)
-    package mutating func write(_ slice: ByteSlice, of source: UnsafeRawBufferPointer) {
+    public mutating func write(_ slice: ByteSlice, of source: UnsafeRawBufferPointer) {
         write(slice.start..<slice.end, of: source)
     }
 
     @inline(__always)
-    package mutating func write(_ range: Range<Int>, of source: UnsafeRawBufferPointer) {
+    public mutating func write(_ range: Range<Int>, of source: UnsafeRawBufferPointer) {
         write(UnsafeRawBufferPointer(rebasing: source[range]))
     }
 
     @inline(__always)
-    package mutating func write(_ byte: UInt8) {
+    public mutating func write(_ byte: UInt8) {
         guard end < buffer.count else {
             overflowed = true
             return
@@ -75,7 +75,7 @@ package struct HeadWriter {
         withUnsafeBytes(of: date) { write($0) }
     }
 
-    package mutating func write(decimal value: UInt64) {
+    public mutating func write(decimal value: UInt64) {
         var digits = 1
         var bound: UInt64 = 10
         while value >= bound, digits < 20 {
@@ -87,7 +87,7 @@ package struct HeadWriter {
 
     /// Writes the last `digits` decimal digits of `value`, padded with leading zeros. It works from right to left, so
     /// that it only divides by the constant ten, which compiles to a multiplication.
-    package mutating func write(decimal value: UInt64, digits: Int) {
+    public mutating func write(decimal value: UInt64, digits: Int) {
         guard digits <= buffer.count &- end else {
             overflowed = true
             return
@@ -103,14 +103,14 @@ package struct HeadWriter {
     }
 
     @inline(__always)
-    package mutating func write(_ number: TraceID) {
+    public mutating func write(_ number: TraceID) {
         write(hexadecimal: number.high)
         write(hexadecimal: number.low)
     }
 
     /// Writes `value` as 16 lowercase hexadecimal digits.
     @inline(__always)
-    package mutating func write(hexadecimal value: UInt64) {
+    public mutating func write(hexadecimal value: UInt64) {
         var digits = (
             HeadWriter.hexadecimal(UInt32(truncatingIfNeeded: value >> 32)).bigEndian,
             HeadWriter.hexadecimal(UInt32(truncatingIfNeeded: value)).bigEndian
@@ -139,7 +139,7 @@ package struct HeadWriter {
         }
     }
 
-    package mutating func write(_ address: SocketAddress) {
+    public mutating func write(_ address: SocketAddress) {
         if !address.ip.isIPv4 { write(UInt8(ascii: "[")) }
         write(address.ip)
         if !address.ip.isIPv4 { write(UInt8(ascii: "]")) }
@@ -147,7 +147,7 @@ package struct HeadWriter {
         write(decimal: UInt64(address.port))
     }
 
-    package mutating func write(_ address: IPAddress) {
+    public mutating func write(_ address: IPAddress) {
         guard address.isIPv4 else { return write(ipv6: address) }
         write(decimal: UInt64(address.v4 >> 24))
         for part in 1..<4 {

@@ -14,13 +14,13 @@ extension BinaryReader {
 }
 
 extension SealedSecret: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+    public init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             keyID: try reader.read(),
             bytes: try reader.readBytes("sealed secret", limit: ManagedCertificates.Limit.keyBytes))
     }
 
-    package func write(to writer: inout BinaryWriter) {
+    public func write(to writer: inout BinaryWriter) {
         writer.write(keyID)
         writer.write(bytes: bytes)
     }

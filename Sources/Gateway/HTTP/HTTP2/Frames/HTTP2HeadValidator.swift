@@ -1,10 +1,10 @@
 /// Validates the presence and order of the fields in an HTTP/2 head or trailer section (RFC 9113 section 8).
-package struct HTTP2HeadValidator {
-    package enum MessageSection {
+public struct HTTP2HeadValidator {
+    public enum MessageSection {
         case request, response, trailer
     }
 
-    package enum FieldVerdict {
+    public enum FieldVerdict {
         case forward
         /// The field is harmless but meaningless here, so it is dropped.
         case ignore
@@ -22,16 +22,16 @@ package struct HTTP2HeadValidator {
         init(_ role: HTTP2Field.FieldRole) { rawValue = 1 << UInt16(role.rawValue) }
     }
 
-    package let section: MessageSection
+    public let section: MessageSection
     private var seen: SeenFields = []
     /// The status code of a response, or 0 until `:status` has been seen.
     private(set) var status: UInt16 = 0
     private(set) var contentLength: UInt64?
 
-    package init(_ section: MessageSection) { self.section = section }
+    public init(_ section: MessageSection) { self.section = section }
 
     @inline(__always)
-    package mutating func check(_ field: HTTP2Field) -> FieldVerdict {
+    public mutating func check(_ field: HTTP2Field) -> FieldVerdict {
         guard field.isValid else { return .malformed }
         if field.role == .regular || field.role == .priority {
             seen.insert(.regular)
@@ -110,7 +110,7 @@ package struct HTTP2HeadValidator {
     /// as it does.
     ///
     /// - Parameter endsStream: True if the HEADERS frame had END_STREAM set.
-    package func isComplete(endsStream: Bool) -> Bool {
+    public func isComplete(endsStream: Bool) -> Bool {
         switch section {
         case .trailer: return endsStream
         case .response: return status >= 200 || status > 0 && !endsStream
@@ -132,7 +132,7 @@ package struct HTTP2HeadValidator {
 
     /// Returns the required total length of the DATA payloads, or nil if it is unknown. A response that cannot have a
     /// body requires 0, whatever its Content-Length says.
-    package func bodyLength(forHeadRequest isHead: Bool) -> UInt64? {
+    public func bodyLength(forHeadRequest isHead: Bool) -> UInt64? {
         switch section {
         case .request: seen.contains(.connect) ? nil : contentLength
         case .response: isHead || status == 204 || status == 304 ? 0 : contentLength

@@ -1,15 +1,15 @@
 /// The priority parameters that determine the order in which the streams of a connection are sent (RFC 9218 section 4).
-package struct StreamPriority: Equatable, Sendable {
+public struct StreamPriority: Equatable, Sendable {
     /// The urgency, from 0 (sent first) to 7 (sent last).
-    package private(set) var urgency: UInt8 = 3
+    public private(set) var urgency: UInt8 = 3
     /// True if the stream is interleaved with others of the same urgency. It is true for clients that send no priority,
     /// so that a large response does not block the others.
-    package private(set) var isIncremental = true
+    public private(set) var isIncremental = true
 
-    package init() {}
+    public init() {}
 
     /// Parses the Priority field, a structured dictionary (RFC 9651). Members other than `u` and `i` are ignored.
-    package init(_ field: UnsafeRawBufferPointer) {
+    public init(_ field: UnsafeRawBufferPointer) {
         isIncremental = false
         var start = 0
         while start < field.count {

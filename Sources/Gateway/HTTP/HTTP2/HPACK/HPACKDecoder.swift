@@ -1,25 +1,25 @@
 /// Decodes HPACK header blocks (RFC 7541).
-package struct HPACKDecoder {
+public struct HPACKDecoder {
     /// The limit for the encoded length of a field name or value.
     private static let maxStringLength = 64 << 10
     /// The size of the decoder's scratch buffer. It holds a Huffman-decoded name and value, plus a copy of a name whose
     /// table entry may be evicted by the new field.
-    package static let scratchCapacity = 2 * maxStringLength * 8 / 5 + DynamicTable.defaultMaxSize
+    public static let scratchCapacity = 2 * maxStringLength * 8 / 5 + DynamicTable.defaultMaxSize
 
     private var table = DynamicTable()
     /// True while a dynamic table size update is allowed, which is only before the first field of a block.
     private var allowsSizeUpdate = true
 
-    package init() {}
+    public init() {}
 
-    package func deallocate() { table.deallocate() }
+    public func deallocate() { table.deallocate() }
 
-    package mutating func startBlock() { allowsSizeUpdate = true }
+    public mutating func startBlock() { allowsSizeUpdate = true }
 
     /// Decodes the next field of `block`, or returns nil if the remaining bytes are not a complete field. The field's
     /// name and value stay valid until the next call.
     @inline(__always)
-    package mutating func next(
+    public mutating func next(
         _ block: UnsafeRawBufferPointer, at position: inout Int, _ scratch: UnsafeMutableRawPointer
     ) throws(HTTP2ErrorCode) -> HTTP2Field? {
         var reader = HPACKBlockReader(block, position, scratch)

@@ -1,6 +1,6 @@
 /// Encodes HPACK header blocks (RFC 7541). A field enters the dynamic table only if it is the first with its name or
 /// repeats with the same value, so that fields whose values always change do not evict the others.
-package struct HPACKEncoder {
+public struct HPACKEncoder {
     /// An upper bound for the encoded bytes that a field needs beyond its name and value, and that a block needs beyond
     /// its fields.
     static let maxOverhead = 16
@@ -28,12 +28,12 @@ package struct HPACKEncoder {
     /// True if strings are Huffman-coded whenever that makes them shorter. This pays off only on a long network path.
     private let usesHuffman: Bool
 
-    package init(usesHuffman: Bool) { self.usesHuffman = usesHuffman }
+    public init(usesHuffman: Bool) { self.usesHuffman = usesHuffman }
 
-    package func deallocate() { table.deallocate() }
+    public func deallocate() { table.deallocate() }
 
     /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE, capped at the default size.
-    package mutating func setMaxTableSize(_ limit: Int) {
+    public mutating func setMaxTableSize(_ limit: Int) {
         let limit = min(limit, DynamicTable.defaultMaxSize)
         minPendingTableSize = min(minPendingTableSize ?? limit, limit)
         table.setMaxSize(limit)
@@ -41,7 +41,7 @@ package struct HPACKEncoder {
 
     /// Encodes a header block at `target`, which must have space for `fields.maxEncodedSize` bytes, and returns the end
     /// of the block.
-    package mutating func encode(_ fields: borrowing HTTP2FieldList, to target: UnsafeMutableRawPointer)
+    public mutating func encode(_ fields: borrowing HTTP2FieldList, to target: UnsafeMutableRawPointer)
         -> UnsafeMutableRawPointer
     {
         var output = HPACKBlockWriter(target)

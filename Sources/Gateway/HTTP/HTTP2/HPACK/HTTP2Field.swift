@@ -1,8 +1,8 @@
 /// A decoded HTTP/2 field. Its name and value point into the decoder's buffers and stay valid only until the next field
 /// is decoded.
-package struct HTTP2Field {
+public struct HTTP2Field {
     /// Classifies a field name for the message validation rules of RFC 9113 section 8.
-    package enum FieldRole: UInt8 {
+    public enum FieldRole: UInt8 {
         case regular
         case authority, method, path, scheme, `protocol`, status, unknownPseudo
         case host, contentLength, te, priority
@@ -45,15 +45,15 @@ package struct HTTP2Field {
         }
     }
 
-    package var name: UnsafeRawBufferPointer
-    package var value: UnsafeRawBufferPointer
-    package var role: FieldRole
+    public var name: UnsafeRawBufferPointer
+    public var value: UnsafeRawBufferPointer
+    public var role: FieldRole
     /// True if the name and the value contain only permitted characters (RFC 9113 section 8.2.1).
-    package var isValid: Bool
+    public var isValid: Bool
 
     /// Strips whitespace around the value and validates the field again. gRPC servers send their status messages
     /// verbatim, including such whitespace.
-    package mutating func trimValue() {
+    public mutating func trimValue() {
         var (start, end) = (0, value.count)
         while start < end, value[start].isWhitespace { start += 1 }
         while end > start, value[end - 1].isWhitespace { end -= 1 }

@@ -2,18 +2,18 @@ import Glibc
 
 /// Splits the field lines of an HTTP/1.1 head that the gateway wrote itself. The lines are known to be well-formed and
 /// are not validated.
-package struct FieldLineIterator {
+public struct FieldLineIterator {
     private let bytes: UnsafeRawBufferPointer
     private(set) var position: Int
 
-    package init(_ bytes: UnsafeRawBufferPointer, from position: Int) {
+    public init(_ bytes: UnsafeRawBufferPointer, from position: Int) {
         self.bytes = bytes
         self.position = position
     }
 
     /// Returns the next field, or nil after consuming the empty line or at the end of the input.
     @inline(__always)
-    package mutating func next() -> (name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)? {
+    public mutating func next() -> (name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)? {
         guard let end = lineEnd(from: position) else { return nil }
         let start = position
         position = end + 2

@@ -1,12 +1,12 @@
 /// One chunk of a chunked body that the gateway wrote itself, and which is therefore complete and has no extensions.
-package struct GeneratedChunk {
+public struct GeneratedChunk {
     /// The location of the chunk's data or, for the last chunk, of the trailer fields.
-    package let content: Range<Int>
-    package let byteCount: Int
-    package let isLast: Bool
+    public let content: Range<Int>
+    public let byteCount: Int
+    public let isLast: Bool
 
     /// Parses the chunk at the start of `bytes`. Returns nil if there is no complete chunk.
-    package init?(_ bytes: UnsafeRawBufferPointer) {
+    public init?(_ bytes: UnsafeRawBufferPointer) {
         var (size, position) = (0, 0)
         while position < min(bytes.count, ChunkFraming.maxSizeLineBytes), let digit = bytes[position].hexadecimalValue {
             size = size << 4 | Int(digit)

@@ -2,14 +2,14 @@ import Glibc
 
 /// Translates the HTTP/1.1 request head that a worker wrote into HTTP/2 fields (RFC 9113 section 8.3.1).
 /// Connection-specific fields are dropped, except for `TE: trailers`, without which some gRPC servers do not respond.
-package struct HTTP1ToHTTP2Request {
-    package private(set) var body = OutboundBodyState.complete
-    package private(set) var byteCount = 0
-    package private(set) var isHead = false
+public struct HTTP1ToHTTP2Request {
+    public private(set) var body = OutboundBodyState.complete
+    public private(set) var byteCount = 0
+    public private(set) var isHead = false
 
     /// Translates the HTTP/1.1 request head in `bytes` into `fields`. Returns nil if `bytes` does not start with a
     /// request line.
-    package init?(_ bytes: UnsafeRawBufferPointer, isSecure: Bool, into fields: inout HTTP2FieldList) {
+    public init?(_ bytes: UnsafeRawBufferPointer, isSecure: Bool, into fields: inout HTTP2FieldList) {
         guard let base = bytes.baseAddress, let lineFeed = memchr(base, 0x0a, bytes.count) else { return nil }
         let end = UnsafeRawPointer(lineFeed) - base
         guard let methodEnd = bytes[..<end].firstIndex(of: .space),

@@ -1,7 +1,7 @@
 import Glibc
 
 /// The part of an HTTP/1.1 message that a worker will write next on an HTTP/2 stream.
-package enum OutboundBodyState {
+public enum OutboundBodyState {
     /// The request head or the final response head has not been written yet.
     case awaitingHead
     case fixedLength(UInt64)
@@ -13,10 +13,10 @@ package enum OutboundBodyState {
 
 /// Translates the HTTP/1.1 response head that a worker wrote into HTTP/2 fields (RFC 9113 section 8.3.2).
 /// Connection-specific fields are dropped.
-package struct HTTP1ToHTTP2Response {
+public struct HTTP1ToHTTP2Response {
     private(set) var status: UInt16 = 0
-    package private(set) var body = OutboundBodyState.complete
-    package private(set) var byteCount = 0
+    public private(set) var body = OutboundBodyState.complete
+    public private(set) var byteCount = 0
     private var length: UInt64?
     private var isChunked = false
     private var webSocketAccept = UnsafeRawBufferPointer.empty
@@ -27,7 +27,7 @@ package struct HTTP1ToHTTP2Response {
     /// - Parameters:
     ///   - traits: The traits of the request.
     ///   - key: The key that the backend must have accepted if the request is for a WebSocket.
-    package init?(
+    public init?(
         _ bytes: UnsafeRawBufferPointer, to traits: HTTP2ToHTTP1Request.StreamTraits, key: WebSocketKey?,
         into fields: inout HTTP2FieldList
     ) {
@@ -45,7 +45,7 @@ package struct HTTP1ToHTTP2Response {
         decideBody(traits, key, &fields)
     }
 
-    package var isInterim: Bool { status < 200 }
+    public var isInterim: Bool { status < 200 }
 
     @inline(__always)
     private mutating func handleField(

@@ -6,20 +6,20 @@ import Glibc
 ///
 /// The result is parsed like any other request, so both versions obey the same rules and limits. `HTTP2HeadValidator`
 /// has already checked the names and values, so they cannot contain line breaks.
-package struct HTTP2ToHTTP1Request {
+public struct HTTP2ToHTTP1Request {
     /// The properties of a stream's request that determine how its body and its response are framed.
-    package struct StreamTraits: Equatable, Sendable {
-        package var isChunked = false
-        package var isTunnel = false
-        package var isHead = false
+    public struct StreamTraits: Equatable, Sendable {
+        public var isChunked = false
+        public var isTunnel = false
+        public var isHead = false
 
-        package init() {}
+        public init() {}
     }
 
     /// Extra buffer space for the text that the translation adds to the client's fields.
     private static let margin = 1024
 
-    package let maxHeadBytes: Int
+    public let maxHeadBytes: Int
     private let storage: UnsafeMutableRawBufferPointer
     private var output: HeadWriter
     /// Holds the pseudo-header values until the request line is written, and the cookie values after that.
@@ -33,23 +33,23 @@ package struct HTTP2ToHTTP1Request {
     private var startLineBytes = 0
     private var isTooLong = false
     private var hasLength = false
-    package private(set) var traits = StreamTraits()
+    public private(set) var traits = StreamTraits()
     /// True if two recipients could interpret the request differently, so that it must be rejected.
-    package private(set) var isAmbiguous = false
+    public private(set) var isAmbiguous = false
 
     /// Allocates the buffers for translating heads of up to `maxHeadBytes`. A larger head yields output that the
     /// HTTP/1.1 parser rejects as too large.
-    package init(maxHeadBytes: Int) {
+    public init(maxHeadBytes: Int) {
         self.maxHeadBytes = maxHeadBytes
         storage = .allocate(byteCount: 2 * (maxHeadBytes + Self.margin), alignment: 64)
         output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[..<(storage.count / 2)]))
         sideBuffer = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[(storage.count / 2)...]))
     }
 
-    package func deallocate() { storage.deallocate() }
+    public func deallocate() { storage.deallocate() }
 
     /// The translated head. It is complete after `finish` and valid until the next `reset`.
-    package var bytes: UnsafeRawBufferPointer {
+    public var bytes: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: storage[..<(isTooLong ? storage.count / 2 : output.end)])
     }
 
@@ -57,7 +57,7 @@ package struct HTTP2ToHTTP1Request {
         UnsafeMutableRawBufferPointer(rebasing: storage[(storage.count / 2)...])
     }
 
-    package mutating func reset() {
+    public mutating func reset() {
         output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: storage[..<(storage.count / 2)]))
         sideBuffer = HeadWriter(sideStorage)
         (method, path, connectProtocol, authority) = (0..<0, 0..<0, 0..<0, 0..<0)
@@ -67,7 +67,7 @@ package struct HTTP2ToHTTP1Request {
     }
 
     /// Adds one field of the request head. Pseudo-header fields must come first.
-    package mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+    public mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if name.first == .colon { return storePseudoField(name, value) }
         if !hasStartLine { writeStartLine() }
         switch name.count {
@@ -85,7 +85,7 @@ package struct HTTP2ToHTTP1Request {
     }
 
     /// Adds one field of a trailer section, for which no request line is written.
-    package mutating func addTrailer(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+    public mutating func addTrailer(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         write(name, value)
     }
 
@@ -148,7 +148,7 @@ package struct HTTP2ToHTTP1Request {
     }
 
     /// Marks the end of the client's fields and returns the traits of the request.
-    package mutating func endFields() -> StreamTraits {
+    public mutating func endFields() -> StreamTraits {
         if !hasStartLine { writeStartLine() }
         return traits
     }
@@ -159,7 +159,7 @@ package struct HTTP2ToHTTP1Request {
     /// - Parameters:
     ///   - endsStream: True if the request has no body.
     ///   - key: The Sec-WebSocket-Key to send for a WebSocket request.
-    package mutating func finish(endsStream: Bool, key: WebSocketKey?) {
+    public mutating func finish(endsStream: Bool, key: WebSocketKey?) {
         if sideBuffer.end > 0 {
             output.write("cookie: ")
             output.write(UnsafeRawBufferPointer(rebasing: sideStorage[..<sideBuffer.end]))
@@ -178,7 +178,7 @@ package struct HTTP2ToHTTP1Request {
     }
 
     /// Completes a trailer section. A section that did not fit comes out unterminated and too long.
-    package mutating func finishTrailer() {
+    public mutating func finishTrailer() {
         if output.count == nil { markTooLong() }
     }
 

@@ -1,17 +1,17 @@
 /// The state for translating a backend's HTTP/2 response heads to HTTP/1.1 while their fields arrive.
-package struct HTTP2ToHTTP1Response {
+public struct HTTP2ToHTTP1Response {
     private(set) var status: UInt16 = 0
     private var contentLength: UInt64?
     private var isGRPC = false
     /// True once the final response head is complete. Any later fields are trailers.
-    package private(set) var hasFinalHead = false
+    public private(set) var hasFinalHead = false
 
-    package init() {}
+    public init() {}
 
     /// Inspects a response field and returns whether to copy it unchanged. `:status` and Content-Length are not copied,
     /// because the status becomes the status line and the framing is chosen when the head ends.
     @inline(__always)
-    package mutating func handleField(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+    public mutating func handleField(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         switch name.count {
         case 7 where name.first == .colon:
             status = value.reduce(0) { $0 &* 10 &+ UInt16($1 &- 0x30) }
@@ -30,7 +30,7 @@ package struct HTTP2ToHTTP1Response {
     /// is always chunked, because its status is a trailer field and a fixed-length body cannot have trailers.
     ///
     /// - Parameter endsStream: True if the HEADERS frame had END_STREAM set.
-    package mutating func endHead(endsStream: Bool, forHeadRequest isHead: Bool) -> BodyFraming {
+    public mutating func endHead(endsStream: Bool, forHeadRequest isHead: Bool) -> BodyFraming {
         guard status >= 200 else {
             self = HTTP2ToHTTP1Response()
             return .none

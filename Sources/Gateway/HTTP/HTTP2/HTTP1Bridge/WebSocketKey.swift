@@ -2,24 +2,24 @@ import COpenSSL
 
 /// A Sec-WebSocket-Key, with which a backend proves that it understood a WebSocket handshake (RFC 6455 section 4.1).
 /// HTTP/2 clients send none (RFC 8441 section 5), so the gateway generates one.
-package struct WebSocketKey: Sendable {
+public struct WebSocketKey: Sendable {
     private static let acceptByteCount = 28
 
     /// The 16-byte nonce in Base64.
     private let text: InlineArray<24, UInt8>
 
-    package init(_ high: UInt64, _ low: UInt64) {
+    public init(_ high: UInt64, _ low: UInt64) {
         let bytes = withUnsafeBytes(of: (high.bigEndian, low.bigEndian)) { Array($0) }
         let encoded = Array(Base64.standard.encode(bytes).utf8)
         text = InlineArray { encoded[$0] }
     }
 
-    package func withBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
+    public func withBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
         withUnsafeBytes(of: text) { body($0) }
     }
 
     /// Returns whether the backend's Sec-WebSocket-Accept value matches this key (RFC 6455 section 4.2.2).
-    package func isAccepted(by acceptValue: UnsafeRawBufferPointer) -> Bool {
+    public func isAccepted(by acceptValue: UnsafeRawBufferPointer) -> Bool {
         guard acceptValue.count == Self.acceptByteCount else { return false }
         var bytes = text.indices.map { text[$0] }
         bytes += "258EAFA5-E914-47DA-95CA-C5AB0DC85B11".utf8

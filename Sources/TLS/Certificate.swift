@@ -55,9 +55,9 @@ public final class Certificate {
     }
 
     /// Returns the error at which `readAll` stops early, or nil if every certificate in the PEM text can be parsed.
-    public static func parseError(in pem: [UInt8]) -> TLSError? { scan(pem).flaw }
+    public static func parseError(in pem: [UInt8]) -> TLSError? { scan(pem).parseError }
 
-    private static func scan(_ pem: [UInt8]) -> (certificates: [Certificate], flaw: TLSError?) {
+    private static func scan(_ pem: [UInt8]) -> (certificates: [Certificate], parseError: TLSError?) {
         var all: [Certificate] = []
         ERR_clear_error()
         MemoryBIO.reading(pem) { bio in

@@ -88,8 +88,8 @@ extension CertificateDiagnostics {
                 let certificate = try ServerCertificate(files)
                 warn(certificate.expiry.warning(at: now), keyPath)
                 warn(certificate.warning, keyPath)
-                if let flaw = PEMFile.parseError(in: files.certificate) {
-                    add("\(keyPath): \(flaw)", isAlreadyInUse: isAlreadyInUse)
+                if let parseError = PEMFile.parseError(in: files.certificate) {
+                    add("\(keyPath): \(parseError)", isAlreadyInUse: isAlreadyInUse)
                 }
             } catch { add("\(keyPath): \(error)", isAlreadyInUse: isAlreadyInUse) }
         }
@@ -97,7 +97,7 @@ extension CertificateDiagnostics {
         let isAlreadyInUse = previousSettings?.clientCertificates?.authority == authority
         do throws(TLSError) {
             warn(try ClientCABundle(authority).expiry.warning(at: now), keyPath)
-            if let flaw = PEMFile.parseError(in: authority) { throw flaw }
+            if let parseError = PEMFile.parseError(in: authority) { throw parseError }
         } catch { add("\(keyPath): \(error)", isAlreadyInUse: isAlreadyInUse) }
     }
 }

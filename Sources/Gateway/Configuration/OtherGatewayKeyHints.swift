@@ -11,7 +11,7 @@ enum OtherGatewayKeyHints {
 
     /// The hints, indexed by the other gateway's key in lowercase without `_` and `-`.
     private static let table: [String: String] = {
-        let hints: [(keys: [String], answer: String)] = [
+        let hints: [(keys: [String], hint: String)] = [
             (["files", "root", "static"], "gwnode serves no files; route to an upstream that does"),
             (["server", "servers", "frontend", "frontends", "entrypoints", "bind"], "configure ports in listeners"),
             (["location", "locations", "rules", "routers", "handle", "virtualhosts"], "configure paths in routes"),
@@ -62,6 +62,6 @@ enum OtherGatewayKeyHints {
             (["whitelist", "ipwhitelist", "ipallowlist", "iprestriction"], "set allow or deny on a route"),
             (["middlewares", "plugins", "filters"], "share settings between routes with policies"),
         ]
-        return Dictionary(hints.flatMap { entry in entry.keys.map { ($0, entry.answer) } }) { first, _ in first }
+        return Dictionary(hints.flatMap { entry in entry.keys.map { ($0, entry.hint) } }) { first, _ in first }
     }()
 }

@@ -84,7 +84,7 @@ extension RaftMessage {
         case .newerTerm(let notice): notice.term
         case .leaseReleased(let released): released.term
         case .timeoutNow(let order): order.term
-        case .longLeaseRequest(let wish): wish.term
+        case .longLeaseRequest(let request): request.term
         case .longLeaseGrant(let grant): grant.term
         }
     }

@@ -141,7 +141,7 @@ package struct Raft: Hashable, Sendable {
         case .newerTerm: break
         case .leaseReleased(let released): handleLeaseReleased(released, from: sender)
         case .timeoutNow(let order): handleTimeoutNow(order, from: sender)
-        case .longLeaseRequest(let wish): handleLongLeaseRequest(wish, from: sender)
+        case .longLeaseRequest(let request): handleLongLeaseRequest(request, from: sender)
         case .longLeaseGrant(let grant): handleLongLeaseGrant(grant, from: sender)
         case .proposal(let proposal): handleForwardedProposal(proposal, from: sender)
         case .proposalRefused(let refusal): fail(refusal.id, refusal.reason)

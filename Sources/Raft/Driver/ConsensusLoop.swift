@@ -4,7 +4,7 @@ import Posix
 /// of the loop.
 private enum HelperEvent: Sendable {
     case disk(DiskThread<FileSystem>.Completion)
-    case resolved(PeerNameResolver.Answer)
+    case resolved(PeerNameResolver.Resolution)
 }
 
 /// The event loop of the consensus thread. It feeds events to the Raft core and the host, and sends their output.
@@ -268,7 +268,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
 
     private func handle(_ helperEvent: HelperEvent) {
         switch helperEvent {
-        case .resolved(let answer): transport.resolved(answer, at: now)
+        case .resolved(let resolution): transport.resolved(resolution, at: now)
         case .disk(.written(let ticket)):
             writes.finished(through: ticket)
             raft.persisted(ticket, at: now)

@@ -55,7 +55,7 @@ package final class DiskThread<D: Disk>: Sendable {
     private let syncTimes: SharedHistogram
     /// Whether a job has failed on either thread, which stops both from writing.
     private let hasFailed = Atomic(false)
-    private let threads: Lock<(writer: Thread?, saver: Thread?)>
+    private let threads: Lock<(writer: Thread?, snapshotter: Thread?)>
 
     /// - Parameter syncTimes: Records how long each batch takes to become durable.
     /// - Parameter deliver: Receives the completions. It is called on the disk threads.
@@ -77,10 +77,10 @@ package final class DiskThread<D: Disk>: Sendable {
             run(jobs) { jobs throws(StorageError) in try perform(jobs) }
         }
         threads.withLock { $0.writer = writer }
-        let saver = try Thread(name: "snapshot") { [self] in
+        let snapshotter = try Thread(name: "snapshot") { [self] in
             run(snapshotJobs) { jobs throws(StorageError) in try perform(jobs) }
         }
-        threads.withLock { $0.saver = saver }
+        threads.withLock { $0.snapshotter = snapshotter }
     }
 
     /// Queues a job. Returns false if the queue is full, in which case the disk must be treated as failed.
@@ -95,7 +95,7 @@ package final class DiskThread<D: Disk>: Sendable {
         jobs.post(.stop)
         stopping.writer?.join()
         snapshotJobs.post(.stop)
-        stopping.saver?.join()
+        stopping.snapshotter?.join()
     }
 
     /// Processes batches of jobs from `mailbox` until `perform` returns false or throws.

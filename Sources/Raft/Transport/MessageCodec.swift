@@ -50,10 +50,10 @@ extension BinaryWriter {
             write(UInt8(16))
             write(request.id)
         case .readReply(let reply): write(kind: 17, reply)
-        case .longLeaseRequest(let wish):
+        case .longLeaseRequest(let request):
             write(UInt8(18))
-            write(wish.term)
-            write(wish.sentAt.nanoseconds)
+            write(request.term)
+            write(request.sentAt.nanoseconds)
         case .longLeaseGrant(let grant):
             write(UInt8(19))
             write(grant.term)

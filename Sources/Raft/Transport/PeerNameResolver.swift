@@ -4,7 +4,7 @@ import Posix
 
 /// Resolves peers' host names on a dedicated thread, because a lookup can block for a long time.
 package final class PeerNameResolver: Sendable {
-    package struct Answer: Sendable {
+    package struct Resolution: Sendable {
         package var address: String
         /// The resolved addresses in the order in which to try them (RFC 6724).
         package var found: [SocketAddress]
@@ -26,7 +26,7 @@ package final class PeerNameResolver: Sendable {
     private let requests: Mailbox<Request>
 
     /// Starts the resolver thread, on which `deliver` is called with each result.
-    init(lookUp: @escaping HostResolver.LookUp, deliver: @escaping @Sendable (Answer) -> Void) throws(SystemError) {
+    init(lookUp: @escaping HostResolver.LookUp, deliver: @escaping @Sendable (Resolution) -> Void) throws(SystemError) {
         let requests = try Mailbox<Request>(capacity: Self.capacity)
         self.requests = requests
         let thread = try Thread(name: "resolver", stackBytes: 512 << 10) {
@@ -34,7 +34,7 @@ package final class PeerNameResolver: Sendable {
                 requests.wait()
                 for request in requests.drain() {
                     switch request {
-                    case .resolve(let address): deliver(Self.answer(address, by: lookUp))
+                    case .resolve(let address): deliver(Self.resolution(address, by: lookUp))
                     case .stop: return
                     }
                 }
@@ -50,12 +50,12 @@ package final class PeerNameResolver: Sendable {
     /// Queues a lookup of a `host:port` address. Returns false if the queue is full.
     func resolve(_ address: String) -> Bool { requests.post(.resolve(address)) }
 
-    private static func answer(_ address: String, by lookUp: HostResolver.LookUp) -> Answer {
+    private static func resolution(_ address: String, by lookUp: HostResolver.LookUp) -> Resolution {
         guard let colon = address.lastIndex(of: ":"), let port = UInt16(address[address.index(after: colon)...]) else {
-            return Answer(address: address, found: [], problem: "not of the form host:port")
+            return Resolution(address: address, found: [], problem: "not of the form host:port")
         }
         let (found, problem) = lookUp(String(address[..<colon]))
-        return Answer(address: address, found: found.map { SocketAddress(ip: $0, port: port) }, problem: problem)
+        return Resolution(address: address, found: found.map { SocketAddress(ip: $0, port: port) }, problem: problem)
     }
 
 }

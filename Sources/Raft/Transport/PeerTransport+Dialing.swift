@@ -65,16 +65,16 @@ extension PeerTransport {
     }
 
     /// Handles the result of a host name lookup, whether it succeeded or not.
-    package func resolved(_ answer: PeerNameResolver.Answer, at now: Instant) {
-        for id in links.keys where links[id]!.address == answer.address {
-            links[id]!.setCandidates(answer.found)
+    package func resolved(_ resolution: PeerNameResolver.Resolution, at now: Instant) {
+        for id in links.keys where links[id]!.address == resolution.address {
+            links[id]!.setCandidates(resolution.found)
             for lane in [RaftMessage.Lane.control, .bulk] where links[id]![lane].state == .resolving {
-                links[id]![lane].lost(at: answer.found.isEmpty ? now + LaneDialer.refusalBackoff : now)
+                links[id]![lane].lost(at: resolution.found.isEmpty ? now + LaneDialer.refusalBackoff : now)
             }
-            if answer.found.isEmpty {
+            if resolution.found.isEmpty {
                 warnThrottled(
-                    "resolve \(answer.address)", at: now,
-                    "raft: cannot resolve the address '\(answer.address)' of node \(id): \(answer.problem)")
+                    "resolve \(resolution.address)", at: now,
+                    "raft: cannot resolve the address '\(resolution.address)' of node \(id): \(resolution.problem)")
             }
         }
     }

@@ -172,7 +172,7 @@ package struct VirtualIPClaimState: Equatable, Sendable {
             return tenure == .borrowed ? .leaseExpired : .leadershipLost
         }
         if conditions.now >= lease.validUntil { return .leaseExpired }
-        return obstacle(conditions)
+        return blocker(conditions)
     }
 
     /// Returns whether the held addresses can carry over to `lease` without a gap in which another node could claim
@@ -188,10 +188,10 @@ package struct VirtualIPClaimState: Equatable, Sendable {
     private func reasonAgainstHolding(_ lease: Lease, _ conditions: Conditions) -> Reason? {
         guard !conditions.wanted.isEmpty else { return nil }
         if let released, lease.term <= released.term, conditions.tenure != .borrowed { return released.reason }
-        return obstacle(conditions)
+        return blocker(conditions)
     }
 
-    private func obstacle(_ conditions: Conditions) -> Reason? {
+    private func blocker(_ conditions: Conditions) -> Reason? {
         if conditions.isShuttingDown { return .shuttingDown }
         return conditions.hasCarrier ? nil : .carrierLost
     }

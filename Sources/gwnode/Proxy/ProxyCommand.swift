@@ -86,8 +86,8 @@ enum ProxyCommand {
         }
         Terminal.write(ProxyCommandMessages.banner(plan, directory: directory))
         for backend in plan.backends {
-            if let obstacle = ProxyCommandPreflight.connectError(to: backend) {
-                Terminal.writeNotice(ProxyCommandMessages.unreachableNotice(backend, obstacle))
+            if let connectError = ProxyCommandPreflight.connectError(to: backend) {
+                Terminal.writeNotice(ProxyCommandMessages.unreachableNotice(backend, connectError))
             }
         }
         while !signals.waitForSignal(withinMilliseconds: 1000) {

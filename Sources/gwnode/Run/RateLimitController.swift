@@ -20,7 +20,7 @@ final class RateLimitController: Sendable {
 
     /// Starts the thread, which exchanges counts with other nodes and decides on suspended requests.
     func start(
-        _ workers: WorkerPool, send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void
+        _ workers: WorkerPool, send: @escaping @Sendable (_ message: [UInt8], _ node: NodeID) -> Void
     ) throws(SystemError) {
         let started = try Posix.Thread(name: "limits", stackBytes: 512 << 10) { [self] in run(workers, send) }
         thread.withLock { $0 = started }
@@ -47,7 +47,7 @@ final class RateLimitController: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    private func run(_ workers: WorkerPool, _ send: (_ note: [UInt8], _ node: NodeID) -> Void) {
+    private func run(_ workers: WorkerPool, _ send: (_ message: [UInt8], _ node: NodeID) -> Void) {
         var agent = RateLimitCoordinator(limiter)
         func perform(_ outputs: [RateLimitCoordinator.Output]) {
             for output in outputs {

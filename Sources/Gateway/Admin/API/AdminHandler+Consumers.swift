@@ -16,7 +16,7 @@ extension AdminHandler {
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.changeConsumer(ConsumerChange(name: name, change, author: author, at: .now())) { result in
-            respond(Self.response(result) { .json(WishDocument(accepted: true)) })
+            respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
         }
     }
 

@@ -82,7 +82,7 @@ package struct AdminHandler: Sendable {
         case .register(let key, let registration): register(registration, as: key, respond)
         case .deregister(let key):
             services.registrations.remove(key) { result in
-                respond(Self.response(result) { .json(WishDocument(accepted: true)) })
+                respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .changeMember(let memberRequest):
             services.changeMember(MemberChange(memberRequest, author: author, at: .now())) {
@@ -130,7 +130,7 @@ package struct AdminHandler: Sendable {
         case .setConsumerPassword(let name, let password): setPassword(of: name, to: password, author: author, respond)
         case .purgeCache(let purge):
             services.purgeCache(CachePurgeChange(purge, author: author, at: .now())) { result in
-                respond(Self.response(result) { .json(WishDocument(accepted: true)) })
+                respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .readKey(let key, let consistency):
             services.keys.read(key, consistency) { result in
@@ -176,7 +176,7 @@ package struct AdminHandler: Sendable {
     /// Returns 202 for a committed member change or leadership transfer. The leader carries it out asynchronously, and
     /// the status shows its progress.
     private static func response(accepting result: Result<Void, AdminError>) -> AdminResponse {
-        response(result) { .json(WishDocument(accepted: true), status: 202) }
+        response(result) { .json(AcceptedDocument(accepted: true), status: 202) }
     }
 
     static func response<Value>(

@@ -48,7 +48,7 @@ package struct LeaderDocument: Codable, Sendable {
 
 /// Acknowledges that a change was committed. For a member change or leadership transfer, the leader carries it out
 /// afterwards.
-package struct WishDocument: Codable, Sendable {
+package struct AcceptedDocument: Codable, Sendable {
     package var accepted: Bool
 }
 

@@ -44,7 +44,7 @@ package struct RouteTrafficSampler: Sendable {
         var active: Int
     }
 
-    private var last: (at: Instant, load: Load, measures: [String: RouteStats])?
+    private var last: (at: Instant, load: Load, stats: [String: RouteStats])?
     private var nextSample = Instant.zero
 
     package init() {}
@@ -52,7 +52,7 @@ package struct RouteTrafficSampler: Sendable {
     /// Returns a new sample, or nil if the previous one is still current. The `stats` closure is called only if there
     /// was traffic.
     package mutating func sample(
-        _ proxy: ProxyStatistics, _ stats: () -> [(label: String, measures: RouteStats)], at now: Instant
+        _ proxy: ProxyStatistics, _ stats: () -> [(label: String, stats: RouteStats)], at now: Instant
     ) -> RouteTrafficSample? {
         guard now >= nextSample else { return nil }
         let load = Load(requests: proxy.requests, active: proxy.activeRequests)
@@ -65,10 +65,10 @@ package struct RouteTrafficSampler: Sendable {
         // again.
         nextSample = now + .milliseconds(UInt64(current.count))
         let previous = last
-        last = (now, load, Dictionary(current.map { ($0.label, $0.measures) }) { first, _ in first })
+        last = (now, load, Dictionary(current.map { ($0.label, $0.stats) }) { first, _ in first })
         guard let previous, now > previous.at else { return RouteTrafficSample() }
         let routes = current.compactMap { label, stats in
-            RouteTrafficSample.Route(label, stats, since: previous.measures[label] ?? RouteStats())
+            RouteTrafficSample.Route(label, stats, since: previous.stats[label] ?? RouteStats())
         }
         let busiest = routes.sorted { ($1.requests, $0.label) < ($0.requests, $1.label) }
         return RouteTrafficSample(

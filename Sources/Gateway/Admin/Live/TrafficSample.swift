@@ -55,10 +55,10 @@ package struct TrafficSampler: Sendable {
 
     /// Returns the traffic since the previous call, or nil on the first call.
     package mutating func sample(
-        _ proxy: ProxyStatistics, _ upstreams: [(name: String, measures: UpstreamStats)], at now: Instant
+        _ proxy: ProxyStatistics, _ upstreams: [(name: String, stats: UpstreamStats)], at now: Instant
     ) -> TrafficSample? {
         let previous = last
-        last = (now, proxy, Dictionary(upstreams.map { ($0.name, $0.measures) }) { first, _ in first })
+        last = (now, proxy, Dictionary(upstreams.map { ($0.name, $0.stats) }) { first, _ in first })
         guard let previous, now > previous.at else { return nil }
         return TrafficSample(
             span: now - previous.at, requests: proxy.requests &- previous.proxy.requests,

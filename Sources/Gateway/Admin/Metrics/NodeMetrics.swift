@@ -15,9 +15,9 @@ package struct NodeMetrics: Sendable {
     package var raft: RaftCoreStatus?
     package var proxy: ProxyStatistics
     /// The statistics of each upstream, in configuration order.
-    package var upstreams: [(name: String, measures: UpstreamStats)]
+    package var upstreams: [(name: String, stats: UpstreamStats)]
     /// The label and statistics of each route, in configuration order.
-    package var routes: [(label: String, measures: RouteStats)] = []
+    package var routes: [(label: String, stats: RouteStats)] = []
     /// The number of requests that each rate limit rejected, or would have rejected if it were not a dry run.
     package var rateLimits: [(limit: RateLimit, refused: UInt64)] = []
     package var backends: [BackendKey: BackendStats]
@@ -31,7 +31,7 @@ package struct NodeMetrics: Sendable {
 
     package init(
         name: String, version: String, status: StatusSources, raft: RaftCoreStatus?, proxy: ProxyStatistics,
-        upstreams: [(name: String, measures: UpstreamStats)], backends: [BackendKey: BackendStats],
+        upstreams: [(name: String, stats: UpstreamStats)], backends: [BackendKey: BackendStats],
         fsyncDurations: LatencyHistogram, heartbeatRoundTrips: [NodeID: LatencyHistogram], process: ProcessUsage
     ) {
         self.name = name
@@ -73,13 +73,13 @@ package struct NodeMetrics: Sendable {
         func family(_ name: String, _ help: String, _ value: (UpstreamStats) -> UInt64) {
             page.family(
                 name, .counter, help,
-                upstreams.map { .init(Double(value($0.measures)), ("upstream", $0.name)) })
+                upstreams.map { .init(Double(value($0.stats)), ("upstream", $0.name)) })
         }
         page.family(
             "gwnode_upstream_responses_total", .counter,
             "Final responses by upstream and status class; 1xx counts tunnels.",
             upstreams.flatMap { upstream in
-                upstream.measures.responses.enumerated().map { index, count in
+                upstream.stats.responses.enumerated().map { index, count in
                     .init(Double(count), ("upstream", upstream.name), ("class", "\(index + 1)xx"))
                 }
             })
@@ -89,14 +89,14 @@ package struct NodeMetrics: Sendable {
             upstreams.flatMap { upstream in
                 FailureReason.allCases.filter { $0 != .noRoute }.map { reason in
                     .init(
-                        Double(upstream.measures.failures[reason.rawValue]), ("upstream", upstream.name),
+                        Double(upstream.stats.failures[reason.rawValue]), ("upstream", upstream.name),
                         ("reason", "\(reason.name)"))
                 }
             })
         page.histograms(
             "gwnode_upstream_request_duration_seconds",
             "Time from the request headers to the last byte of the backend's response, or to the failure.",
-            upstreams.map { ([("upstream", $0.name)], $0.measures.durations) })
+            upstreams.map { ([("upstream", $0.name)], $0.stats.durations) })
         family("gwnode_upstream_retries_total", "Retries of requests on another backend.", \.retries)
         family(
             "gwnode_upstream_retries_refused_total", "Requests not retried because the retry budget was exhausted.",
@@ -109,7 +109,7 @@ package struct NodeMetrics: Sendable {
             \.hedgesWon)
         page.family(
             "gwnode_upstream_requests_waiting", .gauge, "Requests currently queued for the upstream.",
-            upstreams.map { .init(Double($0.measures.queued), ("upstream", $0.name)) })
+            upstreams.map { .init(Double($0.stats.queued), ("upstream", $0.name)) })
         family(
             "gwnode_upstream_requests_refused_total", "Requests that got 503 because the queue was full.", \.refused)
         family(

@@ -6,7 +6,7 @@ extension StatusSources {
     /// The DNS reports of the leader, which resolves names for the cluster, or this node's own if the leader has sent
     /// none.
     private var dnsReports: [DNSNameReport] {
-        let leaderReports = aliveExtensions.first { $0.node == leader }?.supplement.dnsReports ?? []
+        let leaderReports = aliveExtensions.first { $0.node == leader }?.report.dnsReports ?? []
         return leaderReports.isEmpty ? localExtension.dnsReports : leaderReports
     }
 

@@ -5,7 +5,7 @@ import State
 extension StatusSources {
     /// Returns the members that are not known to support the feature level `level`, each with the reason.
     package func members(below level: FeatureLevel) -> [String] {
-        let supportedLevels = Dictionary(aliveExtensions.map { ($0.node, $0.supplement.newestLevel) }) { first, _ in
+        let supportedLevels = Dictionary(aliveExtensions.map { ($0.node, $0.report.newestLevel) }) { first, _ in
             first
         }
         return directory.members.compactMap { member in

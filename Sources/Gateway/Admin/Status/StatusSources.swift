@@ -103,7 +103,7 @@ package struct StatusSources: Sendable {
     }
 
     /// The latest report extension of each live node.
-    package var aliveExtensions: [(node: NodeID, supplement: ReportExtension)] {
+    package var aliveExtensions: [(node: NodeID, report: ReportExtension)] {
         aliveReports.compactMap { id, _ in
             id == node ? (id, localExtension) : lastReports[id].map { (id, $0.reportExtension) }
         }

@@ -41,7 +41,7 @@ struct RouteInheritance {
     }
 
     private func resolve(_ route: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
-        guard case .object(let own) = route.content else { return route }
+        guard case .object(let routeMembers) = route.content else { return route }
         var inherited: [JSON5Member] = []
         for (name, node) in policyNames(of: route) {
             guard let policy = policies[name], case .object(let members) = policy.content else { continue }
@@ -56,13 +56,14 @@ struct RouteInheritance {
             inherited = Self.merged(inherited, over: settings)
         }
         inherited = Self.merged(inherited, over: defaults)
-        let hasBackends = !own.contains { $0.key == "redirect" || $0.key == "respond" }
+        let hasBackends = !routeMembers.contains { $0.key == "redirect" || $0.key == "respond" }
         if !hasBackends { inherited.removeAll { RouteSettings.backendOnlyKeys.contains($0.key) } }
         if inherited.isEmpty { return route }
-        return JSON5Value(content: .object(Self.merged(own, over: inherited)), offset: route.offset, end: route.end)
+        return JSON5Value(
+            content: .object(Self.merged(routeMembers, over: inherited)), offset: route.offset, end: route.end)
     }
 
-    private func policyNames(of route: JSON5Value) -> [(name: String, place: JSON5Value)] {
+    private func policyNames(of route: JSON5Value) -> [(name: String, source: JSON5Value)] {
         guard let value = route.member("policies")?.value else { return [] }
         let elements = if case .array(let elements) = value.content { elements } else { [value] }
         return elements.prefix(RouteSettings.maximumPolicies).compactMap { element in
@@ -86,13 +87,13 @@ struct RouteInheritance {
 
     private static func merged(_ overrides: JSON5Value, over base: JSON5Value, of key: String) -> JSON5Value {
         let overrides = expandShorthand(overrides, of: key)
-        guard case .object(let own) = overrides.content,
+        guard case .object(let routeMembers) = overrides.content,
             case .object(let others) = expandShorthand(base, of: key).content
         else {
             return overrides
         }
         let isHeaderEdits = key == "requestHeaders" || key == "responseHeaders"
-        let members = isHeaderEdits ? mergedHeaders(own, over: others) : merged(own, over: others)
+        let members = isHeaderEdits ? mergedHeaders(routeMembers, over: others) : merged(routeMembers, over: others)
         return JSON5Value(content: .object(members), offset: overrides.offset, end: overrides.end)
     }
 
@@ -122,8 +123,10 @@ struct RouteInheritance {
                 continue
             }
             switch (result[index].value.content, member.value.content) {
-            case (.object(let own), .object(let others)): result[index].value.content = .object(own + others)
-            case (.array(let own), .array(let others)): result[index].value.content = .array(own + others)
+            case (.object(let routeMembers), .object(let others)):
+                result[index].value.content = .object(routeMembers + others)
+            case (.array(let routeMembers), .array(let others)):
+                result[index].value.content = .array(routeMembers + others)
             case (_, _): break
             }
         }
@@ -144,10 +147,10 @@ struct RouteInheritance {
     private static func firstConflict(_ one: [JSON5Member], _ other: [JSON5Member]) -> String? {
         for member in one {
             guard let counterpart = other.first(where: { $0.key == member.key }) else { continue }
-            guard case .object(let own) = expandShorthand(member.value, of: member.key).content,
+            guard case .object(let routeMembers) = expandShorthand(member.value, of: member.key).content,
                 case .object(let others) = expandShorthand(counterpart.value, of: member.key).content
             else { return member.key }
-            if let inner = firstConflict(own, others) { return "\(member.key).\(inner)" }
+            if let inner = firstConflict(routeMembers, others) { return "\(member.key).\(inner)" }
         }
         return nil
     }

@@ -94,7 +94,7 @@ package struct BackendAvailability: Equatable, Sendable {
 
     /// Returns the backends whose usability has changed, sorted by key, for reporting to the operator. A change of only
     /// the reason is not included.
-    package func changes(since previous: BackendAvailability) -> [(backend: BackendKey, standing: Usability)] {
+    package func changes(since previous: BackendAvailability) -> [(backend: BackendKey, usability: Usability)] {
         if self == previous { return [] }
         return Set(avoidanceReasons.keys).union(previous.avoidanceReasons.keys).sorted().compactMap { key in
             let isConfigured = usable.contains(key) || avoidanceReasons[key] != nil

@@ -18,7 +18,7 @@ public enum PathNormalizer {
     /// the start of `normalized`. Returns the shortened path and the length of the normalized path.
     static func normalize(
         _ buffer: UnsafeMutableRawBufferPointer, _ slice: ByteSlice, into normalized: UnsafeMutableRawBufferPointer
-    ) throws(HeadParseError) -> (path: ByteSlice, normalBytes: Int) {
+    ) throws(HeadParseError) -> (path: ByteSlice, normalizedLength: Int) {
         var output = NormalizedPathWriter(path: buffer, start: slice.start, normalized: normalized)
         var read = slice.start + 1
         while read < slice.end {
@@ -53,7 +53,7 @@ public enum PathNormalizer {
         var normalized = [UInt8](repeating: 0, count: maxExpansion * bytes.count)
         let count = bytes.withUnsafeMutableBytes { bytes in
             normalized.withUnsafeMutableBytes { normalized in
-                try? normalize(bytes, ByteSlice(offset: 0, count: bytes.count), into: normalized).normalBytes
+                try? normalize(bytes, ByteSlice(offset: 0, count: bytes.count), into: normalized).normalizedLength
             }
         }
         return count.map { Array(normalized[..<$0]) } ?? bytes

@@ -138,9 +138,7 @@ struct RoutePlan {
             }
         }
         let routeLimits = behavior.rateLimits.compactMap { limits[$0] }
-        // A concurrency limit requests variables, because only requests with variables get the cleanup that releases
-        // the limit at their end.
-        self.limits = compile(.rateLimits, if: !routeLimits.isEmpty, needsVariables: \.limitsConcurrency) {
+        self.limits = compile(.rateLimits, if: !routeLimits.isEmpty) {
             RateLimitRules(routeLimits, route: route.label, in: arena)
         }
         self.features = features

@@ -84,9 +84,7 @@ extension Worker where E: ~Copyable {
         if request.pointee.isAddressCounted { admission.release(from: request.pointee.clientAddress) }
         if let table = request.pointee.table {
             recordRequestStats(request)
-            if request.pointee.steps.variablesBuffer.base != nil || request.pointee.steps.authentication.token != nil {
-                releaseStepState(request)
-            }
+            releaseStepState(request)
             if let planTable = request.pointee.planTable, tables.endRequest(planTable) { publishOldestGeneration() }
             if tables.endRequest(table) { publishOldestGeneration() }
         }

@@ -7,19 +7,21 @@ import VirtualIP
 /// One event loop thread of the data path. It takes completions from its engine and advances the exchanges of its
 /// clients. All state here is confined to the worker's thread; other threads see only the `WorkerHandle`.
 ///
-/// `Exchange` decides what follows each event, and the extensions of this type carry that out. A request passes through
-/// them in this order, and each function is called by `dispatch` or by the one before it:
+/// `dispatch` passes each completion to a handler. Once a request exists, handlers report what happened to
+/// `handleEvent`, which lets the request's `Exchange` decide and has `perform` carry out its actions (both are in
+/// Worker+Actions.swift). A proxied request takes this path:
 ///
-/// 1. `handleAccepted` in Clients/Worker+Accept.swift admits the connection.
-/// 2. `handleClientData`, `readRequestHead`, `startRequest` and `processRequest` in Clients/Worker+Requests.swift parse
-///    and route the request.
-/// 3. `runSteps` in Steps/Worker+Steps.swift applies the route's policies, and may respond or suspend the request.
-/// 4. `connectToBackend` in Backends/Worker+Attempts.swift picks a backend, and `startAttempt` in
-///    Backends/Worker+Connecting.swift gets a connection to it.
-/// 5. `forwardRequest` in Backends/Worker+RequestBodies.swift sends the request.
-/// 6. `handleBackendData` in Backends/Worker+ResponseHeads.swift parses the response, and `forwardResponseHead` in
-///    Clients/Worker+ResponseForwarding.swift sends it to the client.
-/// 7. `finishExchange` in Worker+Actions.swift releases the request and waits for the next one.
+/// 1. `dispatch` → `handleAccepted` (Clients/Worker+Accept.swift) admits the connection.
+/// 2. `dispatch` → `handleClientData` → `readRequestHead` → `startRequest` (Clients/Worker+Requests.swift) parses and
+///    routes the request.
+/// 3. `processRequest` → `runSteps` (Steps/Worker+Steps.swift) applies the route's policies, which may respond or
+///    suspend the request.
+/// 4. `processRequest` → `sendToUpstream` → `perform` → `connectToBackend` (Backends/Worker+Attempts.swift) picks a
+///    backend, and `startAttempt` (Backends/Worker+Connecting.swift) gets a connection to it.
+/// 5. `handleEvent(.connected)` → `perform` → `forwardRequest` (Backends/Worker+RequestForwarding.swift) sends the request.
+/// 6. `dispatch` → `handleBackendData` → `readResponseHeads` (Backends/Worker+ResponseHeads.swift) parses the response,
+///    and `forwardResponseHead` (Clients/Worker+ResponseForwarding.swift) sends it to the client.
+/// 7. `handleEvent(.responseEnd)` → `perform` → `finishExchange` releases the request and waits for the next one.
 struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let handle: WorkerHandle
     let counters: UnsafeMutablePointer<WorkerCounters>

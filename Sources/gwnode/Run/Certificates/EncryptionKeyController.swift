@@ -37,7 +37,7 @@ final class EncryptionKeyController {
     private let node: NodeConfiguration
     private let reportExtension: LocalReportExtension
     private let inbox: EncryptionKeyInbox
-    private let send: (_ note: [UInt8], _ node: NodeID) -> Void
+    private let send: (_ message: [UInt8], _ node: NodeID) -> Void
     private var file: EncryptionKeyFile
     private var nextRefresh = Instant.zero
     private var nextRequest = Instant.zero
@@ -50,7 +50,7 @@ final class EncryptionKeyController {
 
     init(
         _ node: NodeConfiguration, _ reportExtension: LocalReportExtension, _ inbox: EncryptionKeyInbox,
-        send: @escaping (_ note: [UInt8], _ node: NodeID) -> Void
+        send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void
     ) {
         self.node = node
         self.reportExtension = reportExtension

@@ -118,7 +118,7 @@ final class DataPlaneState: Sendable {
     }
 
     /// This node's statistics for each upstream, in configuration order.
-    var upstreamStats: [(name: String, measures: UpstreamStats)] {
+    var upstreamStats: [(name: String, stats: UpstreamStats)] {
         state.withLock { state in
             (state.configuration?.upstreams ?? []).compactMap { upstream in
                 state.registry.stats(upstream: upstream.name).map { (upstream.name, $0) }
@@ -127,7 +127,7 @@ final class DataPlaneState: Sendable {
     }
 
     /// This node's statistics for each route, in configuration order.
-    var routeStats: [(label: String, measures: RouteStats)] {
+    var routeStats: [(label: String, stats: RouteStats)] {
         state.withLock { state in
             (state.configuration?.routes ?? []).compactMap { route in
                 let label = route.label
@@ -163,7 +163,7 @@ final class DataPlaneState: Sendable {
             let availability = BackendAvailability(
                 configuration, records, local: state.verdicts, hasQuorum: hasQuorum)
             for change in availability.changes(since: state.availability) {
-                Self.logAvailabilityChange(change.standing, change.backend)
+                Self.logAvailabilityChange(change.usability, change.backend)
             }
             let isSame = availability.usable == state.availability.usable
             state.availability = availability
@@ -181,9 +181,9 @@ final class DataPlaneState: Sendable {
         }
     }
 
-    private static func logAvailabilityChange(_ standing: BackendAvailability.Usability, _ backend: BackendKey) {
+    private static func logAvailabilityChange(_ usability: BackendAvailability.Usability, _ backend: BackendKey) {
         let (upstream, address) = (LogField.upstream(backend.upstream), LogField.address("\(backend.address)"))
-        switch standing {
+        switch usability {
         case .available:
             Log.info("health: \(backend) is up again", [.event("backend-recovered"), upstream, address])
         case .lastResort(let reason):

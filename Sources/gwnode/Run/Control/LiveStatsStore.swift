@@ -41,7 +41,7 @@ final class LiveStatsStore: Sendable {
     }
 
     /// Samples the proxy's counters and schedules the next sample. Returns true if there is a new sample.
-    func update(_ proxy: ProxyStatistics, _ upstreams: [(name: String, measures: UpstreamStats)]) -> Bool {
+    func update(_ proxy: ProxyStatistics, _ upstreams: [(name: String, stats: UpstreamStats)]) -> Bool {
         let now = Instant.now()
         return state.withLock { state in
             // Keep a fixed cadence, but do not catch up on samples that were missed while the thread was stalled.
@@ -55,9 +55,9 @@ final class LiveStatsStore: Sendable {
 
     /// Returns the traffic of the busiest routes, or nil if there is nothing new to report.
     func sampleRoutes(
-        _ proxy: ProxyStatistics, _ measures: () -> [(label: String, measures: RouteStats)]
+        _ proxy: ProxyStatistics, _ stats: () -> [(label: String, stats: RouteStats)]
     ) -> RouteTrafficSample? {
-        state.withLock { $0.routeSampler.sample(proxy, measures, at: .now()) }
+        state.withLock { $0.routeSampler.sample(proxy, stats, at: .now()) }
     }
 
     func scheduleProblemCheck() { state.withLock { $0.nextProblemCheck = .zero } }

@@ -29,7 +29,7 @@ final class ProposalController {
     private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
     private let takeSample: () -> TrafficSample?
     private let publishInfo: ([UInt8]) -> Void
-    private let send: (_ note: [UInt8], _ node: NodeID) -> Void
+    private let send: (_ message: [UInt8], _ node: NodeID) -> Void
     private let membersBelow: (FeatureLevel) -> [String]
     private let names: DNSController
     private let issuerKeys: IssuerKeyController
@@ -38,7 +38,7 @@ final class ProposalController {
     /// The applied log index of the state that `reporter` last saw.
     private var applied: LogIndex?
     private var reportSchedule = NodeReportScheduler()
-    private var lastSentExtension: (facts: ReportExtension, openedConnections: UInt64)?
+    private var lastSentExtension: (report: ReportExtension, openedConnections: UInt64)?
     private var nextExtensionSend = Instant.zero
     private var absences = AbsentNodeTracker()
     private var leases = RegistrationLeases()
@@ -49,7 +49,7 @@ final class ProposalController {
         renewals: SharedRegistrationRenewals, names: DNSController, issuerKeys: IssuerKeyController,
         propose: @escaping (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
         takeSample: @escaping () -> TrafficSample?, publishInfo: @escaping ([UInt8]) -> Void,
-        send: @escaping (_ note: [UInt8], _ node: NodeID) -> Void, membersBelow: @escaping (FeatureLevel) -> [String]
+        send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void, membersBelow: @escaping (FeatureLevel) -> [String]
     ) {
         self.node = node
         self.view = view
@@ -112,13 +112,13 @@ final class ProposalController {
     /// Sends the report extension to all connected peers: immediately if it has changed or a peer has reconnected, and
     /// periodically because messages can be lost.
     private func publishReportExtension(_ view: ClusterView, at now: Instant) {
-        let facts = dataPlane.reportExtension.current
+        let report = dataPlane.reportExtension.current
         let opened = view.openedConnections
-        let hasChanged = lastSentExtension.map { $0.facts != facts || $0.openedConnections != opened } ?? true
+        let hasChanged = lastSentExtension.map { $0.report != report || $0.openedConnections != opened } ?? true
         guard hasChanged || now >= nextExtensionSend else { return }
-        lastSentExtension = (facts, opened)
+        lastSentExtension = (report, opened)
         nextExtensionSend = now + ProposalController.reportExtensionInterval
-        let message = facts.encoded()
+        let message = report.encoded()
         for peer in view.connected { send(message, peer) }
     }
 

@@ -30,7 +30,7 @@ final class ScalingController {
     private let services: NodeAdminServices
     private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
     private let pending = InFlightUpstreams()
-    private var evaluators: [String: (policy: ScalingPolicy, judge: ScalingEvaluator)] = [:]
+    private var evaluators: [String: (policy: ScalingPolicy, evaluator: ScalingEvaluator)] = [:]
     private var leaderSince: (term: Term, at: Instant)?
     private var activeHook: ActiveHook?
     private var nextEvaluation = Instant.zero
@@ -70,7 +70,7 @@ final class ScalingController {
             guard let policy = upstream.scaling else { continue }
             let record = view.state.scaling.entries[upstream.name]
             var evaluator =
-                evaluators[upstream.name].flatMap { $0.policy == policy ? $0.judge : nil }
+                evaluators[upstream.name].flatMap { $0.policy == policy ? $0.evaluator : nil }
                 ?? ScalingEvaluator(policy, desired: record?.desired, now: now)
             let decided = evaluator.observe(sources.scalingLoad(of: upstream), desired: record?.desired, at: now)
             evaluators[upstream.name] = (policy, evaluator)

@@ -119,7 +119,7 @@ import Testing
         #expect(partitioned.changes(since: partitioned).isEmpty)
         let other = availability(records, local: (HealthVerdict(.down, reason: "timed out"), Self.up))
         #expect(other.changes(since: partitioned).isEmpty, "only the reason is another")
-        #expect(healthy.changes(since: other).map(\.standing) == [.available])
+        #expect(healthy.changes(since: other).map(\.usability) == [.available])
         let all = availability(records, local: (Self.down, Self.down))
         #expect(all.changes(since: partitioned).map(\.backend) == [first, second], "the first is tried again")
         #expect(BackendAvailability().changes(since: all).isEmpty, "they are not configured any more")

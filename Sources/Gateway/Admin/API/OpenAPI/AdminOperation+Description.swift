@@ -37,7 +37,7 @@ extension AdminOperation {
             .init(
                 tag: .cluster, summary: "Transfers leadership and the virtual addresses to another voter.",
                 body: .document(LeadershipMoveDocument.self, isRequired: false),
-                response: .document(WishDocument.self, status: 202),
+                response: .document(AcceptedDocument.self, status: 202),
                 errorStatuses: OperationDescription.writeErrorStatuses + [409])
         case .listEvents:
             .readOperation(
@@ -70,7 +70,7 @@ extension AdminOperation {
         case .purgeCache:
             .init(
                 tag: .routes, summary: "Purges cached responses on all nodes: by path, by tag, or all.",
-                body: .document(CachePurgeDocument.self), response: .document(WishDocument.self),
+                body: .document(CachePurgeDocument.self), response: .document(AcceptedDocument.self),
                 errorStatuses: OperationDescription.writeErrorStatuses + [409])
         case .getLive:
             .init(
@@ -128,7 +128,7 @@ extension AdminOperation {
         case .deleteRegistration:
             .init(
                 tag: .upstreams, summary: "Deregisters a backend immediately.",
-                parameters: [.upstream, .registration], response: .document(WishDocument.self),
+                parameters: [.upstream, .registration], response: .document(AcceptedDocument.self),
                 errorStatuses: OperationDescription.writeErrorStatuses + [404])
         case .listMembers: .readOperation(.members, "All members, including unreachable ones.", MembersDocument.self)
         case .addMember:
@@ -181,7 +181,7 @@ extension OperationDescription {
     fileprivate static func consumerChange(_ summary: String, _ parameters: [Parameter], body: Body? = nil) -> Self {
         Self(
             tag: .consumers, summary: summary, parameters: parameters, body: body,
-            response: .document(WishDocument.self), errorStatuses: writeErrorStatuses + [404, 409])
+            response: .document(AcceptedDocument.self), errorStatuses: writeErrorStatuses + [404, 409])
     }
 
     fileprivate static func backendEdit(_ summary: String, body: Body? = nil) -> Self {
@@ -193,7 +193,7 @@ extension OperationDescription {
     fileprivate static func memberChange(_ summary: String, body: Body? = nil) -> Self {
         Self(
             tag: .members, summary: summary, parameters: [.node], body: body,
-            response: .document(WishDocument.self, status: 202), errorStatuses: writeErrorStatuses + [409])
+            response: .document(AcceptedDocument.self, status: 202), errorStatuses: writeErrorStatuses + [409])
     }
 
     fileprivate static let configuration = Self(

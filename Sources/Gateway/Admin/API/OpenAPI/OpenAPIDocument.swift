@@ -112,7 +112,7 @@ extension DocumentSchema {
         .init("RouteWeight", RouteWeightDocument.self),
         .init("Status", StatusDocument.self), .init("Upstream", StatusDocument.Upstream.self),
         .init("Upgrade", UpgradeDocument.self), .init("Version", VersionDocument.self),
-        .init("Wish", WishDocument.self),
+        .init("Wish", AcceptedDocument.self),
     ]
 
     static var all: [String: JSONValue] { Dictionary(uniqueKeysWithValues: named.map { ($0.name, $0.schema) }) }

@@ -55,7 +55,7 @@ struct DynamicTable {
 
     /// Returns the entry with the given age, where 0 is the newest entry.
     @inline(__always)
-    subscript(age: Int) -> (name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, note: UInt16) {
+    subscript(age: Int) -> (name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, tag: UInt16) {
         guard let entries, let storage, age < count else { return (.empty, .empty, 0) }
         let entry = entries[Self.wrap(newest - age)]
         let name = UnsafeRawPointer(storage + Int(entry.start))

@@ -10,15 +10,13 @@ struct RateLimitRules {
     let rules: UnsafeBufferPointer<RateLimitRule>
     /// The number of leading rules that are keyed by client address and are therefore checked before authentication.
     let addressRuleCount: Int
-    /// Whether any of the rules limits the number of concurrent requests.
-    let limitsConcurrency: Bool
 
     init(_ limits: [RateLimitWithStats], route label: String, in arena: MemoryArena) {
         let addressLimits = limits.filter { $0.limit.keySource == .address }
         let otherLimits = limits.filter { $0.limit.keySource != .address }
         rules = arena.copy((addressLimits + otherLimits).map { RateLimitRule($0, route: label, in: arena) })
         addressRuleCount = addressLimits.count
-        limitsConcurrency = limits.contains { $0.limit.concurrent != nil }
+
     }
 }
 

@@ -9,20 +9,20 @@ extension Worker where E: ~Copyable {
     mutating func connectToBackend(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.isPeerFetch { return connectToPeer(request) }
         let owner = request.pointee.attemptOwner
-        perform(scheduler.selectBackend(&request.pointee.attempts, for: owner, at: now), request)
+        apply(scheduler.selectBackend(&request.pointee.attempts, for: owner, at: now), request)
     }
 
     mutating func retry(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.isPeerFetch { return connectToPeer(request) }
         let owner = request.pointee.attemptOwner
-        perform(scheduler.retry(&request.pointee.attempts, for: owner, at: now), request)
+        apply(scheduler.retry(&request.pointee.attempts, for: owner, at: now), request)
     }
 
     mutating func handleQueueTimer(_ request: UnsafeMutablePointer<Request>) {
-        perform(scheduler.checkQueued(request.pointee.attempts, at: now), request)
+        apply(scheduler.checkQueued(request.pointee.attempts, at: now), request)
     }
 
-    private mutating func perform(_ decision: AttemptDecision, _ request: UnsafeMutablePointer<Request>) {
+    private mutating func apply(_ decision: AttemptDecision, _ request: UnsafeMutablePointer<Request>) {
         switch decision {
         case .connect:
             guard let backend = request.pointee.backend, let upstream = request.pointee.upstream else { return }

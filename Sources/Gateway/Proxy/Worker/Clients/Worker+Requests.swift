@@ -90,7 +90,7 @@ extension Worker where E: ~Copyable {
         if let plan, !prepareSteps(parsed, request, plan) { rejection = .invalidRequest(.headTooLarge) }
         request.pointee.attempts.stickyBackend =
             request.pointee.upstream?.pointee.sticky?.backend(head, of: bytes, fields) ?? -1
-        if let total = effectiveTotalTimeout(head, request, bytes) { armTotalTimeout(request, after: total) }
+        detectGRPCAndArmTimeout(head, request, bytes)
         let rest = UnsafeMutableRawBufferPointer(rebasing: received[head.byteCount...])
         if request.pointee.body.isRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
         if accessLog.isEnabled, plan?.pointee.features.contains(.skipsAccessLog) != true {
@@ -147,19 +147,22 @@ extension Worker where E: ~Copyable {
         perform(actions, request)
     }
 
-    /// Returns the request's total timeout: that of its upstream, or the client's `grpc-timeout` if that is shorter.
-    /// Also marks a gRPC request as such.
+    /// Marks a gRPC call as such, and arms the total timeout: that of the upstream, or the call's `grpc-timeout` if that
+    /// is shorter.
     @inline(__always)
-    private func effectiveTotalTimeout(
+    private mutating func detectGRPCAndArmTimeout(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
-    ) -> Nanoseconds? {
-        let total = request.pointee.upstream?.pointee.timeouts.total
-        guard let call = GRPCCall(head, of: bytes, fields) else { return total }
-        request.pointee.isGRPC = true
-        return call.timeout.map { min($0, total ?? $0) } ?? total
+    ) {
+        var total = request.pointee.upstream?.pointee.timeouts.total
+        if let call = GRPCCall(head, of: bytes, fields) {
+            request.pointee.isGRPC = true
+            if let timeout = call.timeout { total = min(timeout, total ?? timeout) }
+        }
+        if let total { armTotalTimeout(request, after: total) }
     }
 
-    /// Matches the request against the current routing table, and stores its plan and upstream.
+    /// Matches the request against the current routing table, and stores its plan and upstream. The
+    /// table then stays alive until the request is released.
     ///
     /// - Returns: A rejection if a backend could interpret the path as that of a route with stricter access rules.
     private mutating func matchRoute(
@@ -205,7 +208,8 @@ extension Worker where E: ~Copyable {
     ) -> Bool {
         let client = clients[request.pointee.client]
         // The backend's address is only needed as the Host of a request that names none. Any other request can wait for
-        // an upstream that has no backend yet, so a placeholder will do.
+        // an upstream that has no backend yet, so the client's address serves as an unused placeholder. A request that
+        // needs the address is not buffered, and fails when its attempt finds no backend.
         let fallback = parsed.head.authority.isEmpty ? nil : client.pointee.peer
         guard let backend = upstream.pointee.backends.first?.address ?? fallback else { return true }
         let context = forwardingContext(request, parsed.trustedField, backend: backend)

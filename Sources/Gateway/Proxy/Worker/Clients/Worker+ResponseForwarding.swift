@@ -66,7 +66,7 @@ extension Worker where E: ~Copyable {
         return send(UnsafeRawBufferPointer(written), to: request)
     }
 
-    /// Rewrites a response head for the client into the headroom before `source`. Returns nil if it grows by more than
+    /// Rewrites a response head for the client into the headroom that `ScratchBuffer` guarantees before `source`. Returns nil if it grows by more than
     /// `headGrowth`, which no head has enough fields for. The caller must then close the client connection, because the
     /// exchange has already advanced.
     func writeResponseHead(

@@ -5,7 +5,7 @@ import Posix
 /// The steps that decide whether a request goes to a backend.
 extension Worker where E: ~Copyable {
     /// Runs all steps in order, until one of them responds or suspends the request. For security, the order is the same
-    /// for all routes: access is decided before any response is produced.
+    /// for all routes: no content is served, whether fixed, cached or from a backend, before access has been granted.
     ///
     /// - Parameter plan: The route's plan, or nil if the route only names an upstream.
     @inline(__always)
@@ -56,7 +56,7 @@ extension Worker where E: ~Copyable {
 
     /// Releases what the steps hold for the lifetime of the request: its variables, token, cache state and concurrency
     /// count.
-    @inline(never)
+    @inline(__always)
     mutating func releaseStepState(_ request: UnsafeMutablePointer<Request>) {
         buffers.release(&request.pointee.steps.variablesBuffer)
         request.pointee.steps.authentication.token.take()?.release()

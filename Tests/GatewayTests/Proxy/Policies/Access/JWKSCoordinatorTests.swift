@@ -40,7 +40,7 @@ import Testing
         static let fetchInterval = JWKSFetchSchedule.minInterval
 
         var coordinators = (0..<3).map { _ in JWKSCoordinator(.fetcher(from: start + fetchInterval)) }
-        var inFlight: [(at: Instant, note: JWKSMessage, from: Int, to: Int)] = []
+        var inFlight: [(at: Instant, message: JWKSMessage, from: Int, to: Int)] = []
         var pendingFetches: [(end: Instant, node: Int)] = []
         var fetchTimes: [Instant] = []
         /// The time at which each request that is still suspended started to wait.
@@ -76,7 +76,7 @@ import Testing
                 now = now + .milliseconds(1)
                 if requests, random.below(20) == 0 { submitRequest(Int(random.below(3))) }
                 for envelope in inFlight where envelope.at <= now {
-                    coordinators[envelope.to].handle(envelope.note, from: NodeID(UInt64(envelope.from)), at: now)
+                    coordinators[envelope.to].handle(envelope.message, from: NodeID(UInt64(envelope.from)), at: now)
                 }
                 inFlight.removeAll { $0.at <= now }
                 for entry in pendingFetches where entry.end <= now {

@@ -23,7 +23,7 @@ package final class JWKSFetcher: Sendable {
     private let events: Mailbox<Event>
     private let thread = Lock<Posix.Thread?>(nil)
     /// Sends a message to another node. It is nil until this node joins a cluster.
-    private let sender = Lock<(@Sendable (_ note: [UInt8], _ node: NodeID) -> Void)?>(nil)
+    private let sender = Lock<(@Sendable (_ message: [UInt8], _ node: NodeID) -> Void)?>(nil)
     private let shareableKeys = Lock<[String: IssuerKeys.Entry]>([:])
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
@@ -54,7 +54,7 @@ package final class JWKSFetcher: Sendable {
 
     /// Enables messages to other nodes, and delays the first fetch so that this node can learn which node fetches for
     /// the cluster.
-    package func joinCluster(_ send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void) {
+    package func joinCluster(_ send: @escaping @Sendable (_ message: [UInt8], _ node: NodeID) -> Void) {
         sender.withLock { $0 = send }
         setRole(.fetcher(from: .now() + JWKSFetchSchedule.minInterval))
     }

@@ -4,6 +4,20 @@ import Posix
 
 /// Forwarding requests to backends. Bodies are streamed as fast as the client sends them and the backend accepts them.
 extension Worker where E: ~Copyable {
+    /// Sends the request head and any buffered body to the backend, and then streams the rest of the body.
+    mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
+        // Limit the first receive to a head and a small body, so that the rest of a long body can be spliced.
+        engine.receive(request.pointee.backendConnection, limit: ScratchBuffer.unreadCapacity)
+        send(request.pointee.replayBuffer.bytes, toBackendOf: request)
+        if !request.pointee.body.isRead {
+            // Flush the head first. A long body cannot be replayed, so none of it is consumed until the connection is
+            // known to be usable.
+            engine.flushSends(request.pointee.backendConnection)
+            continueRequestBody(request)
+        }
+        armHedge(request)
+    }
+
     /// Appends body bytes that arrive before a backend is connected to the replay buffer. If they do not fit, they stay
     /// in the engine.
     ///
@@ -171,20 +185,6 @@ extension Worker where E: ~Copyable {
         guard let remaining = request.pointee.body.decoder.remaining else { return ScratchBuffer.unreadCapacity }
         return Int(min(remaining, UInt64(ScratchBuffer.capacity - ScratchBuffer.headCapacity)))
             + ScratchBuffer.headCapacity
-    }
-
-    /// Sends the request head and any buffered body to the backend, and then streams the rest of the body.
-    mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
-        // Limit the first receive to a head and a small body, so that the rest of a long body can be spliced.
-        engine.receive(request.pointee.backendConnection, limit: ScratchBuffer.unreadCapacity)
-        send(request.pointee.replayBuffer.bytes, toBackendOf: request)
-        if !request.pointee.body.isRead {
-            // Flush the head first. A long body cannot be replayed, so none of it is consumed until the connection is
-            // known to be usable.
-            engine.flushSends(request.pointee.backendConnection)
-            continueRequestBody(request)
-        }
-        armHedge(request)
     }
 
     private mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {

@@ -58,7 +58,9 @@ extension AttemptScheduler {
         attempts.wait.isWoken = false
         attempts.wait.isProbing = false
         if ticket == 0 || ticket == Attempts.WaitState.notQueued {
-            guard let waiter = gate.pointee.enqueue(worker: worker, request: owner.slot, upstream.pointee.limits) else {
+            guard owner.mayQueue,
+                let waiter = gate.pointee.enqueue(worker: worker, request: owner.slot, upstream.pointee.limits)
+            else {
                 attempts.wait = Attempts.WaitState()
                 return .queueFull
             }

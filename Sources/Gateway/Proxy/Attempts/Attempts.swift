@@ -112,6 +112,8 @@ struct AttemptOwner {
     var isReplayable: Bool
     /// Whether an earlier attempt has failed.
     var isRetried: Bool
+    /// Whether the request may wait in the upstream's queue. A mirror must not take a place there from real traffic.
+    var mayQueue: Bool
 }
 
 /// The next thing that a request has to do to reach a backend, as decided by `AttemptScheduler`.

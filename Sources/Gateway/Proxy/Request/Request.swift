@@ -113,6 +113,12 @@ struct Request {
     @inline(__always)
     var isSubrequest: Bool { subrequest != nil }
 
+    @inline(__always)
+    var isForwardAuth: Bool {
+        if case .forwardAuth = subrequest?.pointee.purpose { true } else { false }
+    }
+
+    @inline(__always)
     var isMirror: Bool {
         if case .mirror = subrequest?.pointee.purpose { true } else { false }
     }
@@ -151,6 +157,6 @@ struct Request {
     var attemptOwner: AttemptOwner {
         AttemptOwner(
             slot: slot, clientAddress: clientAddress, startedAt: startedAt, isReplayable: replayBuffer.base != nil,
-            isRetried: exchange.isRetried)
+            isRetried: exchange.isRetried, mayQueue: !isMirror)
     }
 }

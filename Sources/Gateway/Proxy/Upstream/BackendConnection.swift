@@ -27,6 +27,10 @@ struct BackendConnection {
     /// An unretained pointer to the connection's `TLSClientContext`, or nil for plaintext.
     let tlsClient: UnsafeMutableRawPointer?
     var hasSavedTLSSession = false
+    /// Whether the connection carries only forward-auth subrequests. They never share a connection with client requests:
+    /// a server that leaves a request body unread could take it for another request, and the gateway would take the
+    /// response to that for a verdict.
+    var isForAuthOnly = false
     var state = State.connecting
     var timer = Timer.none
     /// Whether the connection came from the idle pool for its current exchange, and so may have died unnoticed.

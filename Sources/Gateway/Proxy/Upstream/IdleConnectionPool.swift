@@ -6,7 +6,8 @@ import TLS
 /// likely to be alive and warm, and surplus ones reach their idle timeout.
 struct IdleConnectionPool: ~Copyable {
     private struct IdleList {
-        var newest = ConnectionSlot.none
+        private var newestShared = ConnectionSlot.none
+        private var newestForAuth = ConnectionSlot.none
         var count = 0
         /// Connections are not reused until this time, because the backend has sent data beyond the end of a response.
         var reuseDisabledUntil = Instant.zero
@@ -17,6 +18,12 @@ struct IdleConnectionPool: ~Copyable {
         var version = BackendHTTPVersion.http1
         /// Whether a connection to this backend may serve different clients in turn.
         var isReusable = true
+
+        /// The most recently used connection among those with this `BackendConnection.isForAuthOnly`.
+        subscript(newestForAuth isForAuth: Bool) -> ConnectionSlot {
+            get { isForAuth ? newestForAuth : newestShared }
+            set { if isForAuth { newestForAuth = newValue } else { newestShared = newValue } }
+        }
 
         func matches(address: SocketAddress, _ tlsClient: UnsafeMutableRawPointer?) -> Bool {
             self.address == address && self.tlsClient == tlsClient
@@ -79,8 +86,9 @@ struct IdleConnectionPool: ~Copyable {
     /// Removes and returns one idle connection that the current routing table no longer allows, or nil if there is
     /// none.
     mutating func takeObsolete(from slab: borrowing Slab<BackendConnection, ConnectionSlot>) -> ConnectionSlot? {
-        for list in lists where list.newest != .none {
-            let slot = list.newest
+        for list in lists where list.count > 0 {
+            let shared = list[newestForAuth: false]
+            let slot = shared == .none ? list[newestForAuth: true] : shared
             if list.canPool(slab[slot]) { continue }
             remove(slot, from: slab)
             return slot
@@ -107,14 +115,15 @@ struct IdleConnectionPool: ~Copyable {
 
     /// Removes and returns the most recently used idle connection to a backend, or nil if none is available.
     mutating func take(
-        _ backend: BackendSlot, from slab: borrowing Slab<BackendConnection, ConnectionSlot>, at now: Instant
+        _ backend: BackendSlot, forAuth isForAuth: Bool, from slab: borrowing Slab<BackendConnection, ConnectionSlot>,
+        at now: Instant
     ) -> ConnectionSlot? {
         let index = Int(backend.runtimeID)
-        guard lists[index].newest != .none,
+        let slot = lists[index][newestForAuth: isForAuth]
+        guard slot != .none,
             lists[index].matches(address: backend.address, backend.security?.toOpaque()),
             lists[index].reuseDisabledUntil <= now
         else { return nil }
-        let slot = lists[index].newest
         remove(slot, from: slab)
         return slot
     }
@@ -141,12 +150,12 @@ struct IdleConnectionPool: ~Copyable {
             return false
         }
         connection.pointee.newer = .none
-        connection.pointee.older = lists[index].newest
-        if lists[index].newest != .none {
-            let newest = slab[lists[index].newest]
+        connection.pointee.older = lists[index][newestForAuth: connection.pointee.isForAuthOnly]
+        if connection.pointee.older != .none {
+            let newest = slab[connection.pointee.older]
             newest.pointee.newer = slot
         }
-        lists[index].newest = slot
+        lists[index][newestForAuth: connection.pointee.isForAuthOnly] = slot
         lists[index].count += 1
         return true
     }
@@ -156,7 +165,7 @@ struct IdleConnectionPool: ~Copyable {
         let index = Int(connection.pointee.backendID)
         let (newer, older) = (connection.pointee.newer, connection.pointee.older)
         if newer == .none {
-            lists[index].newest = older
+            lists[index][newestForAuth: connection.pointee.isForAuthOnly] = older
         } else {
             let neighbor = slab[newer]
             neighbor.pointee.older = older

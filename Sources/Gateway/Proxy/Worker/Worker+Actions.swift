@@ -64,7 +64,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Releases a request and everything that it holds. Its slot is not reused before the next engine completion.
+    /// Releases a request and everything that it holds. Its slot may be reused by the next request or subrequest.
     @inline(__always)
     mutating func releaseRequest(_ request: UnsafeMutablePointer<Request>) {
         assertInvariant(

@@ -22,12 +22,16 @@ import Testing
         var upstream = Upstream(name: "side", backends: servers.map { Backend(address: $0.address) }, health: nil)
         upstream.proxyProtocol = proxyProtocol
         configuration.upstreams.append(upstream)
-        let behavior =
+        var behavior =
             switch kind {
             case .forwardAuth: RouteBehavior(auth: [.provider("sso")])
             case .mirror: RouteBehavior(mirror: RouteMirror(upstream: "side"))
             }
-        configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
+        behavior.bodyBytes = 1024
+        configuration.routes = [
+            Route(paths: ["/"], action: .upstream("main"), behavior: behavior),
+            Route(paths: ["/direct"], action: .upstream("side")),
+        ]
         configuration.authProviders = [
             AuthProvider(name: "sso", .forward(ForwardAuthSettings(upstream: "side", path: "/")))
         ]
@@ -57,7 +61,7 @@ import Testing
         #expect(closing.connectionCount > 0)
     }
 
-    @Test(arguments: Kind.allCases) func startsWithTheClientsProxyHeader(kind: Kind) throws {
+    @Test func forwardAuthStartsWithTheClientsProxyHeader() throws {
         let backend = try TestBackend(named: "main")
         let server = try TestBackend { socket, server in
             let header = String(decoding: try socket.readBytes(through: "\r\n"), as: UTF8.self)
@@ -66,12 +70,31 @@ import Testing
             server.record(request)
             try socket.send(Self.allowed)
         }
-        let gateway = try gateway(kind, to: [server], before: backend, proxyProtocol: .v1)
+        let gateway = try gateway(.forwardAuth, to: [server], before: backend, proxyProtocol: .v1)
         #expect(try gateway.connect().get().status == 200)
         #expect(server.waitForRequests(1))
         let words = try #require(server.requests.first).startLine.split(whereSeparator: \.isWhitespace)
         #expect(words.prefix(4) == ["PROXY", "TCP4", "127.0.0.1", "127.0.0.1"])
         #expect(words.last == "\(gateway.address.port)")
+    }
+
+    /// A client could otherwise smuggle a request to the server, and have its response taken for a verdict.
+    @Test func forwardAuthNeverSharesAConnectionWithClientRequests() throws {
+        let (backend, server) = (try TestBackend(named: "main"), try TestBackend(responding: { _ in Self.allowed }))
+        let gateway = try gateway(.forwardAuth, to: [server], before: backend)
+        let client = try gateway.connect()
+        for _ in 0..<3 { #expect(try client.get("/direct").text == "ok" && client.get().text == "main") }
+        #expect(server.requests.count == 6 && server.connectionCount == 2)
+    }
+
+    @Test func rejectedBodyIsNotMirrored() throws {
+        let (backend, server) = (try TestBackend(named: "main"), try TestBackend(responding: { _ in Self.allowed }))
+        let gateway = try gateway(.mirror, to: [server], before: backend)
+        let (client, body) = (try gateway.connect(), String(repeating: "x", count: 0x800))
+        try client.send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n800\r\n\(body)\r\n0\r\n\r\n")
+        #expect(try client.readMessage().status == 413)
+        #expect(try gateway.connect().get("/direct").text == "ok")
+        #expect(server.connectionCount == 1)
     }
 
     /// The verdict is in the head, so a slow body delays nobody.

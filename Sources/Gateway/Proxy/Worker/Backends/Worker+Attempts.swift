@@ -29,8 +29,6 @@ extension Worker where E: ~Copyable {
             if request.pointee.timer == .queue { request.pointee.timer = .none }
             startAttempt(at: backend.pointee, upstream.pointee.timeouts, request)
         case .backOff(let delay): setTimer(.backoff, request, delay)
-        // A mirror must not take a place in the queue from a real request.
-        case .wait where request.pointee.isMirror: handleEvent(.respondedLocally(.queueFull), request)
         case .wait(let delay): setTimer(.queue, request, delay)
         case .unavailable: handleEvent(.unavailable, request)
         case .queueFull: handleEvent(.respondedLocally(.queueFull), request)
@@ -46,9 +44,10 @@ extension Worker where E: ~Copyable {
     }
 
     /// Moves a request that was queued to the current routing table, because backends may have been added or removed
-    /// meanwhile. Returns false if its upstream no longer exists.
+    /// meanwhile. Returns false if its upstream no longer exists or no longer suits it.
     private mutating func moveToCurrentTable(_ request: UnsafeMutablePointer<Request>) -> Bool {
         guard let previous = request.pointee.table, previous != tables.current else { return true }
+        let proxyProtocol = request.pointee.upstream?.pointee.proxyProtocol
         guard request.pointee.attempts.move(to: tables.current) else { return false }
         tables.current.pointee.activeRequests += 1
         if request.pointee.planTable == nil {
@@ -57,7 +56,8 @@ extension Worker where E: ~Copyable {
         } else if tables.endRequest(previous) {
             publishOldestGeneration()
         }
-        return true
+        // The PROXY header of a subrequest was written when it started, for the old settings.
+        return !request.pointee.isSubrequest || request.pointee.upstream?.pointee.proxyProtocol == proxyProtocol
     }
 
     /// Fails the current attempt through the backend's fault.

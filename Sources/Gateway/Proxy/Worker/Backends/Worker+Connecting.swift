@@ -42,6 +42,7 @@ extension Worker where E: ~Copyable {
             ? try dialStream(backend, timeouts)
             : try dial(backend, tlsPreamble: backend.security == nil ? .empty : preamble(of: request))
         guard let slot else { return nil }
+        backendConnections[slot].pointee.isForAuthOnly = request.pointee.isForwardAuth
         backendConnections[slot].pointee.request = request.pointee.slot
         setTimer(.connect, backend: slot, timeouts.connect)
         return slot
@@ -134,6 +135,8 @@ extension Worker where E: ~Copyable {
     private mutating func recordTLSFailure(
         _ tlsError: OutboundTLSFailure, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
     ) {
+        // Failures of peer cache nodes have a counter of their own.
+        if request.pointee.isPeerFetch { return }
         engine.handshakes.recordFailure(tlsError, of: address, upstream: request.pointee.attempts.upstreamName)
     }
 

@@ -18,7 +18,9 @@ extension Worker where E: ~Copyable {
         -> ConnectionSlot?
     {
         if usesHTTP2(backend, for: request) { return openBackendStream(to: backend) }
-        guard let slot = idlePool.take(backend, from: backendConnections, at: now) else { return nil }
+        guard
+            let slot = idlePool.take(backend, forAuth: request.pointee.isForwardAuth, from: backendConnections, at: now)
+        else { return nil }
         engine.markReused(slot)
         return slot
     }

@@ -80,6 +80,10 @@ extension Worker where E: ~Copyable {
     mutating func handleTotalTimeout(_ request: UnsafeMutablePointer<Request>) {
         request.pointee.deadline = .distantFuture
         if request.pointee.isPeerFetch, keepConnectingToSlowPeer(request) { return }
+        // The short deadline of forward auth expires before the upstream's response timeout, which would blame the backend.
+        if request.pointee.isForwardAuth, isServing(request.pointee.backendConnection) {
+            recordFailure(.responseTimedOut, of: request)
+        }
         handleEvent(.timeout(.total), request)
     }
 }

@@ -13,7 +13,8 @@ extension Worker where E: ~Copyable {
     /// mirrored.
     @inline(never)
     mutating func startMirror(_ request: UnsafeMutablePointer<Request>) {
-        guard request.pointee.body.isRead else { return }
+        // A rejected body can count as read although it is not in the replay buffer.
+        guard request.pointee.body.isRead, !request.pointee.exchange.isFinished else { return }
         request.pointee.isMirrorPending = false
         guard let mirror = request.pointee.plan?.pointee.mirror?.pointee, request.pointee.replayBuffer.base != nil,
             let table = request.pointee.planTable ?? request.pointee.table,

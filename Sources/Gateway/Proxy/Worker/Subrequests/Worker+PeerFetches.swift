@@ -26,7 +26,7 @@ extension Worker where E: ~Copyable {
         _ node: CacheOwners.Node, for fill: CacheFill, insteadOf stale: CachedResponse?, _ rules: CacheRules,
         _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendHeaders, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard subrequests.peerFetchCount < Self.maxPeerFetches, let table = request.pointee.table,
+        guard subrequests.peerFetchCount < Self.maxPeerFetches, canOpenConnection, let table = request.pointee.table,
             let (message, forwarded) = writePeerRequest(in: scope, parsed, headers.context, request)
         else { return false }
         let isAwaited = stale?.canServeWhileRevalidating(at: now) != true

@@ -7,7 +7,7 @@ public final class ChildProcess: Sendable {
     public enum Termination: Equatable, Sendable, CustomStringConvertible {
         case exited(status: Int32)
         case killed(signal: Int32)
-        /// The child was reaped elsewhere, so its exit status is lost.
+        /// The child process was reaped by another call of wait(2), so its exit status is lost.
         case unknown
 
         public var description: String {
@@ -89,7 +89,8 @@ public final class ChildProcess: Sendable {
 
     public func wait() -> Termination {
         var info = siginfo_t()
-        // Wait without reaping (WNOWAIT), so that the lock stays free for `signal` meanwhile.
+        // Wait without reaping (WNOWAIT) and without holding the lock, so that other threads can still signal the
+        // child.
         _ = retryingOnInterrupt { waitid(P_PID, id_t(pid), &info, WEXITED | WNOWAIT) }
         return reap(options: 0)!
     }

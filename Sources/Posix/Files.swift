@@ -7,8 +7,8 @@ import Glibc
 ///   command line.
 public func readFile(_ path: String, limit: Int, allowsPipes: Bool = false) throws(SystemError) -> [UInt8] {
     var status = stat()
-    // Checking before `open` avoids the side effects of opening a device. Checking again afterwards catches a file that
-    // was swapped in between.
+    // Check the file type before `open`, because opening a device can have side effects. A second check afterwards
+    // catches a file that was swapped in between.
     if !allowsPipes, stat(path, &status) == 0 { try requireRegularFile(status, path) }
     let raw = retryingOnInterrupt { open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | (allowsPipes ? 0 : O_NONBLOCK)) }
     guard raw >= 0 else { throw SystemError("open", path) }
@@ -37,8 +37,8 @@ private func requireRegularFile(_ status: stat, _ path: String) throws(SystemErr
 /// current user may read it.
 public func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws(SystemError) {
     let temporary = path + ".new"
-    // An existing temporary file may belong to another user, who could then read the bytes, or it may be a symbolic
-    // link.
+    // Remove any leftover temporary file instead of reusing it. It may be a symbolic link, or belong to another user
+    // who could then read the new contents.
     guard unlink(temporary) == 0 || errno == ENOENT else { throw SystemError("remove", temporary) }
     let raw = retryingOnInterrupt { open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode) }
     guard raw >= 0 else { throw SystemError("open", temporary) }

@@ -10,7 +10,7 @@ public struct IPNetwork: Hashable, Sendable, CustomStringConvertible {
     public init?(_ address: IPAddress, prefixLength: Int) {
         guard 0...(address.isIPv4 ? 32 : 128) ~= prefixLength else { return nil }
         let bits = address.isIPv4 ? prefixLength + 96 : prefixLength
-        // In Swift, a shift by the full bit width yields zero.
+        // The network masks need no special case for a shift by the full bit width, because in Swift that yields zero.
         highMask = bits >= 64 ? .max : ~(UInt64.max >> UInt64(bits))
         lowMask = bits <= 64 ? 0 : ~(UInt64.max >> UInt64(bits - 64))
         guard address.high & ~highMask == 0, address.low & ~lowMask == 0 else { return nil }

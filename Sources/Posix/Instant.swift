@@ -3,9 +3,9 @@ import Glibc
 
 /// A point in time on CLOCK_BOOTTIME, in nanoseconds since boot.
 ///
-/// Leases are measured on this clock. Unlike CLOCK_MONOTONIC it keeps running while the machine is suspended, so a
-/// lease cannot survive the suspension of a virtual machine. Pure cores receive instants as arguments and never read
-/// the clock.
+/// Leader leases are measured on this clock. Unlike CLOCK_MONOTONIC it keeps running while the machine is suspended, so
+/// a lease cannot survive the suspension of a virtual machine. Deterministic state machines, such as the Raft core,
+/// receive instants as arguments and never read the clock.
 public struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var nanoseconds: UInt64
 

@@ -37,10 +37,11 @@ public enum Log {
 
     private static let capacity = 4096
     private static let queue = Lock(Queue())
-    /// This lock is held while a batch is written, so that lines are neither interleaved nor reordered.
+    /// This lock is held while a batch of log lines is written, so that lines are neither interleaved nor reordered.
     private static let outputLock = Lock(())
     private static let flushTimeout = Nanoseconds.seconds(1)
-    /// The `Instant`, in nanoseconds, at which writes stop waiting for a slow reader.
+    /// The `Instant`, in nanoseconds, at which log writes stop waiting for a slow reader of standard error, so that it
+    /// cannot block the process's exit.
     private static let flushDeadline = Atomic<UInt64>(.max)
     private static let minimumLevel = Atomic<Int>(Level.info.rawValue)
     private static let format = Lock(LogFormat.text)
@@ -148,7 +149,8 @@ public enum Log {
             var rest = UnsafeRawBufferPointer(bytes)[...]
             while !rest.isEmpty {
                 guard waitUntilWritable() else { return }
-                // A writable pipe accepts PIPE_BUF bytes without blocking.
+                // Write at most PIPE_BUF bytes at a time, because a pipe that polls as writable accepts that many
+                // without blocking.
                 let chunk = UnsafeRawBufferPointer(rebasing: rest.prefix(Int(PIPE_BUF)))
                 let written = retryingOnInterrupt { Glibc.write(STDERR_FILENO, chunk.baseAddress!, chunk.count) }
                 guard written > 0 else { return }

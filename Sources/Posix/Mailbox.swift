@@ -6,7 +6,8 @@ import Synchronization
 public final class Mailbox<Message: Sendable>: Sendable {
     private struct Queue {
         var messages: [Message] = []
-        /// Whether the owning thread has been, or is about to be, woken for the queued messages.
+        /// Whether the mailbox's consumer thread has been, or is about to be, woken for the queued messages. Further
+        /// posts then need no wakeup.
         var isSignalled = false
     }
 

@@ -27,7 +27,8 @@ public struct HistogramCounters {
     public static let count = 1 + LatencyBuckets.count
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
-    /// - Parameter counters: A pointer to `count` initialized counters.
+    /// - Parameter counters: A pointer to `HistogramCounters.count` initialized counters, which hold the histogram's
+    ///   sum and buckets.
     public init(_ counters: UnsafeMutablePointer<Atomic<UInt64>>) { self.counters = counters }
 
     public func record(_ duration: Nanoseconds) {

@@ -12,7 +12,8 @@ package enum Program {
     package static func main(_ arguments: [String]) -> Int32 {
         InheritedProcessState.reset()
         SystemTrustStore.configure()
-        // The gateway starts its guard process with this internal command.
+        // The gateway uses this internal command to start the guard process, which adds and removes its virtual
+        // addresses.
         if arguments.count == 2, arguments[0] == GuardProcess.subcommand {
             return GuardProcess.run(interface: arguments[1], version: gwnodeVersion)
         }

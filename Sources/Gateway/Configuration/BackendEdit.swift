@@ -4,7 +4,7 @@ import Posix
 /// An edit to one backend in the source text of a gateway file. The edit preserves every other byte that the operator
 /// wrote.
 package enum BackendEdit: Sendable {
-    /// Adds the backend if it is missing, and sets its weight if one is given.
+    /// Adds the backend to its upstream in the gateway file if it is missing, and sets its weight if one is given.
     case put(BackendKey, weight: Int?)
     case remove(BackendKey)
 
@@ -21,8 +21,8 @@ package enum BackendEdit: Sendable {
         }
     }
 
-    /// Returns the edited source text, or nil if the text already matches the edit. The caller must validate the result
-    /// as a gateway file.
+    /// Returns the gateway file's text with this backend edit applied, or nil if the edit would change nothing. The
+    /// caller must validate the result.
     package func applied(to source: String) throws(EditError) -> String? {
         let text = BackendListEditor(source)
         let list = try text.backends(of: backend.upstream)
@@ -84,8 +84,8 @@ private struct BackendListEditor {
         return Element(value: value, address: SocketAddress(address))
     }
 
-    /// Returns the replacements that append an element to the list, on its own line if the last element has its own
-    /// line.
+    /// Returns the text replacements that append an element to a backend list in the gateway file. The element gets its
+    /// own line if the last element has one.
     func addition(_ element: String, to list: List) -> [TextReplacement] {
         let end = list.range.upperBound - 1
         guard let last = list.elements.last else { return [TextReplacement(range: end..<end, text: element)] }
@@ -106,8 +106,8 @@ private struct BackendListEditor {
         return hasComma ? [line] : [TextReplacement(range: position..<position, text: ","), line]
     }
 
-    /// Returns the replacement that removes an element and its comma. The whole line is removed if it holds nothing
-    /// else but a comment.
+    /// Returns the text replacement that removes a list element and its comma from the gateway file. The whole line is
+    /// removed if it holds nothing else but a comment.
     func removal(of element: Range<Int>) -> TextReplacement {
         let start = lineStart(of: element.lowerBound)
         let startsLine = isBlank(start..<element.lowerBound)

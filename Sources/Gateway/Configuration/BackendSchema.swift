@@ -12,7 +12,8 @@ extension Schema where Value == BackendEntry {
     private static func entry(_ weight: SchemaField<Int>) -> Schema {
         let addressSchema = object(.address, weight, .backup, make: makeEntry)
         let service = object(.service, .backup, make: { .name(BackendDNSName(service: $0, isBackup: $1)) })
-        // The reference documents both forms as a single object, although a service has no address and no weight.
+        // The configuration reference documents backends given by `address` and by SRV `service` as a single object,
+        // although a service has no address and no weight.
         let fields = [
             SchemaField<HostPort>.address.shape, SchemaField<String>.service.shape, weight.shape,
             SchemaField<Bool>.backup.shape,

@@ -6,9 +6,11 @@ import TLS
 /// The problems and warnings from checking this node's copies of the certificate and key files that a gateway file
 /// names.
 package struct CertificateDiagnostics: Sendable {
-    /// Errors in files that the configuration change introduces. Any such error rejects the change.
+    /// Errors in certificate or key files that a new configuration introduces. Any such error rejects that
+    /// configuration.
     package private(set) var problems: [String] = []
-    /// Errors in files that were already in use, and certificates that expire soon or that clients may reject.
+    /// Errors in certificate or key files that were already in use, and certificates that expire soon or that clients
+    /// may reject. They do not reject the configuration.
     package private(set) var warnings: [String] = []
 
     fileprivate mutating func add(_ problem: String, isAlreadyInUse: Bool) {
@@ -36,8 +38,8 @@ extension GatewayConfiguration {
                 diagnostics.warn(nonPublicNamesWarning(of: listener, acme), "listeners[\(index)].tls.acme")
             }
         }
-        // Many upstreams may share the same TLS settings, and loading the system's CA certificates is slow, so cache
-        // the clients.
+        // Many upstreams may share the same TLS settings, and loading the system's CA certificates is slow, so build
+        // one TLS client context for each distinct set of settings.
         var clients: [TLSClientSettings: Result<TLSClientContext, TLSError>] = [:]
         for (index, upstream) in upstreams.enumerated() {
             guard let settings = upstream.tls else { continue }

@@ -105,8 +105,8 @@ package struct EnvironmentExpander {
         }
     }
 
-    /// Expands a reference outside a string. An invalid value is not quoted in the error message, because it may be a
-    /// secret.
+    /// Expands a `${NAME}` outside a string, where the environment variable must hold a number or a boolean. An invalid
+    /// value is not quoted in the error message, because it may be a secret.
     private mutating func substituteBareValue() {
         let start = offset
         guard let (name, value) = consumeReference() else { return }
@@ -120,8 +120,8 @@ package struct EnvironmentExpander {
         }
     }
 
-    /// Parses `${NAME}` and looks up the variable, or reports a problem and returns nil. The offset advances in either
-    /// case.
+    /// Consumes `${NAME}` and returns the environment variable's name and value. Reports a problem and returns nil if
+    /// the syntax is invalid or the variable is not set.
     private mutating func consumeReference() -> (name: String, value: String)? {
         let start = offset
         offset += 2

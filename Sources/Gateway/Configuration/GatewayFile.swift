@@ -2,14 +2,16 @@ import HTTP
 import Model
 import Posix
 
-/// The schema of the gateway file: its keys with their ranges, defaults and documentation.
+/// The schema of the gateway file (the cluster-wide configuration): its keys with their ranges, defaults and
+/// documentation.
 extension GatewayConfiguration {
     /// Parses and validates a gateway file, throwing all of its problems at once.
     package static func read(_ bytes: [UInt8], file: String) throws(ConfigurationProblems) -> GatewayConfiguration {
         try schema.read(bytes, file: file)
     }
 
-    /// Parses and validates a gateway file, and also returns its warnings and the feature level that it requires.
+    /// Parses and validates a gateway file, and also returns its warnings and the feature level that nodes must support
+    /// to read it.
     package static func load(
         _ bytes: [UInt8], file: String, as origin: LoadedConfiguration<GatewayConfiguration>.Origin
     ) throws(ConfigurationProblems) -> LoadedConfiguration<GatewayConfiguration> {
@@ -121,7 +123,8 @@ extension Schema where Value == Listener {
 }
 
 extension SchemaField where Value == ACMESettings? {
-    /// The top-level `acme` shorthand. `StandardListeners` replaces it with listeners before the schema reads the file.
+    /// The gateway file's top-level `acme` key, a shorthand for HTTP and HTTPS listeners with ACME certificates.
+    /// `StandardListeners` expands it before the schema reads the file.
     fileprivate static var acme: SchemaField {
         .optional(
             "acme", .acmeSettings,

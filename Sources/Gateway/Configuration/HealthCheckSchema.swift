@@ -88,7 +88,8 @@ extension Schema where Value == HealthCheck? {
             "Number of consecutive failed checks that mark a backend down.")
     }
 
-    /// Returns a schema whose use requires the feature level, because older gwnode versions do not support it.
+    /// Returns a schema whose values can only be applied once all nodes support feature level `level`, because older
+    /// gwnode versions cannot read them.
     private func requiring(_ level: FeatureLevel) -> Schema {
         Schema(shape, write: write) { node, reader in
             reader.requireLevel(level)

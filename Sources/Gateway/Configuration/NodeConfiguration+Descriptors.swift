@@ -6,7 +6,7 @@ extension NodeLimits {
     package static let reservedDescriptors = 1024
     private static let descriptorsPerWorker = 16
 
-    /// Returns the limits, lowered to fit a process that may open `descriptors` file descriptors.
+    /// Returns the connection limits, lowered to fit a process that may open `descriptors` file descriptors.
     ///
     /// Each client request also needs a backend connection, so clients get half of the unreserved descriptors. Idle
     /// clients then cannot lock out backends or operators. Clients get more than half if the limit on backend

@@ -5,7 +5,8 @@ import Raft
 import TLS
 import VirtualIP
 
-/// The schema of the node file: its keys with their ranges, defaults and documentation.
+/// The schema of the node file (one node's local configuration): its keys with their ranges, defaults and
+/// documentation.
 extension NodeConfiguration {
     /// Parses and validates a node file, throwing all of its problems at once. Relative paths are resolved against the
     /// directory of `file`.

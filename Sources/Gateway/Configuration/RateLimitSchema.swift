@@ -83,7 +83,8 @@ extension Schema where Value == RateLimit.KeySource {
 }
 
 extension GatewayConfiguration {
-    /// Whether no route has more than one concurrency limit. A request can track only one concurrency slot.
+    /// Whether no route has more than one limit on concurrent requests. A request has room to record only one such
+    /// limit to release when it ends.
     var hasAtMostOneConcurrencyLimitPerRoute: Bool {
         let names = Set(rateLimits.lazy.filter { $0.concurrent != nil }.map(\.name))
         return routes.allSatisfy { route in route.behavior.rateLimits.count { names.contains($0) } <= 1 }

@@ -1,12 +1,12 @@
 import HTTP
 import Model
 
-/// Detects route paths written in the pattern syntax of other gateways. gwnode matches such a path literally, so it
-/// matches almost no request. A new path of this kind is reported when it is applied, and one that is already in use is
-/// served unchanged.
+/// Detects route paths written in the pattern syntax of other gateways, such as `/api/*` or `/users/:id`. gwnode
+/// matches such a path literally, so it matches almost no request. A new path of this kind is reported when it is
+/// applied, and one that is already in use is served unchanged.
 extension GatewayConfiguration {
-    /// Returns a problem for each route path that looks like a pattern, in file order. `bytes` is the source text of
-    /// this configuration.
+    /// Returns a problem for each route path that looks like a pattern, such as `/api/*`, which gwnode would match
+    /// literally. `bytes` is the source text of this configuration.
     package func patternLikePathProblems(in bytes: [UInt8], file: String) -> [ConfigurationProblem] {
         guard self.routes.contains(where: { $0.paths.contains { Self.prefix(meantBy: $0) != nil } }),
             case .object(let members)? = (try? JSON5Parser.parse(bytes))?.content,

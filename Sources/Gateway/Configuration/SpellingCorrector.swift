@@ -15,7 +15,7 @@ package enum SpellingCorrector {
         return best?.candidate
     }
 
-    /// The number of leading characters of a word that are compared.
+    /// The number of leading characters of a word that are compared when looking for a spelling suggestion.
     private static let maximumLength = 64
 
     /// Returns the optimal string alignment distance: the number of insertions, deletions, substitutions and adjacent

@@ -18,8 +18,8 @@ enum StandardListeners {
         return JSON5Value(content: .object(members), offset: file.offset, end: file.end)
     }
 
-    /// Builds the two implied listeners. Their values take the source position of `acme`, so that problems are reported
-    /// there.
+    /// Builds the HTTP and HTTPS listeners that a top-level `acme` key implies. Their values take the source position
+    /// of `acme`, so that problems are reported there.
     private static func listeners(_ acme: JSON5Member) -> JSON5Value {
         func value(_ content: JSON5Value.Content) -> JSON5Value {
             JSON5Value(content: content, offset: acme.value.offset, end: acme.value.end)

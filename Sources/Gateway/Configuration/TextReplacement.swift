@@ -35,8 +35,8 @@ extension JSON5Value {
 
     subscript(_ key: String) -> JSON5Value? { member(key)?.value }
 
-    /// Returns the replacement that sets this object's `weight`. A missing weight is inserted after `key`, which the
-    /// object must have.
+    /// Returns the text replacement that sets the `weight` of this object in the gateway file. A missing weight is
+    /// inserted after `key`, which the object must have.
     func replacement(settingWeight weight: Int, after key: String) -> TextReplacement {
         if let existing = self["weight"] { return TextReplacement(range: existing.range, text: "\(weight)") }
         let position = self[key]?.end ?? end

@@ -4,7 +4,7 @@ import Posix
 import VirtualIP
 
 extension VirtualAddressProvider {
-    /// The provider in the JSON5 syntax of the node file.
+    /// The virtual address provider as it is written in the node file, in JSON5 syntax.
     fileprivate var text: String {
         switch self {
         case .loopback: "{ provider: \"loopback\" }"

@@ -8,8 +8,8 @@ package enum GatewayLimits {
     package static let managedNames = 500
     package static let authMethodsPerRoute = 8
     package static let rateLimitsPerRoute = 8
-    /// The maximum length of the name of an upstream, a consumer or a member.
+    /// The maximum length of the name of an upstream, a consumer (API client) or a cluster member.
     package static let nameBytes = 256
-    /// The maximum length of the reason in a health verdict.
+    /// The maximum length of the text that explains a backend's health status.
     package static let reasonBytes = 256
 }

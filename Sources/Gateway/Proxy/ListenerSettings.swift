@@ -8,12 +8,13 @@ package final class ListenerSettings: @unchecked Sendable {
     let nameHash: UInt64
     /// The TLS configuration, or nil for a plaintext listener.
     let tlsServer: TLSServerContext?
-    /// Complete header field lines that are added to every response.
+    /// Complete header field lines that are added to responses on this listener's TLS connections.
     let addedFields: UnsafeRawBufferPointer
-    /// If nonzero, every request is redirected to the same URL over HTTPS on this port.
+    /// If nonzero, the listener redirects requests to the same URL over HTTPS on this port, except on routes that are
+    /// exempt from the redirect.
     let redirectPort: UInt16
-    /// The networks that may connect, using the PROXY protocol. If empty, anyone may connect and no PROXY header is
-    /// expected.
+    /// The networks of the load balancers that may connect to this listener and must send a PROXY protocol header. If
+    /// empty, anyone may connect and no PROXY header is expected.
     let proxies: [IPNetwork]
     /// Whether clients may use HTTP/2, negotiated by ALPN over TLS or with prior knowledge over plaintext.
     let acceptsHTTP2: Bool
@@ -42,7 +43,8 @@ package final class ListenerSettings: @unchecked Sendable {
 
 /// The settings of all listeners, keyed by listening address or port.
 package struct ListenerSettingsMap: Sendable {
-    /// Settings by exact address. A nil value marks a listener that must not serve because its TLS setup failed.
+    /// The listener settings by exact listening address. A nil value marks a listener that must not serve because its
+    /// TLS setup failed.
     private var addresses: [SocketAddress: ListenerSettings?] = [:]
     private var ports: [UInt16: ListenerSettings?] = [:]
 

@@ -17,9 +17,11 @@ package struct ProxyOptions: Sendable {
     package var memory: MemoryLimits
     package var engine: EngineKind
     package var accessLog: AccessLogOptions?
-    /// Stores idle connections with the guard, so that they survive if this process is killed. Nil disables that.
+    /// Passes the descriptors of idle client connections to the guard process, so that they survive if this process is
+    /// killed. Nil disables that.
     package var descriptorStore: DescriptorStore?
-    /// Publishes open connections to other nodes, so that they can be rebuilt if this machine dies. Nil disables that.
+    /// Publishes the TCP state of open client connections to other nodes, so that one of them can rebuild the
+    /// connections if this machine dies. Nil disables that.
     package var sharing: ConnectionRecordPublisher?
     package var limiter: RateLimiter
     package var cache: ResponseCache
@@ -95,8 +97,9 @@ package struct ProxyLimits: Sendable {
         self.backlog = backlog
     }
 
-    /// The limits of the peer cache worker. Nodes open few connections, each with one request at a time.
-    /// Unauthenticated peers can use up these slots until they are rejected, but never those of clients.
+    /// The limits of the worker that serves other nodes' cache fetches. Nodes open few connections, each with one
+    /// request at a time. Unauthenticated peers can use up these connection slots until they are rejected, but never
+    /// those of clients.
     static let peerCacheWorker = ProxyLimits(clients: 256, streams: 1, backendConnections: 256, idlePerBackend: 64)
 
     package static let standard = ProxyLimits(clients: 65_536, backendConnections: 32_768, idlePerBackend: 1024)
@@ -107,22 +110,23 @@ package struct ProxyTimings: Sendable {
     /// How long a lingering close waits after the last response byte, so that the client can close or read an early
     /// response.
     package var linger: Nanoseconds
-    /// How long a backend is avoided after a failed connect.
+    /// How long the load balancer steers requests away from a backend after a failed connect.
     package var avoidance: Nanoseconds
     /// How long accepting is paused after the process has run out of descriptors or memory.
     package var acceptBackoff: Nanoseconds
     /// How long a backend connection is withheld from reuse after a response to HEAD, or a 204 or 304. If the backend
     /// wrongly sends a body, a delayed ACK can hold that body back for 40 ms.
     package var quarantine: Nanoseconds
-    /// How long the node that owns a cache key has to send a first response or heartbeat, before this node goes to the
-    /// backend itself.
+    /// How long this node waits for a first response or heartbeat when it fetches from another node's cache, before it
+    /// goes to the backend itself.
     package var peerFirstResponse: Nanoseconds
-    /// A fetch from another node fails when that node sends nothing for this long.
+    /// A fetch from another node's cache fails when that node sends nothing for this long.
     package var peerIdle: Nanoseconds
     /// The idle time after which GOAWAY is sent to an HTTP/2 client that connected while its virtual address was moving
     /// to another node.
     package var lateClientIdle: Nanoseconds
-    /// The time that a peer has to authenticate as a cluster node and start its request.
+    /// The time that a peer connecting to this node's cache has to authenticate as a cluster node and start its
+    /// request.
     package var peerHandshake: Nanoseconds
     /// How long a draining worker still admits requests on open connections. The time is short because the worker gets
     /// no more configuration changes. After an upgrade, it ends before `gwnode upgrade` returns.
@@ -146,8 +150,9 @@ package struct ProxyTimings: Sendable {
         self.drainAdmission = drainAdmission
     }
 
-    /// Scales `peerFirstResponse` with the Raft lease. Nodes that need a long lease are busy or far apart. They would
-    /// always miss the default timeout, and each would then go to the backend itself.
+    /// Creates the default timings, with the timeout for fetches from other nodes' caches (`peerFirstResponse`) scaled
+    /// to the Raft leader lease. Nodes that need a long lease are busy or far apart. They would always miss the default
+    /// timeout, and each would then go to the backend itself.
     package init(amongNodesWith timing: RaftTiming) {
         self.init()
         peerFirstResponse = max(peerFirstResponse, timing.leaseDuration / 2)

@@ -15,9 +15,9 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
     private let entries: UnsafeMutablePointer<TimerEntry>
     private let capacity: Int
     private let buckets: UnsafeMutablePointer<UInt32>
-    /// A bitmap of the buckets that have entries.
+    /// A bitmap of the timer wheel's buckets that have entries.
     private let occupied: UnsafeMutablePointer<UInt64>
-    /// The tick whose bucket `expire` examines next.
+    /// The tick of the timer wheel whose bucket `expire` examines next.
     private var currentTick: UInt64
     private var linkedCount = 0
 
@@ -97,8 +97,8 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
         preconditionFailure("linked entries, but every bucket is marked empty")
     }
 
-    /// Links the entry into the bucket of its deadline, or into the furthest bucket if the deadline is beyond the
-    /// wheel's range.
+    /// Links a timer into the wheel's bucket for its deadline, or into the furthest bucket if the deadline is beyond
+    /// the wheel's range.
     private mutating func link(_ index: UInt32) {
         let entry = entries + Int(index)
         let furthest = currentTick + TimerWheel.bucketCount - 1
@@ -133,7 +133,7 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
 private struct TimerEntry: BitwiseCopyable {
     /// The deadline in ticks, or zero if the timer is not armed.
     var deadline: UInt64
-    /// The tick of the bucket that contains this entry, or zero if the entry is not linked.
+    /// The tick of the timer wheel bucket that contains this timer, or zero if it is in no bucket.
     var linkedTick: UInt64
     var next: UInt32
     var previous: UInt32

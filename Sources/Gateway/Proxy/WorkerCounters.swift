@@ -23,7 +23,8 @@ struct WorkerCounters: ~Copyable {
     let clientConnections = Atomic<Int>(0)
     let backendConnections = Atomic<Int>(0)
     let backendStreams = Atomic<Int>(0)
-    /// The number of open client connections that the guard could migrate if this process were killed now.
+    /// The number of idle client connections whose descriptors the guard process holds, so that it could migrate them
+    /// to another node if this process were killed now.
     let guardedConnections = Atomic<Int>(0)
     let handshakes = HandshakeCounters()
     let proxyHeaders = ProxyHeaderCounters()

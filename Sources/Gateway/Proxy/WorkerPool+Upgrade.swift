@@ -3,15 +3,16 @@ import Posix
 import Synchronization
 import VirtualIP
 
-/// Passing listeners and connections from the old process to the new one during an upgrade.
+/// Passing listeners and connections from the old process to the new one during an in-place upgrade.
 extension WorkerPool {
     package var count: Int { workers.count }
 
-    /// Takes ownership of listening sockets from the old process. `addListener` uses them instead of opening new ones
-    /// for the same address.
+    /// Takes ownership of listening sockets from the old process of an in-place upgrade. `addListener` uses them
+    /// instead of opening new ones for the same address.
     package func inherit(_ sockets: [SocketAddress: [Int32]]) { state.withLock { $0.inherited = sockets } }
 
-    /// The addresses of the inherited sockets that no listener has claimed yet.
+    /// The addresses of the listening sockets that were inherited in an in-place upgrade and that no listener has
+    /// claimed yet.
     package var inherited: Set<SocketAddress> { state.withLock { Set($0.inherited.keys) } }
 
     package func closeUnusedInherited() {
@@ -22,7 +23,8 @@ extension WorkerPool {
         for descriptor in sockets.values.joined() { close(descriptor) }
     }
 
-    /// Duplicates of all workers' listening sockets, by address. The caller owns the descriptors.
+    /// New duplicates of all workers' listening sockets, by address, for the new process of an in-place upgrade. The
+    /// caller owns the descriptors.
     package var sharedListeners: [SocketAddress: [Int32]] {
         state.withLock { state in
             var shared: [SocketAddress: [Int32]] = [:]
@@ -33,8 +35,8 @@ extension WorkerPool {
         }
     }
 
-    /// Hands the listeners to the new process, and each connection as soon as it is idle. The workers exit when their
-    /// remaining connections have ended, or at the deadline.
+    /// Hands the listeners to the new process of an in-place upgrade, and each connection as soon as it is idle. The
+    /// workers exit when their remaining connections have ended, or at the deadline.
     package func transferToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         state.withLock { state in
             state.isTransferredToNewProcess = true
@@ -52,7 +54,8 @@ extension WorkerPool {
         for listener in listeners { removeListener(ListenerID(listener)) }
     }
 
-    /// Removes and returns the inherited sockets for `address` that are still listening, and closes the others.
+    /// Removes and returns the sockets for `address` that were inherited in an in-place upgrade and are still
+    /// listening, and closes the others.
     func takeInherited(_ address: SocketAddress) -> [Int32] {
         let descriptors = state.withLock { $0.inherited.removeValue(forKey: address) } ?? []
         return descriptors.filter { descriptor in

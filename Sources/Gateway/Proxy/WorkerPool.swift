@@ -19,7 +19,7 @@ package final class WorkerPool: Sendable {
         var threads: [Thread] = []
         var isStopping = false
         var isTransferredToNewProcess = false
-        /// Listening sockets from the old process of an upgrade that no listener has claimed yet.
+        /// Listening sockets from the old process of an in-place upgrade that no listener has claimed yet.
         var inherited: [SocketAddress: [Int32]] = [:]
     }
 
@@ -105,15 +105,16 @@ package final class WorkerPool: Sendable {
         peerCacheWorker?.post(.publish(table))
     }
 
-    /// The generation of the oldest routing table that any worker or request still uses. `RoutingTable.init` needs this
-    /// value.
+    /// The generation of the oldest routing table that any worker or request still uses. Counters that only older
+    /// tables refer to can be released.
     package var oldestAdoptedGeneration: UInt64 {
         (workers + [peerCacheWorker].compactMap(\.self)).reduce(UInt64.max) {
             min($0, $1.oldestGeneration.load(ordering: .acquiring))
         }
     }
 
-    /// Hands the peer cache worker a connection from a peer that claims to be a cluster node.
+    /// Hands a connection from a peer that claims to be a cluster node to the worker that serves other nodes from this
+    /// node's cache.
     ///
     /// - Parameters:
     ///   - descriptor: The connection's socket. The pool takes ownership of it.
@@ -137,7 +138,8 @@ package final class WorkerPool: Sendable {
             guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.freeListener() else { return nil }
             state.listeners[id.value] = descriptors
             state.addresses[id.value] = address
-            // Post while holding the lock, so that no removal of this listener can overtake the command.
+            // Post the command to the workers while holding the lock, so that a command to remove this listener cannot
+            // overtake it.
             for (worker, descriptor) in zip(workers, descriptors) {
                 post(.addListener(id, descriptor: descriptor, settings), to: worker)
             }
@@ -171,38 +173,40 @@ package final class WorkerPool: Sendable {
     /// Stops listening.
     ///
     /// Once this returns, no new connection can be made, however busy the workers are. Existing connections close when
-    /// idle, or else after the response in flight, so that their clients reconnect to the next holder of the address.
-    /// With `acceptsQueued`, each worker instead first accepts the connections in its accept queue, and all connections
-    /// stay open.
+    /// idle, or else after the response in flight, so that their clients reconnect to the node that takes over the
+    /// virtual address. With `acceptsQueued`, each worker instead first accepts the connections in its accept queue,
+    /// and all connections stay open.
     package func removeListener(_ id: ListenerID, acceptsQueued: Bool = false) {
         state.withLock { state in
             let descriptors = state.listeners[id.value]
             guard !descriptors.isEmpty, !state.isStopping, !state.isTransferredToNewProcess else { return }
             state.listeners[id.value] = []
             if !acceptsQueued {
-                // The descriptors are still valid here, because the workers close them only on the command below.
+                // Shut the listening sockets down at once, however busy the workers are. The descriptors are still
+                // valid, because the workers close them only on the command below.
                 for descriptor in descriptors { shutdown(descriptor, Int32(SHUT_RDWR)) }
             }
             for worker in workers { post(acceptsQueued ? .finishListener(id) : .removeListener(id), to: worker) }
         }
     }
 
-    /// Prepares the clients of `addresses` for a move of those addresses: their next responses carry `Connection:
+    /// Prepares clients for a move of the virtual `addresses` to another node: their next responses carry `Connection:
     /// close`. The set replaces that of any earlier call. With `closesIdle`, idle connections and tunnels are closed
     /// immediately.
     package func retire(_ addresses: Set<IPAddress>, closesIdle: Bool) {
         post(.retire(addresses, closesIdle: closesIdle))
     }
 
-    /// Makes the workers count the in-flight requests on connections to `addresses`, before those connections migrate.
+    /// Makes the workers count the in-flight requests on connections to the virtual `addresses`, so that the migration
+    /// of those connections to another node can wait for them.
     package func announceDeparture(from addresses: Set<IPAddress>) -> DepartingConnections {
         let departing = DepartingConnections(addresses: addresses, workers: workers.count)
         post(.announceDeparture(departing))
         return departing
     }
 
-    /// Detaches the migrating connections into `departing`, each as soon as it is between requests. Connections that
-    /// are still in the accept queue are included.
+    /// Detaches the client connections that migrate to another node and adds them to `departing`, each as soon as it is
+    /// between requests. Connections that are still in the accept queue are included.
     package func depart(_ departing: DepartingConnections) { post(.depart(departing)) }
 
     /// Ends a connection migration, whether or not the connections have left.
@@ -250,7 +254,8 @@ package final class WorkerPool: Sendable {
         return total
     }
 
-    /// The connection migration counters alone, for frequent callers that do not need all of `statistics`.
+    /// The counts of client connections that have migrated to or from this node, for frequent callers that do not need
+    /// all of `statistics`.
     package var moved: MovedConnectionCounts {
         var moved = MovedConnectionCounts()
         for worker in workers { worker.counters.pointee.add(to: &moved) }
@@ -277,7 +282,8 @@ package final class WorkerPool: Sendable {
         do {
             for _ in workers.dropFirst(descriptors.count) {
                 let socket = try Socket.listen(on: bound, options: options, backlog: backlog)
-                // Accepted connections inherit both socket options.
+                // Set TCP_NODELAY and the limit on unsent bytes on the listening socket, because accepted connections
+                // inherit both options.
                 Socket.setNoDelay(socket.raw)
                 Socket.limitUnsentBytes(socket.raw)
                 if bound.port == 0, let actual = Socket.localAddress(of: socket.raw) { bound.port = actual.port }

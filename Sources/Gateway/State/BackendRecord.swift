@@ -26,7 +26,7 @@ package struct BackendRecord: Equatable, Sendable {
 package struct HealthReport: Equatable, Sendable {
     package var node: NodeID
     package var verdict: HealthVerdict
-    /// The time at which the node reached this verdict.
+    /// The time at which the node reached this verdict on the backend's health.
     package var since: WallTime
 
     package init(node: NodeID, verdict: HealthVerdict, since: WallTime) {

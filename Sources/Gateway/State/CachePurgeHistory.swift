@@ -7,9 +7,9 @@ package struct CachePurgeHistory: Equatable, Sendable {
         package static let retained = 64
     }
 
-    /// The number of purges since the cluster was created.
+    /// The number of cache purges since the cluster was created.
     package internal(set) var totalCount: UInt64 = 0
-    /// The most recent purges, oldest first.
+    /// The most recent cache purges, oldest first.
     package internal(set) var latest: [CachePurge] = []
 
     package init() {}
@@ -20,8 +20,8 @@ package struct CachePurgeHistory: Equatable, Sendable {
         if latest.count > Limit.retained { latest.removeFirst() }
     }
 
-    /// Returns the purges that follow the first `seenCount`. If some of them are no longer retained, returns a purge of
-    /// the whole cache instead.
+    /// Returns the cache purges that a node must still apply if it has seen the first `seenCount`. If some of them are
+    /// no longer retained, returns a purge of the whole cache instead.
     package func since(_ seenCount: UInt64) -> [CachePurge] {
         let missing = totalCount >= seenCount ? totalCount - seenCount : totalCount
         return missing <= UInt64(latest.count) ? latest.suffix(Int(missing)) : [.all]

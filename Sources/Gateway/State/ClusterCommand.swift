@@ -21,7 +21,7 @@ package enum ClusterCommand: Equatable, Sendable {
     case transferLeadership(LeadershipTransferRequest)
     case register(RegistrationChange)
     case deregister(RegistrationRemoval)
-    /// Removes the registrations with these serial numbers, which were not renewed in time.
+    /// Removes the backend registrations with these serial numbers, which were not renewed in time.
     case expireRegistrations([UInt64], at: WallTime)
     /// Adds the key that encrypts TLS session tickets from now on.
     case rotateTicketKeys(TicketKeyring.Entry)
@@ -36,13 +36,15 @@ package enum ClusterCommand: Equatable, Sendable {
     case purgeCache(CachePurgeChange)
     case changeCertificates(CertificateChange)
     case changeIssuerKeys(IssuerKeysChange)
-    /// Raises the feature level, which all members must support from now on. The level never decreases.
+    /// Raises the cluster's feature level, which determines the formats that all members must be able to read. The
+    /// level never decreases.
     case raiseLevel(FeatureLevel, author: String, at: WallTime)
 
     /// Upper bounds on the contents of one command. A command that exceeds them is refused before it enters the log.
     package enum Limit {
         package static let sourceBytes = JSON5Parser.Limit.bytes
-        /// The maximum size of a configuration text at feature level 1.
+        /// The maximum size of a configuration text while the cluster is at feature level 1, the format that older
+        /// versions read.
         package static let legacySourceBytes = 1 << 20
         /// The maximum size of the operator's description of a configuration change.
         package static let messageBytes = 1024
@@ -58,18 +60,20 @@ package enum ClusterCommand: Equatable, Sendable {
 /// The command also carries everything that the state machine needs from the text. Applying it therefore needs no
 /// parser, and nodes of different versions cannot diverge.
 package struct ConfigurationChange: Equatable, Sendable {
-    /// The JSON5 text as the operator wrote it, comments included.
+    /// The configuration's JSON5 text as the operator wrote it, comments included.
     package var source: String
     package var backends: [BackendKey]
     package var virtualAddresses: [IPAddress]
     /// Whether the virtual addresses are spread over the nodes instead of all being held by the leader.
     package var spreadsAddresses: Bool
-    /// The revision that this change must replace, or nil to replace any. `Revision.none` requires that there is no
-    /// configuration yet.
+    /// The configuration revision that this change must replace (compare-and-swap), or nil to replace any.
+    /// `Revision.none` requires that there is no configuration yet.
     package var expectedRevision: Revision?
-    /// The client that requested the change, for the history. Truncated to `GatewayLimits.nameBytes`.
+    /// The admin API client that requested the change, for the configuration history. Truncated to
+    /// `GatewayLimits.nameBytes`.
     package var author: String
-    /// The operator's description of the change, for the history. Truncated to `ClusterCommand.Limit.messageBytes`.
+    /// The operator's description of the change, for the configuration history. Truncated to
+    /// `ClusterCommand.Limit.messageBytes`.
     package var message: String
     package var at: WallTime
 
@@ -87,8 +91,9 @@ package struct ConfigurationChange: Equatable, Sendable {
         self.at = at
     }
 
-    /// The feature level that the message or the size of this change requires, or nil if level 1 suffices. Keys in the
-    /// text may require a higher level, which only the parser can determine.
+    /// The cluster feature level that this configuration change needs because of its size or its operator's
+    /// description, or nil if level 1 suffices. Keys in the text may require a higher level, which only the parser can
+    /// determine.
     package var levelRequirement: FeatureLevelRequirement? {
         if !message.isEmpty { return FeatureLevelRequirement(level: .second, feature: "a message") }
         if source.utf8.count > ClusterCommand.Limit.legacySourceBytes {

@@ -137,7 +137,8 @@ extension ClusterState {
     private mutating func apply(_ record: VirtualAddressRecord) -> CommandOutcome {
         if let current = virtualAddressHolder {
             if record.term < current.term { return .refused(.staleTerm(record.term, current: current.term)) }
-            // A release is final within its term, so a claim that follows it must have been reordered in transit.
+            // Releasing the virtual addresses is final within a Raft term, so a claim that follows the release must
+            // have been reordered in transit.
             if record.term == current.term && current.holder == nil { return .unchanged }
             if record.term == current.term && record.holder == current.holder { return .unchanged }
         }
@@ -152,8 +153,8 @@ extension ClusterState {
         return .applied
     }
 
-    /// Only records the transfer request in the journal. The leader of the entry's term starts the transfer when it
-    /// applies the entry.
+    /// Only records the leadership transfer request in the event journal. The leader of the entry's term starts the
+    /// transfer when it applies the entry.
     private mutating func apply(_ transfer: LeadershipTransferRequest) -> CommandOutcome {
         journal.append(.leadershipTransferRequested(to: transfer.target, author: transfer.author), at: transfer.at)
         return .applied

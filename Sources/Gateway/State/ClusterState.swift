@@ -42,8 +42,8 @@ package struct ClusterState: Equatable, Sendable {
         package static let history = 20
         /// The maximum total size of the configuration texts in the history.
         package static let historyBytes = 12 << 20
-        /// The maximum total size of the history below `FeatureLevel.second`, where configuration texts are limited to
-        /// a smaller size.
+        /// The maximum total size of the configuration history while the cluster is below `FeatureLevel.second`, where
+        /// configuration texts are limited to a smaller size.
         package static let legacyHistoryBytes = 4 << 20
         package static let members = 64
         /// The maximum number of removed node IDs that are remembered to prevent their reuse.
@@ -63,13 +63,13 @@ package struct ClusterState: Equatable, Sendable {
 /// A configuration that the cluster agreed on.
 package struct ConfigurationRecord: Equatable, Sendable {
     package var revision: Revision
-    /// The JSON5 text as the operator wrote it.
+    /// The configuration's JSON5 text as the operator wrote it.
     package var source: String
     package var virtualAddresses: [IPAddress]
     /// Whether the virtual addresses are spread over the nodes instead of all being held by the leader.
     package var spreadsAddresses: Bool
     package var author: String
-    /// The operator's description of the change, or an empty string if none was given.
+    /// The operator's description of the configuration change, or an empty string if none was given.
     package var message: String
     package var at: WallTime
 

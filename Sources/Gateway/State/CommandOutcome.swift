@@ -17,7 +17,8 @@ package enum CommandOutcome: Equatable, Sendable {
 
 package enum CommandRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case revisionConflict(expected: Revision, current: Revision)
-    /// The key's precondition failed. `current` is its revision, or nil if the key does not exist.
+    /// A conditional write to the key-value store failed its precondition. `current` is the key's revision, or nil if
+    /// the key does not exist.
     case keyConflict(KeyName, current: KeyRevision?)
     case unknownBackend(BackendKey)
     case unknownUpstream(String)
@@ -28,7 +29,7 @@ package enum CommandRefusal: Error, Equatable, Sendable, CustomStringConvertible
     case tooMany(what: String, limit: Int)
     /// The change contains a value that exceeds the limits of the log format.
     case beyondLimit(BinaryDecodingError)
-    /// The change needs a feature level that the listed members do not support.
+    /// The change needs a cluster feature level that the software versions of the listed members do not support.
     case unsupportedByMembers(FeatureLevelRequirement, [String])
 
     /// Whether the same command can succeed later without another change by the operator.

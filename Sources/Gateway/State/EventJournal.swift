@@ -19,8 +19,8 @@ package struct EventJournal: Equatable, Sendable {
         nextSequence += 1
     }
 
-    /// The index of the entry to evict: the oldest in the largest group if `evictsByGroup` is set, and the oldest
-    /// overall otherwise.
+    /// The index of the event to evict from the full journal: the oldest of the most numerous category if
+    /// `evictsByGroup` is set, and the oldest overall otherwise.
     private var evictionIndex: Int {
         guard evictsByGroup else { return 0 }
         let counts = Dictionary(grouping: entries, by: \.event.group).mapValues(\.count)
@@ -58,7 +58,8 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     case registrationExpired(BackendKey, id: String)
     /// A backend DNS name now resolves to different addresses.
     case nameResolved(BackendDNSNameKey, addresses: Int, new: Int, gone: Int)
-    /// The leader lent the virtual address to this node, which holds it for as long as the leader keeps granting it.
+    /// The leader lent the virtual address to the given node, which holds it for as long as the leader keeps renewing
+    /// the loan.
     case addressLent(IPAddress, to: NodeID)
     /// A lent virtual address returned to the leader.
     case addressReturned(IPAddress)
@@ -70,8 +71,8 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     case certificateIssued(String)
     case certificateFailed(String, reason: String)
 
-    /// A category of events that occur at a similar rate and that operators look for together. Eviction works per
-    /// group.
+    /// A category of cluster events that occur at a similar rate and that operators look for together. A full journal
+    /// can evict from its largest category, so that frequent events do not push out rare ones.
     enum Group: Hashable {
         case nodes, configuration, backends, scaling
     }

@@ -2,7 +2,7 @@ import Posix
 import Raft
 import VirtualIP
 
-/// Adjusts the state when an operator starts a new incarnation of the cluster from it.
+/// Adjusts the replicated state when an operator starts a new cluster from it, for example from a backup.
 extension ReplicatedState {
     /// Prepares the state for a restore with `voters` as the founding members. All other members are dropped and may
     /// rejoin under their old IDs, unless they had been removed. No node leads or holds an address afterwards. The same
@@ -19,11 +19,12 @@ extension ReplicatedState {
         cluster.leader = nil
         cluster.virtualAddressHolder = nil
         cluster.loans.clear()
-        // Raft terms restart from zero in the new incarnation.
+        // Raft terms restart from zero in the restored cluster, so reset the term that fences certificate changes.
         cluster.certificates.term = .zero
     }
 
-    /// Returns the commands that leave `node` as the only desired member, given the current Raft `membership`.
+    /// Returns the commands that shrink the cluster so that `node` is its only desired member, given the current Raft
+    /// `membership`.
     package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [ClusterCommand] {
         let desiredMembers = cluster.desiredRoles.filter { $0.value != .removed }.keys
         let others = Set(membership.allMembers).union(desiredMembers).union(cluster.members.keys).subtracting([node])

@@ -58,7 +58,8 @@ extension ReplicatedState {
 }
 
 extension ReplicatedState.Change {
-    /// The kind byte of a key-value change. The kinds of `ClusterCommand` occupy the same position and are all lower.
+    /// The byte that marks a Raft log entry as a key-value change. The kind bytes of `ClusterCommand` occupy the same
+    /// position and are all lower.
     private static let keyKind: UInt8 = 128
 
     /// Encodes the change for the Raft log as format version, kind and payload.

@@ -7,7 +7,8 @@ package struct ReplicatedStateMachine: Sendable {
     package private(set) var state = ReplicatedState()
     /// The index of the last command that was applied to `state`.
     package private(set) var index = LogIndex.zero
-    /// The index of the last command that must survive a restart without a quorum.
+    /// The log index of the last command, such as a configuration change, that must still be in effect if this node
+    /// restarts and finds no quorum.
     package private(set) var lastDurableChange = LogIndex.zero
 
     package init() {}
@@ -36,7 +37,8 @@ package struct ReplicatedStateMachine: Sendable {
         guard case .cluster(let command) = change else { return (nil, state.apply(change)) }
         if command.isDurableChange { lastDurableChange = index }
         if case .changeLoan(let loan) = command, loan.term != position.term {
-            // The proposing leader based this change on grants that a later leader may have renewed since.
+            // Refuse a change to a virtual address loan that was appended in a later term than it was decided in,
+            // because a later leader may have extended the loan since.
             return (command, .refused(.staleTerm(loan.term, current: position.term)))
         }
         return (command, state.apply(change))
@@ -63,7 +65,8 @@ extension BinaryDecodingError {
 }
 
 extension ClusterCommand {
-    /// Whether the command changes how clients are served in a way that a node cannot rediscover by itself.
+    /// Whether the command must still be in effect after a restart without a quorum, because it changes how clients are
+    /// served in a way that a node cannot rediscover by itself.
     fileprivate var isDurableChange: Bool {
         switch self {
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,

@@ -5,12 +5,12 @@ import Raft
 /// The latest scaling decision for an upstream, as agreed on by the cluster.
 package struct ScalingRecord: Equatable, Sendable {
     package var desired: Int
-    /// The sequence number of the decision. All upstreams share one sequence for the lifetime of the cluster.
+    /// The sequence number of the scaling decision. All upstreams share one sequence for the lifetime of the cluster.
     package var number: UInt64
-    /// The term of the leader that made the decision.
+    /// The Raft term of the leader that made the scaling decision.
     package var term: Term
     package var at: WallTime
-    /// The result of the scaling hook, or nil until it has been reported.
+    /// The result of running the operator's scaling hook for this decision, or nil until it has been reported.
     package var hook: ScalingHookResult?
 
     package init(desired: Int, number: UInt64, term: Term, at: WallTime, hook: ScalingHookResult? = nil) {
@@ -24,7 +24,7 @@ package struct ScalingRecord: Equatable, Sendable {
 
 package struct ScalingHookResult: Equatable, Sendable {
     package var hasSucceeded: Bool
-    /// The human-readable result, truncated to `GatewayLimits.reasonBytes`.
+    /// The human-readable result of the scaling hook, truncated to `GatewayLimits.reasonBytes`.
     package var text: String
 
     package init(hasSucceeded: Bool, text: String) {
@@ -36,7 +36,7 @@ package struct ScalingHookResult: Equatable, Sendable {
 /// The latest scaling decision of each upstream.
 package struct ScalingRecords: Equatable, Sendable {
     package internal(set) var entries: [String: ScalingRecord] = [:]
-    /// The sequence number of the last decision, or 0 before the first.
+    /// The sequence number of the last scaling decision, or 0 before the first.
     package internal(set) var number: UInt64 = 0
 
     package init() {}
@@ -47,7 +47,7 @@ package struct ScalingRecords: Equatable, Sendable {
 package struct ScalingDecision: Equatable, Sendable {
     package var upstream: String
     package var desired: Int
-    /// The sequence number of the decision that this one replaces, or 0 for the upstream's first decision.
+    /// The sequence number of the scaling decision that this one replaces, or 0 for the upstream's first decision.
     package var replaces: UInt64
     package var term: Term
     package var at: WallTime
@@ -83,7 +83,8 @@ extension ClusterState {
             return .unchanged
         }
         if existing == nil, scaling.entries.count == GatewayConfiguration.Limit.upstreams {
-            // The table can only be full if it has records of removed upstreams, so evict the oldest decision.
+            // The table of scaling decisions can only be full if it has entries for removed upstreams, so evict the
+            // oldest decision.
             let oldest = scaling.entries.min { $0.value.number < $1.value.number }
             if let oldest { scaling.entries[oldest.key] = nil }
         }

@@ -14,7 +14,7 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var revision: Revision
     package var keyCount: Int
     package var term: Term
-    /// The index of the last log entry that the state includes.
+    /// The index of the last Raft log entry that the backup includes.
     package var index: LogIndex
     /// The encoded `ReplicatedState`.
     package var state: [UInt8]
@@ -108,7 +108,7 @@ package struct SnapshotArchive: Equatable, Sendable {
         init(_ description: String) { self.description = description }
     }
 
-    /// Returns the offset just past the checksum line, which is the last line of the header.
+    /// Returns the offset just past the checksum line, which ends the text header of a backup file.
     private static func endOfHeader(_ bytes: [UInt8]) -> Int? {
         let marker = Array("\nchecksum ".utf8)
         let header = bytes.prefix(maxHeaderBytes)

@@ -14,12 +14,12 @@ package struct TicketKeyring: Equatable, Sendable {
     }
 
     package enum Limit {
-        /// The number of keys that are retained. A ticket is valid for two hours, so its key outlives it many times
-        /// over.
+        /// The number of TLS session ticket keys that are retained. A ticket is valid for two hours, so its key
+        /// outlives it many times over.
         package static let keys = 3
     }
 
-    /// The age of the newest key at which the leader proposes a new one.
+    /// The age of the newest TLS session ticket key at which the leader proposes a new one.
     package static let rotationInterval = Nanoseconds.seconds(8 * 3600)
 
     /// The ticket keys, newest first.
@@ -33,8 +33,8 @@ package struct TicketKeyring: Equatable, Sendable {
         return age >= Int64(Self.rotationInterval.count / 1_000_000)
     }
 
-    /// Adds a key only if it is newer than all others, because two leaders may each have proposed one for the same
-    /// rotation.
+    /// Adds a TLS session ticket key only if it is newer than all others, because two leaders may each have proposed
+    /// one for the same rotation.
     mutating func add(_ entry: Entry) -> CommandOutcome {
         if let newest = entries.first, entry.at <= newest.at { return .unchanged }
         entries.insert(entry, at: 0)

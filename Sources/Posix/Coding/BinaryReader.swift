@@ -5,7 +5,8 @@ public struct BinaryReader {
     /// The position of the next read, counted from the start of the array.
     public internal(set) var offset: Int
     private let end: Int
-    /// The feature level of the program that wrote the bytes, as far as their format version reveals it.
+    /// The feature level (the cluster-wide version of the binary formats) that the input was written at, as far as its
+    /// format version reveals it.
     public var level = FeatureLevel.released
 
     /// Creates a reader for `range` of `bytes`, or for all of them if `range` is nil.

@@ -1,7 +1,8 @@
 /// Builds a binary encoding. Integers are little-endian, and strings and lists have a 32-bit length prefix.
 public struct BinaryWriter {
     @usableFromInline var content: [UInt8] = []
-    /// The feature level that readers must understand. Fields that were added in later levels are omitted.
+    /// The feature level (the cluster-wide version of the binary formats) to write at. Fields that were added in later
+    /// levels are omitted, so that older nodes can read the output.
     public var level = FeatureLevel.released
 
     public init(reserving capacity: Int = 0) { content.reserveCapacity(capacity) }

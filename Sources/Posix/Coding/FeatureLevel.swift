@@ -4,7 +4,7 @@
 /// member runs a version that supports it. Until then all data is written in the old formats, so that any node can be
 /// downgraded. `docs/formats.md` lists the formats of each level.
 public enum FeatureLevel: UInt8, Hashable, Sendable, Comparable, CaseIterable {
-    /// The level of versions that predate feature levels.
+    /// The lowest feature level: the formats of the gwnode releases that predate feature levels.
     case released = 1
     case second = 2
     case third = 3

@@ -2,7 +2,8 @@
 ///
 /// `TCPRepairSocket` captures and restores it. Sequence numbers follow RFC 9293 and wrap around.
 public struct TCPConnectionImage: Equatable, Sendable {
-    /// The maximum number of queued bytes in each direction. A connection with more is not migrated.
+    /// The maximum number of bytes in a TCP connection's send or receive queue. A connection with more is not migrated
+    /// to another node.
     public static let maxQueueBytes = 1 << 20
 
     public struct Options: Hashable, Sendable {
@@ -57,12 +58,12 @@ public struct TCPConnectionImage: Equatable, Sendable {
     public var peer: SocketAddress
     public var options: Options
     public var windows: Windows
-    /// The sequence number of the first byte of `unacknowledged`.
+    /// The TCP sequence number of the first byte in the send queue (`unacknowledged`).
     public var sendSequence: UInt32
     public var unacknowledged: [UInt8]
-    /// The number of bytes at the end of `unacknowledged` that were never sent.
+    /// The number of bytes at the end of the TCP send queue (`unacknowledged`) that were never sent.
     public var unsentCount: Int
-    /// The sequence number of the first byte of `unread`.
+    /// The TCP sequence number of the first byte in the receive queue (`unread`).
     public var receiveSequence: UInt32
     /// The bytes that were acknowledged to the peer but not yet consumed by the application.
     public var unread: [UInt8]
@@ -82,7 +83,8 @@ public struct TCPConnectionImage: Equatable, Sendable {
         self.unread = unread
     }
 
-    /// Returns bytes that the application read from the socket but did not process to the front of `unread`.
+    /// Puts bytes that the application has read but not processed back at the front of the receive queue, so that they
+    /// are read again from the restored connection.
     public mutating func prependUnread(_ bytes: [UInt8]) {
         unread = bytes + unread
         receiveSequence &-= UInt32(bytes.count)

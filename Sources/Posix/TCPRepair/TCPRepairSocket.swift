@@ -8,7 +8,8 @@ import Glibc
 /// options and queues after it, and windows last.
 public final class TCPRepairSocket {
     private enum Queue: Int32 {
-        // The raw values are TCP_RECV_QUEUE and TCP_SEND_QUEUE.
+        // The raw values are the kernel's TCP_RECV_QUEUE and TCP_SEND_QUEUE, which select a queue for the
+        // TCP_REPAIR_QUEUE socket option.
         case receive = 1
         case send = 2
     }
@@ -196,7 +197,8 @@ public final class TCPRepairSocket {
 
     private static func acceptIncomingPackets(_ raw: Int32) throws(SystemError) {
         do throws(SystemError) { try Socket.set(raw, SOL_SOCKET, SO_DETACH_FILTER, 0) } catch {
-            // A socket that was captured on this machine has no filter to detach.
+            // ENOENT is expected: only a restored socket has a packet filter to detach, not one that was captured on
+            // this machine.
             if error.code != ENOENT { throw error }
         }
     }

@@ -5,11 +5,11 @@ import Posix
 ///
 /// Decoded numbers are bounded so that a peer cannot make the core's arithmetic overflow with forged values.
 package enum RaftCodingLimits {
-    /// The bound on log indexes, node IDs and similar counters. At a million per second, reaching it takes a hundred
-    /// thousand years.
+    /// The highest log index, node ID or similar counter that is accepted when decoding. At a million per second,
+    /// reaching it takes a hundred thousand years.
     package static let maxNumber: UInt64 = 1 << 62
-    /// The bound on terms. It exceeds `maxNumber` so that a cluster can still hold elections after a bogus term has
-    /// pushed it that far.
+    /// The highest Raft term that is accepted when decoding. It exceeds `maxNumber`, the bound on other counters, so
+    /// that a cluster can still hold elections after a bogus message has pushed its term that far.
     package static let maxTerm: UInt64 = 1 << 63
     package static let maxCommandBytes = 4 << 20
     /// The maximum number of nodes in each list of a `Membership`.

@@ -12,12 +12,13 @@ struct ElectionCampaign: Hashable, Sendable {
     var attempt: UInt64
     /// The voters that have granted their vote. The local node is included once its own vote is durable.
     var granted: Set<NodeID> = []
-    /// The time at which the request is resent to voters that have not granted their vote.
+    /// The time at which the vote request is resent to voters that have not granted their vote.
     var retryAt: Instant
-    /// The time after which no earlier leader can still hold a lease, according to the granting voters.
+    /// The time after which no earlier leader can still hold a lease, according to the voters that have voted for this
+    /// node.
     var oldLeaseEnd = Instant.zero
-    /// The newest term in which a granting voter was leader or heard from one. Nil if one of the voters restarted so
-    /// recently that it may have forgotten a leader whose grants are still valid.
+    /// The newest term in which one of this candidate's supporters was leader or heard from one. Nil if one of them
+    /// restarted so recently that it may have forgotten a leader whose loans of virtual addresses are still valid.
     var newestLeaderTerm: Term? = .zero
 }
 
@@ -33,7 +34,8 @@ extension Raft {
             if writes.durableHardState == hardState {
                 startPreVote()
             } else {
-                // The last vote is not durable yet. Campaigning with a disk that slow would only drive up the term.
+                // This node's current term or vote is not durable yet, so postpone the election. Campaigning with a
+                // disk that slow would only drive up the term.
                 electionDeadline = randomElectionDeadline()
             }
         } else if let campaign, now >= campaign.retryAt {
@@ -44,8 +46,8 @@ extension Raft {
     /// Adopts `term`, which is the current term or a newer one, and ends any leadership or campaign.
     mutating func becomeFollower(in term: Term, of leader: NodeID?) {
         if leadership != nil || campaign != nil {
-            // The next leader relies on a former leader dropping its borrowed resources. See
-            // `LeaderState.formerLeader`.
+            // A deposed leader drops the virtual addresses that it had borrowed, because the next leader assumes that
+            // they are free (see `LeaderState.formerLeader`).
             if leadership != nil { borrowed = nil }
             leadership.map { failUnconfirmedReads($0, leader: leader) }
             leadership = nil
@@ -76,8 +78,8 @@ extension Raft {
 
     private mutating func requestVotes() {
         guard var campaign else { return }
-        // The other voters get proof of the leader's death at about the same time, so a quick retry saves an election
-        // timeout.
+        // If the leader's process is known to be dead, retry the vote request quickly. The other voters learn of the
+        // death at about the same time and then stop refusing, which saves an election timeout.
         let isUrgent = contact.isGone && now - contact.at < timing.maxElectionTimeout
         campaign.retryAt = now + (isUrgent ? timing.campaignStagger / 2 : timing.heartbeatInterval)
         self.campaign = campaign
@@ -169,8 +171,8 @@ extension Raft {
         leadership?.needsHeartbeat = true
     }
 
-    /// Reports that the host has proof that the process of `node` is dead, not merely silent. If `node` was the leader,
-    /// an election starts early.
+    /// Reports proof that the process of `node` is dead, not merely silent. If `node` was the leader, an election
+    /// starts early.
     package mutating func leaderProcessGone(_ node: NodeID, at now: Instant) {
         advanceClock(to: now)
         guard leadership == nil, contact.leader == node, !contact.isGone else { return }
@@ -179,8 +181,8 @@ extension Raft {
         campaignSoon(after: node, steps: 0)
     }
 
-    /// Reports that `node`, the leader of `term`, has released everything tied to its lease, according to another
-    /// process on that node.
+    /// Reports that `node`, the leader of `term`, has released everything tied to its lease, such as virtual addresses,
+    /// according to another process on that node.
     ///
     /// If `processGone` is true, the lease died with the leader's process. Otherwise the release was triggered by the
     /// clock alone, and the leader may still assume a longer lease. In that case the only effect is that an election
@@ -201,7 +203,8 @@ extension Raft {
     }
 
     /// Brings the next election forward after `node` stopped leading. The other voters campaign at staggered times, so
-    /// that the first one wins without a split vote.
+    /// that the first one wins without a split vote. `steps` delays this node by that many additional `campaignStagger`
+    /// intervals.
     mutating func campaignSoon(after node: NodeID, steps: UInt64) {
         guard campaign == nil else {
             campaign?.retryAt = now

@@ -7,16 +7,18 @@ struct FollowerState: Hashable, Sendable {
     var matched: LogIndex
     /// The highest match index that was reported to the leader.
     var acknowledged: LogIndex
-    /// The index that the next append reply must cover. The leader is waiting for that reply even if the index was
-    /// reported before.
+    /// The log index that this follower still has to acknowledge once it is durable. The leader is waiting for that
+    /// append reply even if the index was reported before.
     var pendingAcknowledgement: LogIndex?
-    /// The stamp of the newest heartbeat round that this node has replied to.
+    /// The sequence number and send time of the newest leader heartbeat that this follower has replied to.
     var lastHeartbeat = HeartbeatStamp.never
     var pendingVote: PendingVote?
-    /// The send time of a long-lease request that will be granted as soon as the promise is durable.
+    /// The send time of the leader's unanswered request for a long lease, which covers an in-place upgrade. This voter
+    /// replies once its promise to honor that lease is on disk.
     var pendingLongLeaseGrant: Instant?
     var incomingSnapshot: IncomingSnapshot?
-    /// The last snapshot that could not be installed, and the time after which it is accepted again.
+    /// The last snapshot from the leader that this follower could not install, and the time after which it tries that
+    /// snapshot again.
     var rejectedSnapshot: RejectedSnapshot?
 
     init(matched: LogIndex) {
@@ -50,8 +52,8 @@ extension Raft {
         return true
     }
 
-    /// Replies to a heartbeat immediately, because the leader's lease must not depend on a disk write. A heartbeat that
-    /// repeats an acknowledged round only advances the commit index.
+    /// Replies to a heartbeat immediately, because the leader's lease must not depend on a disk write. A heartbeat
+    /// whose stamp was already acknowledged gets no reply and only advances the commit index.
     mutating func handleHeartbeat(_ heartbeat: Heartbeat, from sender: NodeID) {
         guard accepts(leaderOf: heartbeat.term, sender) else { return }
         commit(through: min(heartbeat.commit, following.matched))
@@ -112,7 +114,7 @@ extension Raft {
         if case .command(let proposal, _) = entry.payload, proposal.node == id { fail(proposal, .superseded) }
     }
 
-    /// Reports the durable match index to the leader. One reply per turn covers all appends since the previous reply.
+    /// Reports the durable match index to the leader. A single reply covers all appends since the previous reply.
     mutating func acknowledgeAppends() {
         guard let leader else { return }
         let durable = min(following.matched, writes.durable)

@@ -1,7 +1,7 @@
 import Posix
 
 struct LeadershipHandover: Hashable, Sendable {
-    /// The voter that should become leader, or nil if there is no other voter.
+    /// The voter to which leadership is being transferred, or nil if there is no other voter.
     var target: NodeID?
     var deadline: Instant
 }
@@ -9,7 +9,8 @@ struct LeadershipHandover: Hashable, Sendable {
 /// Leadership transfer (Raft thesis section 3.10). Stepping down is a transfer that does not wait for the target.
 ///
 /// 1. The leader rejects proposals until the target has the complete log.
-/// 2. The leader surrenders its lease permanently. The host withdraws everything tied to it and calls `leaseWithdrawn`.
+/// 2. The leader surrenders its lease permanently. The host application releases its virtual addresses and calls
+/// `didWithdrawLease`.
 /// 3. The leader announces the release to all peers, sends `TimeoutNow` to the target and becomes a follower.
 extension Raft {
     /// Starts transferring leadership to `target`, or to the most up-to-date voter if `target` is nil. Proposals are
@@ -38,7 +39,7 @@ extension Raft {
         surrenderLease()
     }
 
-    /// Surrenders the lease once the target of the transfer has the complete log.
+    /// Advances a leadership transfer: surrenders the leader lease once the designated successor has the complete log.
     mutating func continueHandover() {
         guard let leadership, let target = leadership.handover?.target, !leadership.leaseSurrendered else { return }
         guard leadership.progress(of: target)?.matched == log.last.index else { return }
@@ -51,13 +52,13 @@ extension Raft {
         output.surrenderedLease = term
     }
 
-    /// Reports that the host has withdrawn everything tied to the lease of `term`, so that the release can be announced
-    /// to the peers.
+    /// Reports that the host application has withdrawn everything tied to the leader lease of `term`, such as virtual
+    /// addresses, so that the peers can be told that they need not wait for that lease.
     package mutating func leaseWithdrawn(_ term: Term, at now: Instant) {
         advanceClock(to: now)
         guard let leadership, leadership.leaseSurrendered, term == self.term else { return }
-        // A release also covers all earlier leases, so only a leader that has waited for them to expire may announce
-        // one.
+        // Announcing a released lease tells the peers that all earlier leaders' leases have ended too, so this leader
+        // may only do so after it has waited for those to expire.
         if now >= leadership.claimableFrom {
             releasedThrough = term
             for peer in leadership.peers { send(.leaseReleased(LeaseReleased(term: term)), to: peer.id) }
@@ -66,8 +67,8 @@ extension Raft {
         yieldLeadership()
     }
 
-    /// Handles a transfer that has timed out. If the lease was already surrendered, this node steps down. Otherwise it
-    /// aborts the transfer and remains leader.
+    /// Handles a leadership transfer that has timed out. If the lease was already surrendered, this node steps down.
+    /// Otherwise it aborts the transfer and remains leader.
     mutating func endOverdueHandover(_ handover: LeadershipHandover) {
         if leadership?.leaseSurrendered == true {
             yieldLeadership()

@@ -1,7 +1,7 @@
 import Posix
 
-/// A heartbeat without a grant, or a heartbeat reply without a borrower report. Nearly all traffic between nodes has
-/// this form.
+/// A Raft heartbeat or heartbeat reply that carries nothing about lent virtual addresses, and so has a fixed size.
+/// Nearly all traffic between nodes has this form.
 package struct FastPathHeartbeat: Sendable {
     package var term: Term
     package var stamp: HeartbeatStamp
@@ -32,10 +32,11 @@ extension HeartbeatReply {
 ///
 /// Call these methods only while `ready()` has no pending work.
 extension Raft {
-    /// The parts of the core's state that advance with every heartbeat.
+    /// The parts of the Raft core's state that advance with every heartbeat: the leader lease and the next timer
+    /// deadline.
     package struct HeartbeatState: Sendable {
         package var lease: Lease?
-        /// The latest time at which `tick` must be called.
+        /// The latest time at which `Raft.tick` must be called to run the Raft core's timers.
         package var deadline: Instant
     }
 
@@ -55,7 +56,8 @@ extension Raft {
             borrowed == nil, hardState.promisedTerm == .zero
         else { return false }
         advanceClock(to: now)
-        // A valid lease implies check-quorum, because it requires acknowledgements within an even shorter time.
+        // A valid leader lease makes the check-quorum test unnecessary, because the lease requires acknowledgements
+        // from a majority within an even shorter time.
         guard lease.map({ self.now < $0.validUntil }) == true || hasActiveQuorum else { return false }
         let (term, commit, next) = (self.term, self.commit, self.now + timing.heartbeatInterval)
         leadership?.startRound(at: self.now, next: next) { stamp, peer in
@@ -120,7 +122,8 @@ extension LeaderState {
 }
 
 extension ReplicationProgress {
-    /// Returns whether this member is fully up to date, is not being removed and has no loans.
+    /// Returns whether this member is fully up to date, is not being removed and has borrowed no virtual addresses, so
+    /// that a plain heartbeat is all it needs.
     fileprivate mutating func isIdle(last: LogIndex, commit: LogIndex) -> Bool {
         guard case .replicate = mode else { return false }
         return matched == last && sentCommit == commit && removal == nil && !loans.isActive

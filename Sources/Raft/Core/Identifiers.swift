@@ -30,7 +30,7 @@ package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
 /// Uniquely identifies a proposal, so that the proposing node recognizes it when its entry is applied.
 package struct ProposalID: Hashable, Sendable, CustomStringConvertible {
     package var node: NodeID
-    /// A random ID that is chosen each time the node's process starts.
+    /// A random ID that is chosen each time the node's process starts, so that proposal IDs are unique across restarts.
     package var boot: UInt64
     package var sequence: UInt64
 
@@ -46,7 +46,7 @@ package struct ProposalID: Hashable, Sendable, CustomStringConvertible {
 /// Uniquely identifies a read across restarts, so that a late reply meant for an earlier process cannot complete a read
 /// of the current one.
 package struct ReadID: Hashable, Sendable, CustomStringConvertible {
-    /// A random ID that is chosen each time the node's process starts.
+    /// A random ID that is chosen each time the node's process starts, so that read IDs are unique across restarts.
     package var boot: UInt64
     package var sequence: UInt64
 

@@ -5,7 +5,7 @@ struct LeaderState: Hashable, Sendable {
     /// The replication state of all other members, sorted by ID, followed by removed members that are still being
     /// notified of their removal.
     var peers: [ReplicationProgress]
-    /// The stamp of the newest heartbeat round that was sent.
+    /// The sequence number and send time of the newest heartbeat that this leader has broadcast.
     var stamp = HeartbeatStamp.never
     var heartbeatDue: Instant
     /// Whether the next `ready()` must send a heartbeat round, for example because reads are waiting or this node was
@@ -15,16 +15,19 @@ struct LeaderState: Hashable, Sendable {
     var commitNoticeDue = Instant.distantFuture
     let electedAt: Instant
     /// The time until which an earlier leader's lease may be valid. Before it, this leader does not commit, claim
-    /// resources or serve reads.
+    /// virtual addresses or serve reads.
     let claimableFrom: Instant
-    /// The previous leader, if it is known that no other node led in between. That node stops using all of its
-    /// resources by `claimableFrom`.
+    /// The previous leader, if it is known that no other node led in between. That node has stopped using its virtual
+    /// addresses by the time its lease ends (`claimableFrom`), so this leader need not wait any longer for those.
     let formerLeader: NodeID?
-    /// The latest time at which an earlier leader, or a previous process of this node, can have issued a grant.
+    /// The latest time at which an earlier leader, or a previous process of this node, can have granted or renewed a
+    /// loan of virtual addresses. It determines how long such loans may still be in use.
     var lastInheritedGrantAt: Instant
-    /// Whether this process took over the term's leadership from a previous process of the same node.
+    /// Whether this process inherited leadership from the node's previous process in an in-place upgrade, instead of
+    /// winning an election.
     var isResumed = false
-    /// Whether the lease was surrendered. A surrendered lease is never regained in the same term.
+    /// Whether this leader has given up its lease in order to step down or transfer leadership. The lease is never
+    /// regained in the same term.
     var leaseSurrendered = false
     /// The index of the no-op entry that starts the term. No read is served before it is committed (etcd#7331).
     let firstIndexOfTerm: LogIndex

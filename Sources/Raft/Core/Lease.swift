@@ -3,8 +3,8 @@ import Posix
 /// Records when this node last heard from a leader, and from which one.
 struct LeaderContact: Hashable, Sendable {
     var leader: NodeID?
-    /// The leader's term, or nil if this node has not heard from a leader since it started. A restart may have erased
-    /// an earlier contact.
+    /// The term of the leader that this node last heard from, or nil if it has heard from none since it started. A
+    /// restart may have erased an earlier contact.
     var term: Term?
     var at: Instant
     /// Whether there is proof that this leader's process is dead.
@@ -59,8 +59,8 @@ extension Raft {
         return !contact.isGone && term > released
     }
 
-    /// Returns the latest end of any lease that a voter's last leader contact may have supported, or nil if that lease
-    /// was released.
+    /// Returns the latest time until which an old leader's lease may last, given when a voter last heard from that
+    /// leader. Returns nil if the lease is known to be released.
     func leaseEnd(after contact: LeaderContactAge) -> Instant? {
         let promise = contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil
         if let term = contact.term, term <= releasedThrough { return promise }

@@ -16,14 +16,15 @@ package struct LendableResource: Hashable, Comparable, Sendable {
     }
 }
 
-/// A permission that a leader sends in a heartbeat. The receiver may use `resources`, and no others, until
-/// `leaseDuration` after `echo`.
+/// A follower's time-limited permission to use lent resources (virtual addresses), which the leader sends in a
+/// heartbeat. The follower may use `resources`, and no others, until `leaseDuration` after the timestamp `echo`.
 package struct LoanGrant: Hashable, Sendable {
-    /// The send time of the newest borrower report that the leader has received from this follower.
+    /// The follower's own timestamp from the newest heartbeat reply that the leader has received. The loan's duration
+    /// counts from it, so the two nodes need no common clock.
     package var echo: BorrowerTimestamp
     package var resources: [LendableResource]
-    /// Whether the grant lasts `longLeaseDuration` after `echo`, because the process of the leader or the borrower is
-    /// about to be replaced.
+    /// Whether this permission to use lent virtual addresses lasts `longLeaseDuration` instead of `leaseDuration`, so
+    /// that it outlasts an in-place upgrade of the leader or the borrower.
     package var isLong: Bool
 
     package init(echo: BorrowerTimestamp, resources: [LendableResource], isLong: Bool = false) {
@@ -33,8 +34,8 @@ package struct LoanGrant: Hashable, Sendable {
     }
 }
 
-/// The time at which a borrower sent a report, on its own clock. It is only meaningful to the process that `boot`
-/// identifies.
+/// The time, on its own clock, at which a follower that borrows virtual addresses sent a heartbeat reply. It is only
+/// meaningful to the follower's process, which the random ID `boot` identifies.
 package struct BorrowerTimestamp: Hashable, Sendable {
     package var boot: UInt64
     package var sentAt: Instant
@@ -45,16 +46,18 @@ package struct BorrowerTimestamp: Hashable, Sendable {
     }
 }
 
-/// The loan status that a potential borrower sends to the leader in every heartbeat reply.
+/// The part of a heartbeat reply in which a follower tells the leader whether it is willing to borrow virtual
+/// addresses, and which ones it gives back.
 package struct BorrowerReport: Hashable, Sendable {
     package var stamp: BorrowerTimestamp
     package var acceptsLoans: Bool
-    /// The granted resources that the borrower no longer wants.
+    /// The lent resources (virtual addresses) that the borrowing follower wants to give back to the leader.
     package var returned: [LendableResource]
-    /// The round of the newest grant in this term that the borrower has complied with, meaning that it uses no resource
-    /// outside that grant. Zero if there is none.
+    /// The heartbeat number of this term's newest `LoanGrant` that the follower has complied with, or zero if there is
+    /// none. The follower uses no virtual address outside that grant, so the leader can reuse those that it recalled.
     package var settledGrant: UInt64
-    /// Whether the borrower needs a long grant because its process is about to be replaced.
+    /// Whether the follower asks for a longer loan of its virtual addresses, so that it keeps them during its in-place
+    /// upgrade.
     package var wantsLongGrant: Bool
 
     package init(
@@ -69,13 +72,16 @@ package struct BorrowerReport: Hashable, Sendable {
     }
 }
 
-/// The borrowing preferences that the host wants Raft to report to the leader.
+/// The host application's preferences for borrowing virtual addresses, which Raft reports to the leader in heartbeat
+/// replies.
 package struct BorrowerRequest: Hashable, Sendable {
     package var acceptsLoans: Bool
     package var returned: [LendableResource]
-    /// The newest grant that the host has complied with, meaning that it uses no resource outside that grant.
+    /// The newest `LoanGrant` that this node has complied with: it uses no borrowed virtual address outside that grant,
+    /// so the leader can reuse those that it recalled.
     package var settledGrant: GrantID?
-    /// Whether the host needs a long grant because its process is about to be replaced.
+    /// Whether this node asks for a longer loan of its virtual addresses, so that it keeps them during its in-place
+    /// upgrade.
     package var wantsLongGrant: Bool
 
     package init(
@@ -91,7 +97,7 @@ package struct BorrowerRequest: Hashable, Sendable {
 
 package struct GrantID: Hashable, Sendable {
     package var term: Term
-    /// The round of the heartbeat that carried the grant.
+    /// The sequence number of the heartbeat in which the leader granted the loan of virtual addresses.
     package var round: UInt64
 
     package init(term: Term, round: UInt64) {
@@ -100,11 +106,13 @@ package struct GrantID: Hashable, Sendable {
     }
 }
 
-/// The resources that are lent to this node. A loan outlives the leader's term, so that an election does not revoke it.
+/// The resources (virtual addresses) that a leader has lent to this node. A loan outlives the leader's term, so that an
+/// election does not revoke it.
 package struct BorrowedResources: Hashable, Sendable {
     package var grant: GrantID
     package var resources: [LendableResource]
-    /// The expiry time on the local clock. Compare it with the current time before every use of the resources.
+    /// The time on the local clock at which the loan expires. Compare it with the current time before every use of the
+    /// borrowed virtual addresses.
     package var validUntil: Instant
 
     package init(grant: GrantID, resources: [LendableResource], validUntil: Instant) {
@@ -114,38 +122,42 @@ package struct BorrowedResources: Hashable, Sendable {
     }
 }
 
-/// The leader's record of the resources that it has lent to one peer in the current term.
+/// The leader's record of the resources (virtual addresses) that it has lent to one peer in the current term.
 struct PeerLoans: Hashable, Sendable {
-    /// A resource that the borrower may still be using.
+    /// A lent resource (a virtual address) that the borrowing follower may still be using.
     struct ActiveLoan: Hashable, Sendable {
         var resource: LendableResource
         var boot: UInt64
-        /// The expiry time on the leader's clock. It is later than any expiry that the borrower can compute on its own
-        /// clock.
+        /// The time on the leader's clock at which the loan of a virtual address expires. It is later than any expiry
+        /// that the borrower can compute on its own clock.
         var until: Instant
-        /// The first heartbeat round whose grant no longer included the resource.
+        /// The sequence number of the first heartbeat that no longer lent this virtual address to the follower, or nil
+        /// if the loan has not been revoked.
         var revokedInRound: UInt64?
     }
 
     private(set) var report: BorrowerReport?
     private(set) var reportReceivedAt = Instant.zero
-    /// The resources that the next grant will include.
+    /// The resources (virtual addresses) that the leader's next heartbeat will lend to this peer.
     private(set) var assigned: [LendableResource] = []
     private(set) var inUse: [ActiveLoan] = []
     private var isLong = false
     private var firstLongRound: UInt64?
-    /// The time on the leader's clock by which all long grants to this peer have expired.
+    /// The time on the leader's clock by which this peer's long loans of virtual addresses, which cover an in-place
+    /// upgrade, have all expired.
     private(set) var longUntil = Instant.zero
 
-    /// Whether any resource is lent to the peer or is still being recalled from it.
+    /// Whether any resource (virtual address) is lent to the peer or is still being recalled from it.
     var isActive: Bool { !assigned.isEmpty || !inUse.isEmpty }
 
-    /// The resources that the borrower may use now or will receive with the next grant.
+    /// The resources (virtual addresses) that the borrowing peer may be using now or is about to be lent, and that no
+    /// other node may therefore use.
     var claims: [LendableResource] { assigned + inUse.map(\.resource).filter { !assigned.contains($0) } }
 
     var nextExpiry: Instant { inUse.map(\.until).min() ?? .distantFuture }
 
-    /// Sets the resources and the duration of future grants, and returns whether anything changed.
+    /// Sets the virtual addresses that future heartbeats lend to this peer, and whether those loans are long enough to
+    /// cover an in-place upgrade. Returns whether anything changed.
     mutating func assign(_ resources: [LendableResource], isLong: Bool) -> Bool {
         guard assigned != resources || self.isLong != isLong else { return false }
         assigned = resources
@@ -154,7 +166,8 @@ struct PeerLoans: Hashable, Sendable {
         return true
     }
 
-    /// Returns whether a borrower that has acknowledged `round` holds a long grant.
+    /// Returns whether a follower that has acknowledged heartbeat number `round` holds its borrowed virtual addresses
+    /// for long enough to cover an in-place upgrade.
     func isLong(at round: UInt64) -> Bool { firstLongRound.map { $0 <= round } ?? false }
 
     mutating func handleReport(_ report: BorrowerReport, at now: Instant) {
@@ -168,13 +181,14 @@ struct PeerLoans: Hashable, Sendable {
         inUse.removeAll { use in use.revokedInRound.map { $0 <= report.settledGrant } ?? false }
     }
 
-    /// Ends the loans that were not renewed in time. They end even if they are still assigned, because the leader may
-    /// need the resources.
+    /// Ends the loans of virtual addresses that were not renewed in time. They end even if the addresses are still
+    /// assigned to the peer, because the leader may have to take them over.
     mutating func expire(at now: Instant) {
         end { $0.until <= now }
     }
 
-    /// Ends all loans of the dead borrower process that `boot` identifies.
+    /// Ends all loans of virtual addresses to a follower's process that has died. `boot` is the random ID of that
+    /// process.
     mutating func processEnded(boot: UInt64) {
         end { $0.boot == boot }
         if report?.stamp.boot == boot { report = nil }
@@ -190,8 +204,9 @@ struct PeerLoans: Hashable, Sendable {
         }
     }
 
-    /// Returns the grant for the heartbeat of `round` and extends the loans accordingly. `short` and `long` are the
-    /// maximum durations of a regular and a long grant on the leader's clock.
+    /// Returns the loan of virtual addresses to send in heartbeat number `round`, and extends the recorded expiry times
+    /// accordingly. `short` is the maximum duration of a regular loan on the leader's clock, and `long` is that of one
+    /// that covers an in-place upgrade.
     mutating func grant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds) -> LoanGrant? {
         guard isActive, let stamp = report?.stamp else { return nil }
         if isLong {
@@ -203,8 +218,8 @@ struct PeerLoans: Hashable, Sendable {
         }
         let end = reportReceivedAt + (isLong ? long : short)
         for resource in assigned {
-            // Never shorten the expiry: this grant may be lost, and the borrower would then use an earlier, longer
-            // grant until it ends.
+            // Never shorten the recorded expiry of a loan: this heartbeat may be lost, and the borrower would then use
+            // the address until its earlier, longer loan ends.
             let previousExpiry = inUse.first { $0.resource == resource && $0.boot == stamp.boot }?.until ?? .zero
             inUse.removeAll { $0.resource == resource && $0.boot == stamp.boot }
             inUse.append(ActiveLoan(resource: resource, boot: stamp.boot, until: max(end, previousExpiry)))
@@ -213,20 +228,22 @@ struct PeerLoans: Hashable, Sendable {
     }
 }
 
-/// Lending of resources from the leader to followers. Each grant is a follower's lease, timed like the leader's own.
+/// Lending of resources (virtual addresses) from the leader to followers. Each `LoanGrant` is a follower's lease on its
+/// addresses, timed like the leader's own lease.
 ///
-/// A grant ends `leaseDuration` after the follower *sent* the report that the grant echoes, so network delays only
-/// shorten it. The leader received that report later. It waits `leaseWaitTime` from then, or until the follower reports
-/// that it no longer uses the resource. A leader only issues grants while its own lease is valid, so all grants of
-/// earlier terms end at most `leaseWaitTime` after `claimableFrom`.
+/// A grant ends `leaseDuration` after the follower *sent* the heartbeat reply whose timestamp the grant echoes, so
+/// network delays only shorten it. The leader received that reply later. It waits `leaseWaitTime` from then, or until
+/// the follower reports that it no longer uses the resource. A leader only issues grants while its own lease is valid,
+/// so all grants of earlier terms end at most `leaseWaitTime` after the old leader's lease does (`claimableFrom`).
 ///
-/// Long grants use `longLeaseDuration` and `longLeaseWaitTime` instead. They cover the replacement of the borrower's or
-/// the leader's process. The host requests them only for loans that the next leader is certain to know about.
+/// Long grants use `longLeaseDuration` and `longLeaseWaitTime` instead. They cover an in-place upgrade of the borrower
+/// or the leader. The host application requests them only for loans that the next leader is certain to know about.
 extension Raft {
-    /// Replaces the set of resources that this leader lends. Omitted resources are recalled, and may be used elsewhere
-    /// once they have disappeared from `PeerStatus.claims`. Has no effect on a follower.
+    /// Replaces the set of resources (virtual addresses) that this leader lends to each peer. Omitted resources are
+    /// recalled, and may be used elsewhere once they have disappeared from `PeerStatus.claims`. Has no effect on a
+    /// follower.
     ///
-    /// - Parameter long: The nodes that get long grants.
+    /// - Parameter longGrantees: The nodes whose loans must last long enough to cover an in-place upgrade.
     package mutating func lend(_ resources: [NodeID: [LendableResource]], long: Set<NodeID> = [], at now: Instant) {
         advanceClock(to: now)
         guard let peers = leadership?.peers else { return }
@@ -238,9 +255,10 @@ extension Raft {
         }
     }
 
-    /// Replaces the borrowing preferences that this node reports to the leader. A change is sent immediately.
+    /// Replaces the preferences for borrowing virtual addresses that this node reports to the leader. A change is sent
+    /// immediately.
     ///
-    /// - Parameter request: Nil if the host does not take part in lending. A node that took part before then reports
+    /// - Parameter request: Nil if this node does not take part in lending. A node that took part before then reports
     ///   that it wants nothing, because the leader acts on the last report that it received.
     package mutating func borrow(_ request: BorrowerRequest?, at now: Instant) {
         advanceClock(to: now)
@@ -251,7 +269,8 @@ extension Raft {
         if leadership == nil, let leader, following.lastHeartbeat > .never { sendHeartbeatReply(to: leader) }
     }
 
-    /// Reports that the process of `node` that `boot` identifies is dead, which ends all of its loans.
+    /// Reports that the process of `node` with the random ID `boot` is dead, which ends its loans of virtual addresses
+    /// without waiting for them to expire.
     package mutating func borrowerGone(_ node: NodeID, boot: UInt64, at now: Instant) {
         advanceClock(to: now)
         guard let position = leadership?.index(of: node) else { return }
@@ -272,8 +291,8 @@ extension Raft {
             returned: request.returned, settledGrant: settledGrant, wantsLongGrant: request.wantsLongGrant)
     }
 
-    /// Accepts a grant only if it echoes a report of this process, because only then is its timestamp known to be from
-    /// the local clock.
+    /// Accepts a loan of virtual addresses from the leader, but only if it echoes a timestamp that this process sent,
+    /// because only then can its expiry be computed on the local clock.
     mutating func handleGrant(_ grant: LoanGrant?, round: UInt64) {
         guard let grant, grant.echo.boot == boot, grant.echo.sentAt <= now else { return }
         borrowed = BorrowedResources(

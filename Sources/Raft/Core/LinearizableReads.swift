@@ -5,8 +5,8 @@ struct UnconfirmedRead: Hashable, Sendable {
     var id: ReadID
     /// The node that requested the read, or nil for a local read.
     var requester: NodeID?
-    /// The first heartbeat round after the request. Once a majority acknowledges this round or a later one, this node
-    /// was provably still the leader when the read arrived.
+    /// The sequence number of the first heartbeat after the read request. Once a majority acknowledges that heartbeat
+    /// or a later one, this node was provably still the leader when the read arrived.
     var round: UInt64
 }
 

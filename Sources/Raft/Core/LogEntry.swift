@@ -45,8 +45,8 @@ package struct Membership: Hashable, Sendable {
 package struct HardState: Hashable, Sendable {
     package var term: Term
     package var vote: NodeID?
-    /// The term whose leader was promised a long lease that may still be valid (see `LongLeasePromise`), or zero if
-    /// there is none.
+    /// The term whose leader this voter promised a long lease (an extended lease that covers an in-place upgrade), or
+    /// zero if there is none. It is persisted so that the voter keeps the promise across a restart.
     package var promisedTerm: Term
 
     package init(term: Term = .zero, vote: NodeID? = nil, promisedTerm: Term = .zero) {

@@ -1,16 +1,19 @@
 import Posix
 
-/// Tracks a leader's request for one long lease and the voters that have granted it.
+/// Tracks a leader's request for a long lease (an extended leader lease that covers an in-place upgrade) and the voters
+/// that have granted it.
 struct LongLease: Hashable, Sendable {
     let sentAt: Instant
-    /// The nodes other than the leader that have promised the long lease.
+    /// The peers that have promised to honor the extended lease that the leader requested for its in-place upgrade.
     var granted: Set<NodeID> = []
 }
 
-/// This node's promise to honor a leader's long lease.
+/// This voter's promise to honor a long lease, with which the leader stays in office while it pauses for an in-place
+/// upgrade.
 struct LongLeasePromise: Hashable, Sendable {
     let term: Term
-    /// The time on the local clock by which the promised lease has certainly expired.
+    /// The time on the local clock by which the extended lease that this voter promised the leader has certainly
+    /// expired.
     let until: Instant
 }
 
@@ -32,15 +35,19 @@ package struct RaftResumeState: Equatable, Sendable {
     }
 
     package var term: Term
-    /// The last position of the log. The whole log is durable.
+    /// The position of the last entry in the Raft log when the old process stopped for an in-place upgrade. The whole
+    /// log is durable.
     package var last: LogPosition
     package var commit: LogIndex
     package var releasedThrough: Term
-    /// The state needed to remain leader, or nil if the node was not the leader or had no long lease.
+    /// The state that the new process needs to remain leader after an in-place upgrade, or nil if the node was not the
+    /// leader or had no extended lease to cover the pause.
     package var leaderState: LeaderResumeState?
-    /// The random ID by which lenders identify the old process. The new process adopts it.
+    /// The random ID by which the leader identifies the process that an in-place upgrade replaces. The new process
+    /// adopts it, and so keeps the borrowed virtual addresses.
     package var boot: UInt64
-    /// The newest heartbeat of the term that the old process replied to.
+    /// The newest heartbeat of the current term that this node replied to before its process was replaced in an
+    /// in-place upgrade.
     package var lastHeartbeat: HeartbeatStamp
     package var borrowed: BorrowedResources?
 
@@ -71,7 +78,8 @@ package struct RaftResumeState: Equatable, Sendable {
 /// processes. The new process can therefore continue in the same term. It has the same log and relearns the progress of
 /// its peers.
 extension Raft {
-    /// Asks the voters for a long lease. `status.longLeaseEnd` is set once a majority has promised it.
+    /// Asks the voters for a long lease, which keeps this node leader during an in-place upgrade. `status.longLeaseEnd`
+    /// is set once a majority has promised it.
     package mutating func requestLongLease(at now: Instant) {
         advanceClock(to: now)
         guard let leadership, leadership.handover == nil, now >= leadership.claimableFrom else { return }
@@ -80,15 +88,15 @@ extension Raft {
         for peer in leadership.peers where peer.removal == nil { send(request, to: peer.id) }
     }
 
-    /// The end of the long lease, or nil unless a majority has promised it.
+    /// The end of the extended leader lease that covers an in-place upgrade, or nil unless a majority has promised it.
     var longLeaseEnd: Instant? {
         guard let request = leadership?.longLease, leadership?.leaseSurrendered == false else { return nil }
         guard membership.hasMajority(where: { $0 == id || request.granted.contains($0) }) else { return nil }
         return request.sentAt + timing.longLeaseDuration
     }
 
-    /// The state from which the node's next process resumes, or nil while any write is not durable yet. After handing
-    /// it over, this process must not use the core again.
+    /// The state from which the node's next process resumes after an in-place upgrade, or nil while any write is not
+    /// durable yet. After passing it on, this process must not use the Raft core again.
     package var resumeState: RaftResumeState? {
         guard writes.durable == log.last.index, writes.isDurable(hardState) else { return nil }
         var resumeState = RaftResumeState(
@@ -103,7 +111,8 @@ extension Raft {
         return resumeState
     }
 
-    /// Resumes from the previous process's state if the log on disk matches it. Otherwise the node starts normally.
+    /// Resumes from the state that the previous process passed on in an in-place upgrade, if the log on disk matches
+    /// it. Otherwise the node starts normally.
     mutating func resume(_ resumeState: RaftResumeState) {
         guard term == resumeState.term, log.last == resumeState.last, resumeState.commit <= log.last.index else {
             return
@@ -112,7 +121,8 @@ extension Raft {
         following = FollowerState(matched: commit)
         releasedThrough = resumeState.releasedThrough
         boot = resumeState.boot
-        // A grant that was still in flight must not replace a newer one that the old process had accepted.
+        // Keep ignoring heartbeats that predate the upgrade, so that a delayed one cannot replace the current loan of
+        // virtual addresses with an older one.
         following.lastHeartbeat = resumeState.lastHeartbeat
         borrowed = resumeState.borrowed
         guard let leaderState = resumeState.leaderState else { return }
@@ -120,7 +130,8 @@ extension Raft {
         var leadership = LeaderState(
             log: log, commit: commit, self: id, claimableFrom: leaderState.claimableFrom, formerLeader: nil,
             now: now)
-        // The old process may have issued grants right until it stopped.
+        // The process that this one replaces may have lent virtual addresses right until it stopped, so assume that
+        // such loans date from now.
         leadership.lastInheritedGrantAt = now
         leadership.isResumed = true
         leadership.stamp = HeartbeatStamp(round: leaderState.heartbeatRound, sentAt: .zero)
@@ -144,8 +155,9 @@ extension Raft {
     }
 
     mutating func sendPendingLongLeaseGrant() {
-        // A promise can be cleared and made again, so the durable hard state may equal the current one while a
-        // different one is still being written. Wait for all pending writes.
+        // Confirm the leader's long lease only once no hard state write is pending. The promise to honor it can be
+        // cleared and made again, so the durable hard state may equal the current one while a different one is still
+        // being written.
         guard let sentAt = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else { return }
         following.pendingLongLeaseGrant = nil
         send(.longLeaseGrant(LongLeaseGrant(term: term, sentAt: sentAt)), to: leader)
@@ -156,7 +168,8 @@ extension Raft {
         leadership?.longLease?.granted.insert(sender)
     }
 
-    /// Removes an expired long-lease promise from the hard state, so that a restart does not wait for it again.
+    /// Removes this voter's expired promise of an extended leader lease from the hard state, so that the node does not
+    /// wait for that lease again after a restart.
     mutating func clearExpiredPromise() {
         guard hardState.promisedTerm > .zero, activePromise == nil else { return }
         promise = nil

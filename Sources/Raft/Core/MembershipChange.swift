@@ -62,9 +62,9 @@ extension Raft {
         return isNear && now - peer.lastContact <= timing.minElectionTimeout
     }
 
-    /// Takes the next step once the current membership is committed. It leaves a joint configuration, even one that an
-    /// earlier leader entered, steps down if this leader is no longer a voter, or promotes a joining member that has
-    /// caught up.
+    /// Takes the next step of a membership change once the current membership is committed. It leaves a joint
+    /// configuration, even one that an earlier leader entered, steps down if this leader is no longer a voter, or
+    /// promotes a joining member that has caught up.
     mutating func continueMembershipChange() {
         guard let leadership, commit >= leadership.firstIndexOfTerm, log.membershipIndex <= commit else { return }
         if membership.isJoint {
@@ -100,7 +100,8 @@ extension Raft {
 
     mutating func dropRemovedPeers() {
         let now = self.now
-        // Keep tracking a removed node as long as it may still be using resources that were lent to it.
+        // Keep tracking a removed node as long as it may still be using virtual addresses that were lent to it, so that
+        // no other node takes them yet.
         leadership?.peers.removeAll { peer in
             peer.removal.map { $0.at <= now && !peer.loans.isActive } ?? false
         }

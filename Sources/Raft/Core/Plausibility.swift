@@ -1,10 +1,11 @@
 /// Rejects terms and indexes that are further ahead than a cluster could have advanced since this node last heard from
 /// it. A bogus number would be permanent, because an adopted value is persisted and all later values count up from it.
 struct PlausibilityCheck: Hashable, Sendable {
-    /// The number of elections that this node may have missed. At one election every 25 ms, they would take 800 years.
+    /// How far a peer's term may exceed the local one before it is considered bogus. At one election every 25 ms, such
+    /// a gap would take 800 years.
     static let maxTermJump: UInt64 = 1 << 40
-    /// The number of log entries that this node may have missed. At 100,000 entries per second, they would take 80
-    /// years.
+    /// How far a log index in a message may exceed the local log before it is considered bogus. At 100,000 entries per
+    /// second, such a gap would take 80 years.
     static let maxIndexJump: UInt64 = 1 << 48
 
     /// The implausibly high term that each peer has claimed.
@@ -15,8 +16,9 @@ extension Raft {
     /// The peers whose messages are ignored, with the implausibly high terms that they claim.
     package var implausibleTerms: [NodeID: Term] { plausibility.claims }
 
-    /// Returns whether `message` should be processed at all. An implausibly high term is accepted only if a majority of
-    /// the voters claims one, or if this node is joining and knows no voters yet.
+    /// Returns whether `message` should be processed at all, and records which peers claim an implausibly high term.
+    /// Such a term is accepted only if a majority of the voters claims one, or if this node is joining and knows no
+    /// voters yet.
     mutating func trusts(_ message: RaftMessage, from sender: NodeID) -> Bool {
         guard isPlausible(message.highestIndex) else { return false }
         let limit = Term(term.number + PlausibilityCheck.maxTermJump)

@@ -24,11 +24,11 @@ extension Membership {
     /// Returns the highest value that a quorum has reached, or nil if there are no voters.
     package func majorityValue<Value: Comparable>(_ value: (NodeID) -> Value) -> Value? {
         func reached(by nodes: [NodeID]) -> Value {
-            // This runs several times per heartbeat, so allocate on the stack.
+            // Quorum values are computed several times per heartbeat, so allocate the buffer on the stack.
             withUnsafeTemporaryAllocation(of: Value.self, capacity: nodes.count) { values in
                 defer { values.deinitialize() }
-                // Use insertion sort. There are few voters, and the standard library's sort is a lot of code to load
-                // for a heartbeat.
+                // Use insertion sort. There are few voters, and the standard library's sort would pull far more code
+                // into the CPU cache on every heartbeat.
                 for (count, node) in nodes.enumerated() {
                     values.initializeElement(at: count, to: value(node))
                     var slot = count

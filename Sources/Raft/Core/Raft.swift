@@ -11,7 +11,7 @@ import Posix
 package struct Raft: Hashable, Sendable {
     let settings: RaftSettings
     var random: RandomSource
-    /// The latest time that was passed to the core.
+    /// The latest time that the caller has passed in. The Raft core never reads a clock itself.
     var now: Instant
 
     /// The persistent Raft state. Its term is never lower than the term of any entry in the log.
@@ -35,7 +35,8 @@ package struct Raft: Hashable, Sendable {
     /// The time at which this node starts an election, if it is a voter and not the leader.
     var electionDeadline: Instant
     var contact: LeaderContact
-    /// The term up to which all leases are known to have been released.
+    /// The term up to which all leaders are known to have released their leases, so that a new leader need not wait for
+    /// those to expire.
     var releasedThrough = Term.zero
     var promise: LongLeasePromise?
     /// The nodes that should become leader only if no other voter can.
@@ -44,21 +45,23 @@ package struct Raft: Hashable, Sendable {
     var newestLeaderTerm = Term.zero
     let startedAt: Instant
     var borrowed: BorrowedResources?
-    /// The host's borrowing preferences, or nil until the host takes part in lending.
+    /// This node's preferences for borrowing virtual addresses from the leader, or nil until it takes part in lending.
     var borrowerRequest: BorrowerRequest?
-    /// The random ID by which lenders identify this process. A replacement process adopts it and so keeps the grants.
+    /// The random ID by which the leader identifies this process. After an in-place upgrade the new process adopts it,
+    /// and so keeps the borrowed virtual addresses.
     var boot: UInt64
     /// The last index of the log that was recovered at startup, whether committed or not.
     let recoveredThrough: LogIndex
-    /// The position that replay must reach. Before the restart, this node served no state beyond this entry.
+    /// The log position that must be applied after a restart before this node serves its state again. Before the
+    /// restart, it served no state beyond this entry.
     var replayTarget = LogPosition.zero
     var commitToRecord = LogIndex.zero
 
     var plausibility = PlausibilityCheck()
     /// The disk space that remains for the log after the writes in flight, or `Int.max` while space is plentiful.
     package var freeLogBytes = Int.max
-    /// Whether the host uses the lease for anything but reads. If not, a single-node cluster runs no periodic heartbeat
-    /// rounds, and each read starts its own.
+    /// Whether the host application uses the leader lease for anything but reads, such as holding virtual addresses. If
+    /// not, a single-node cluster needs no periodic heartbeats and renews the lease for each read instead.
     package var hostNeedsLease = true
     var readsAwaitingApply: [ServedRead] = []
     var output = Ready()
@@ -190,7 +193,8 @@ package struct Raft: Hashable, Sendable {
         let through = min(commit, LogIndex(applying.number + UInt64(limits.maxCommittedPerReady)))
         output.committed = Array(log.entries(applying.next, through: through))
         applying = through
-        // Events since the snapshot arrived may have made it obsolete.
+        // Do not install a received snapshot if the commit index has since caught up with it or this node has become
+        // leader.
         if let snapshot = output.restore, snapshot.index <= commit || leadership != nil { output.restore = nil }
         assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "")")
         defer { output = Ready() }

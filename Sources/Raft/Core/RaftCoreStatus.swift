@@ -11,9 +11,10 @@ package enum RaftRole: Equatable, Sendable {
 /// The period during which a leader may act alone, for example to hold a virtual address or serve reads.
 package struct Lease: Equatable, Sendable {
     package var term: Term
-    /// The end of the lease on the local clock. Compare it with the current time before every use.
+    /// The end of the leader lease on the local clock. Compare it with the current time before every use.
     package var validUntil: Instant
-    /// The time until which an earlier leader's lease may be valid. Nothing may be claimed before it.
+    /// The time until which an earlier leader's lease may be valid. The new leader must not claim virtual addresses or
+    /// serve reads before it.
     package var claimableFrom: Instant
 
     package init(term: Term, validUntil: Instant, claimableFrom: Instant) {
@@ -46,14 +47,15 @@ package struct RaftCoreStatus: Sendable {
     package var committedMembership: Membership
     /// The leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered it.
     package var lease: Lease?
-    /// The end of the long lease that a majority has promised this leader, if any (see LongLease.swift).
+    /// The end of the extended lease that a majority has promised this leader for its in-place upgrade, if any.
     package var longLeaseEnd: Instant?
     /// On a leader, whether a quorum has replied within the election timeout. On other nodes, whether a leader is
     /// known.
     package var hasQuorum: Bool
     /// The status of the other members. The list is empty unless this node is the leader.
     package var peers: [PeerStatus]
-    /// The resources that a leader has lent to this node, as opposed to those that it holds under its own lease.
+    /// The resources (virtual addresses) that a leader has lent to this node, as opposed to those that it holds as the
+    /// leader itself.
     package var borrowed: BorrowedResources?
     package var lending: LendingStatus
     /// The voter to which this leader would transfer leadership, or nil on other nodes.
@@ -69,19 +71,21 @@ package struct PeerStatus: Sendable {
     package var matched: LogIndex
     package var lastContact: Instant
     package var isReceivingSnapshot: Bool
-    /// Whether the peer has reported in this term that it is willing to borrow resources.
+    /// Whether the peer has reported in this term that it is willing to borrow virtual addresses from the leader.
     package var acceptsLoans: Bool
-    /// The granted resources that the peer no longer wants.
+    /// The lent resources (virtual addresses) that the peer wants to give back to the leader.
     package var returned: [LendableResource]
-    /// The resources that the peer may use now or will receive with the next grant. Only this term's loans are
-    /// included. See `LendingStatus` for earlier terms.
+    /// The resources (virtual addresses) that the peer may be using now or is about to be lent. Only this term's loans
+    /// are included. See `LendingStatus` for earlier terms.
     package var claims: [LendableResource]
-    /// The resources in `claims` that have already been granted to the peer.
+    /// The resources (virtual addresses) that the leader has already lent to the peer in a heartbeat. Unlike `claims`,
+    /// this excludes those that are merely about to be lent.
     package var granted: [LendableResource]
     package var wantsLongGrant: Bool
-    /// Whether the peer has acknowledged a long grant.
+    /// Whether the peer has acknowledged a loan of virtual addresses that is long enough to cover an in-place upgrade.
     package var hasLongGrant: Bool
-    /// The time by which all of this term's long grants to the peer have expired.
+    /// The time by which this term's long loans of virtual addresses to the peer, which cover an in-place upgrade, have
+    /// all expired.
     package var longGrantsEnd: Instant
 
     package init(
@@ -104,26 +108,28 @@ package struct PeerStatus: Sendable {
     }
 }
 
-/// The information that a host needs in order to lend resources safely, in particular about grants of earlier leaders.
+/// The information that the application on top of Raft needs in order to lend virtual addresses safely, in particular
+/// about the loans of earlier leaders.
 package struct LendingStatus: Sendable {
     /// Whether this node is the leader and has applied everything that was committed in earlier terms.
     package var hasAppliedEarlierTerms: Bool
     /// Whether this node has applied every entry that was in its log at startup.
     package var hasReplayed: Bool
-    /// The time until which grants from earlier terms may be in use. It is `distantFuture` unless this node is the
-    /// leader.
+    /// The time until which followers may still use virtual addresses that earlier leaders lent them for the regular
+    /// duration. It is `distantFuture` unless this node is the leader.
     package var inheritedGrantsEnd: Instant
-    /// The time until which long grants from earlier terms may be in use. It is `distantFuture` unless this node is the
-    /// leader.
+    /// The time until which followers may still use virtual addresses that earlier leaders lent them for the longer
+    /// duration of an in-place upgrade. It is `distantFuture` unless this node is the leader.
     package var inheritedLongGrantsEnd: Instant
-    /// Whether this leader took over the term from a previous process of the same node.
+    /// Whether this leader inherited its term from the node's previous process in an in-place upgrade, instead of
+    /// winning an election.
     package var isResumed: Bool
-    /// The maximum duration of a regular grant on any node's clock.
+    /// The maximum time, on any node's clock, that a regular loan of virtual addresses lasts unless it is renewed.
     package var maxGrantDuration: Nanoseconds
-    /// The previous leader, which uses no resources from earlier terms after `Lease.claimableFrom`. Nil if it is not
-    /// known.
+    /// The previous leader, which no longer uses its old virtual addresses once its lease has ended
+    /// (`Lease.claimableFrom`). Nil if it is not known.
     package var formerLeader: NodeID?
-    /// The random ID by which the leader identifies this process.
+    /// The random ID by which the leader identifies this process when it lends virtual addresses to it.
     package var boot: UInt64
 }
 
@@ -138,7 +144,7 @@ package enum MembershipChange: Equatable, Sendable {
 
 package enum MembershipChangeError: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
-    /// Another change is in progress, or no entry of this term has been committed yet. Retry soon.
+    /// Another membership change is in progress, or no entry of this term has been committed yet. Retry soon.
     case changeInProgress
     case alreadyMember
     case notMember
@@ -163,7 +169,7 @@ package enum MembershipChangeError: Error, Equatable, Sendable, CustomStringConv
 package enum LeadershipTransferError: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
     case alreadyInProgress
-    /// There is no other voter, or the requested target is not a voter.
+    /// Leadership cannot be transferred, because there is no other voter or the requested target is not a voter.
     case noTarget
 
     package var description: String {

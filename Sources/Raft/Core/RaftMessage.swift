@@ -51,7 +51,8 @@ package struct VoteRequest: Hashable, Sendable {
     package var attempt: UInt64
     /// The position of the candidate's last log entry.
     package var last: LogPosition
-    /// The term up to which the candidate knows that all leases have been released.
+    /// The term up to which the candidate knows that all leaders have released their leases, so that voters need not
+    /// wait for those to expire.
     package var releasedThrough: Term
 
     package init(term: Term, attempt: UInt64, last: LogPosition, releasedThrough: Term) {
@@ -79,13 +80,15 @@ package struct VoteReply: Hashable, Sendable {
 
 /// Describes how long ago a voter last heard from a leader, measured on the voter's clock.
 package struct LeaderContactAge: Hashable, Sendable {
-    /// The term of the last leader, or nil if the voter has not heard from one since it started. A restart may have
-    /// erased a contact, so `age` is then the voter's uptime.
+    /// The term of the leader that the voter last heard from, or nil if it has heard from none since it started. A
+    /// restart may have erased a contact, so `age` is then the voter's uptime.
     package var term: Term?
     package var age: Nanoseconds
-    /// The term whose leader the voter promised a long lease, or zero if there is no promise.
+    /// The term whose leader the voter promised an extended lease for an in-place upgrade, or zero if there is no such
+    /// promise.
     package var promisedTerm: Term
-    /// The maximum remaining duration of the promised long lease.
+    /// The maximum remaining duration of the extended lease that the voter promised an earlier leader for its in-place
+    /// upgrade. A new leader must wait for it to expire.
     package var promiseRemaining: Nanoseconds
     /// The newest term in which the voter was leader or heard from one since it started.
     package var newestLeaderTerm: Term
@@ -107,7 +110,8 @@ package struct LeaderContactAge: Hashable, Sendable {
 
 /// Identifies a heartbeat round and its send time on the leader's clock. Followers echo it unchanged.
 package struct HeartbeatStamp: Hashable, Comparable, Sendable {
-    /// The round number, which starts at 1 in each term.
+    /// The heartbeat's sequence number, which starts at 1 in each term and increases with each broadcast to the
+    /// followers.
     package var round: UInt64
     package var sentAt: Instant
 
@@ -124,7 +128,8 @@ package struct Heartbeat: Hashable, Sendable {
     package var term: Term
     package var stamp: HeartbeatStamp
     package var commit: LogIndex
-    /// The resources lent to the receiver, or nil if it has no loans.
+    /// The virtual addresses that the leader lends to the follower that receives this heartbeat, or nil if there are no
+    /// loans.
     package var grant: LoanGrant?
 
     package init(term: Term, stamp: HeartbeatStamp, commit: LogIndex, grant: LoanGrant? = nil) {
@@ -142,7 +147,8 @@ package struct HeartbeatReply: Hashable, Sendable {
     package var stamp: HeartbeatStamp
     /// The highest index at which the follower's log is durable and matches the leader's.
     package var matched: LogIndex
-    /// The follower's loan status, or nil if it has borrowed nothing and does not take part in lending.
+    /// The follower's report on borrowing virtual addresses from the leader, or nil if it has borrowed none and does
+    /// not take part in lending.
     package var borrower: BorrowerReport?
 
     package init(term: Term, stamp: HeartbeatStamp, matched: LogIndex, borrower: BorrowerReport? = nil) {
@@ -226,7 +232,8 @@ package struct NewerTermNotice: Hashable, Sendable {
     package init(term: Term) { self.term = term }
 }
 
-/// Announces that the leader of `term` has permanently surrendered its lease and withdrawn everything tied to it.
+/// Announces that the leader of `term` has permanently surrendered its lease and withdrawn everything tied to it, such
+/// as virtual addresses, so that a successor need not wait for the lease to expire.
 package struct LeaseReleased: Hashable, Sendable {
     package var term: Term
     package init(term: Term) { self.term = term }
@@ -239,11 +246,12 @@ package struct TimeoutNow: Hashable, Sendable {
     package init(term: Term) { self.term = term }
 }
 
-/// A leader's request for one lease of `RaftTiming.longLeaseDuration`, measured from the time at which the request is
-/// sent.
+/// A leader's request for one extended lease that covers its in-place upgrade. The lease lasts
+/// `RaftTiming.longLeaseDuration` from the time at which the request is sent.
 package struct LongLeaseRequest: Hashable, Sendable {
     package var term: Term
-    /// The send time on the leader's clock. The voter echoes it unchanged.
+    /// The time on the leader's clock at which it requested the extended lease, and from which that lease runs. The
+    /// voter echoes it unchanged.
     package var sentAt: Instant
 
     package init(term: Term, sentAt: Instant) {
@@ -252,7 +260,8 @@ package struct LongLeaseRequest: Hashable, Sendable {
     }
 }
 
-/// A voter's reply to a `LongLeaseRequest`, sent once its promise is durable.
+/// A voter's promise to honor the extended lease that the leader requested for its in-place upgrade. It is sent once
+/// the promise is durable.
 package struct LongLeaseGrant: Hashable, Sendable {
     package var term: Term
     package var sentAt: Instant

@@ -4,8 +4,8 @@ package struct RaftSettings: Hashable, Sendable {
     package var id: NodeID
     package var timing: RaftTiming
     package var limits: RaftLimits
-    /// The seed of the core's random number generator. It must differ at every start, because campaign IDs are derived
-    /// from it.
+    /// The seed of the Raft core's random number generator. It must differ at every start, because the IDs that
+    /// distinguish election attempts are derived from it.
     package var seed: UInt64
 
     package init(id: NodeID, timing: RaftTiming = .lan, limits: RaftLimits = RaftLimits(), seed: UInt64) {
@@ -25,44 +25,45 @@ package struct RaftTiming: Hashable, Sendable {
     /// Succession.swift).
     package var minElectionTimeout: Nanoseconds
     package var maxElectionTimeout: Nanoseconds
-    /// The extra time that a new leader waits after an old lease, in case the old host is late in withdrawing what is
-    /// tied to it.
+    /// The extra time that a new leader waits after an old lease has expired, in case the old leader is late in
+    /// removing its virtual addresses.
     package var leaseMargin: Nanoseconds
     /// The delay between the campaigns of successive voters once there is proof that the leader's process is dead.
     package var campaignStagger: Nanoseconds
-    /// How long the leader delays announcing a commit that no append has carried, unless a member is waiting for it.
-    /// Meanwhile the leader responds to its client, and the next append may carry the commit index.
+    /// How long the leader waits before it sends a new commit index in a message of its own, unless a member is waiting
+    /// for it. Meanwhile the leader responds to its client, and the next append may carry the commit index for free.
     package var commitNoticeDelay = Nanoseconds.milliseconds(1)
-    /// The duration of the long lease that a leader may request to cover the replacement of its process (see
-    /// LongLease.swift).
+    /// The duration of the extended lease that a leader may request in order to remain leader during an in-place
+    /// upgrade of its process.
     package var longLeaseDuration = Nanoseconds.seconds(2)
     /// A leader steps down if a disk write takes longer than this. The value is well above the lease duration: a leader
     /// can commit without its own disk, so clients do not notice a short stall, but they do notice a leader change.
     package var diskStallTimeout: Nanoseconds
 
-    /// The profile for nodes on one local network. The machine must schedule threads within about 20 ms.
+    /// The Raft timing profile for nodes on one local network. The machine must schedule threads within about 20 ms.
     package static let lan = RaftTiming(
         heartbeatInterval: .milliseconds(10), leaseDuration: .milliseconds(40), minElectionTimeout: .milliseconds(50),
         maxElectionTimeout: .milliseconds(75), leaseMargin: .milliseconds(5), campaignStagger: .milliseconds(4))
 
-    /// The profile for clusters that are idle most of the time.
+    /// The Raft timing profile for clusters that are idle most of the time. It sends fewer heartbeats than `lan`, at
+    /// the cost of slower failover.
     package static let calm = RaftTiming(
         heartbeatInterval: .milliseconds(40), leaseDuration: .milliseconds(90), minElectionTimeout: .milliseconds(100),
         maxElectionTimeout: .milliseconds(150), leaseMargin: .milliseconds(5), campaignStagger: .milliseconds(4))
 
-    /// The profile for nodes on one switch. The consensus thread must be scheduled within about 8 ms, which requires
-    /// SCHED_FIFO on busy machines.
+    /// The Raft timing profile for nodes on one switch. The consensus thread must be scheduled within about 8 ms, which
+    /// requires SCHED_FIFO on busy machines.
     package static let fast = RaftTiming(
         heartbeatInterval: .milliseconds(5), leaseDuration: .milliseconds(20), minElectionTimeout: .milliseconds(25),
         maxElectionTimeout: .milliseconds(34), leaseMargin: .milliseconds(3), campaignStagger: .milliseconds(3))
 
-    /// The profile for busy or virtual machines, which often have shared disks too.
+    /// The Raft timing profile for busy or virtual machines, which often have shared disks too.
     package static let cautious = RaftTiming(
         heartbeatInterval: .milliseconds(50), leaseDuration: .milliseconds(250), minElectionTimeout: .milliseconds(300),
         maxElectionTimeout: .milliseconds(450), leaseMargin: .milliseconds(20), campaignStagger: .milliseconds(10),
         diskStallTimeout: .seconds(5))
 
-    /// The profile for nodes with up to about 150 ms of latency between them.
+    /// The Raft timing profile for nodes with up to about 150 ms of latency between them.
     package static let wan = RaftTiming(
         heartbeatInterval: .milliseconds(200), leaseDuration: .milliseconds(1200),
         minElectionTimeout: .milliseconds(1500),
@@ -74,7 +75,8 @@ package struct RaftTiming: Hashable, Sendable {
     /// factor must exceed 1.01 / 0.99.
     package var leaseWaitTime: Nanoseconds { leaseDuration * 103 / 100 + leaseMargin }
 
-    /// The maximum time that a long lease can last on any node's clock, allowing for clock drift, plus the margin.
+    /// The maximum time that an extended lease for an in-place upgrade can last on any node's clock, allowing for 3%
+    /// clock drift, plus a safety margin.
     package var longLeaseWaitTime: Nanoseconds { longLeaseDuration * 103 / 100 + leaseMargin }
 
     package enum ValidationError: Error, Equatable, Sendable {

@@ -4,20 +4,20 @@ import Posix
 ///
 /// The required order is: withdraw everything tied to `surrenderedLease`, send `messages`, queue `write`, apply
 /// `committed`, install `restore`, and complete reads and proposals. No step waits for the disk. The core holds back
-/// messages that depend on a write until `Raft.persisted` reports that write.
+/// messages that depend on a write until `Raft.didPersist` reports that write.
 package struct Ready: Hashable, Sendable {
     package var messages: [OutgoingMessage] = []
     package var write: WriteTicket?
-    /// The entries to apply, in order and without gaps. Call `Raft.applied(through:)` afterwards.
+    /// The committed entries to apply, in order and without gaps. Call `Raft.didApply(through:at:)` afterwards.
     package var committed: [LogEntry] = []
     /// A snapshot from the leader that has not been stored yet. Either replace the applied state with it and call
-    /// `Raft.restored`, or keep the current state and call `Raft.rejected`.
+    /// `Raft.didRestore`, or keep the current state and call `Raft.didReject`.
     package var restore: RaftSnapshot?
     package var servedReads: [ServedRead] = []
     package var failedReads: [FailedRead] = []
     package var failedProposals: [FailedProposal] = []
-    /// The term whose lease was just surrendered. Withdraw everything tied to the lease, then call
-    /// `Raft.leaseWithdrawn(_:at:)`.
+    /// The term whose leader lease this node has just surrendered. Withdraw everything tied to the lease, such as
+    /// virtual addresses, then call `Raft.didWithdrawLease(_:at:)`.
     package var surrenderedLease: Term?
 
     package init() {}
@@ -36,7 +36,7 @@ package struct OutgoingMessage: Hashable, Sendable {
 }
 
 /// A request to make Raft state durable. Tickets must be written in ID order, and a crash may only lose what follows
-/// the last valid record. Several tickets may be in flight, and one call of `Raft.persisted` for the newest durable
+/// the last valid record. Several tickets may be in flight, and one call of `Raft.didPersist` for the newest durable
 /// ticket covers them all.
 package struct WriteTicket: Hashable, Sendable {
     package struct ID: Hashable, Comparable, Sendable {
@@ -127,8 +127,8 @@ package struct RecoveredState: Sendable {
     package var snapshot: RaftSnapshot?
     /// The log entries, without gaps. They may include entries that the snapshot covers.
     package var entries: [LogEntry]
-    /// The last persisted commit index. It is nil if the record was lost or an older release was the last to use the
-    /// disk.
+    /// The last persisted commit index. It is nil if its file was lost, or if an older release that does not maintain
+    /// the file was the last to use the data directory.
     package var commit: LogPosition?
     /// The membership to use if neither the snapshot nor the entries contain one. It is identical on all founding
     /// nodes, and has no voters on a node that joins a running cluster.

@@ -14,18 +14,20 @@ extension Raft {
 
     /// True until the applied state is at least as new as any that this node served before it started.
     package var isReplaying: Bool {
-        // Once an entry of a later term is committed, the rest of the recovered log never will be.
+        // The replay after a restart also ends once an entry of a later term is applied, because the rest of the log
+        // that was read from disk can then never be committed.
         applied < replayTarget.index && (log.term(at: applied) ?? .zero) <= replayTarget.term
     }
 
-    /// True while the replay cannot finish without a leader, because the disk had no commit index.
+    /// True while the replay of the log after a restart cannot finish without a leader, because the disk had no commit
+    /// index.
     package var isCommitUnknown: Bool { isReplaying && commit < replayTarget.index }
 
     /// All log entries that are not applied yet, whether or not they are committed.
     package var unappliedEntries: [LogEntry] { Array(log.entries(applied.next, through: log.last.index)) }
 
-    /// The commit index for the next write, or nil if none is due. None is written during replay, because it would be
-    /// lower than what the node has already served.
+    /// The commit index to persist with the next disk write, or nil if none is due. None is written while the log is
+    /// being replayed after a restart, because it would be lower than what the node has already served.
     var unrecordedCommit: LogPosition? {
         commitToRecord > writes.requestedCommit && !isReplaying ? commitPosition : nil
     }
@@ -34,8 +36,8 @@ extension Raft {
 }
 
 extension RaftLog {
-    /// Returns the commit index according to the record on disk, or nil if the record is missing or does not match this
-    /// log.
+    /// Returns the commit index to start from, given the commit position that was read from disk. Returns nil if that
+    /// position is missing or does not match this log.
     func commit(recorded position: LogPosition?) -> LogIndex? {
         guard let position, position.index <= base.index || contains(position) else { return nil }
         return max(base.index, position.index)

@@ -3,7 +3,7 @@ import Posix
 /// Log replication and commitment on the leader (Raft paper sections 5.3 and 5.4).
 extension Raft {
     /// Proposes a command on any node. It succeeds when an entry with this ID is applied, or fails through
-    /// `Ready.failedProposals`. Messages can be lost, so the host needs a timeout.
+    /// `Ready.failedProposals`. Messages can be lost, so the caller needs a timeout.
     package mutating func propose(_ id: ProposalID, _ command: [UInt8], at now: Instant) {
         advanceClock(to: now)
         if leadership == nil, let leader, command.count <= limits.maxProposalBytes {
@@ -81,8 +81,8 @@ extension Raft {
     /// Returns the last index to replicate to `peer`. For a removed member, this is its removal entry.
     private func lastIndexToSend(to peer: ReplicationProgress) -> LogIndex { peer.removal?.through ?? log.last.index }
 
-    /// Sends a commit index that no append has carried, in a heartbeat that repeats the newest round's stamp. This
-    /// happens when the commit notice is due, or immediately if the member is waiting for the commit.
+    /// Sends a new commit index to the peer at `position` in an extra heartbeat, if no append has carried it. This
+    /// happens after `commitNoticeDelay`, or immediately if a proposal or read on that peer is waiting for the commit.
     private mutating func sendCommit(to position: Int) {
         guard let leadership else { return }
         let peer = leadership.peers[position]
@@ -92,7 +92,8 @@ extension Raft {
         send(.heartbeat(Heartbeat(term: term, stamp: leadership.stamp, commit: commit)), to: peer.id)
     }
 
-    /// Records that a proposal or read on `member` is waiting for `index` to be committed.
+    /// Records that a proposal or read on `member` is waiting for `index` to be committed, so that the leader announces
+    /// that commit to it without delay.
     mutating func recordCommitWaiter(at member: NodeID, for index: LogIndex) {
         guard let position = leadership?.index(of: member), let peer = leadership?.peers[position] else { return }
         leadership?.peers[position].awaitedCommit = max(peer.awaitedCommit, index)
@@ -129,7 +130,8 @@ extension Raft {
         case .snapshot: return
         }
         let ceiling = min(hint.index, rejected.previous)
-        // If `ceiling` lies in the compacted part of the log, so does the first entry that the member needs.
+        // Find the last index at which the follower's log can match the leader's. It is capped at `ceiling` even if
+        // that entry has been compacted, because the follower then needs a snapshot.
         let commonIndex = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)
         leadership?.peers[position].probe(from: commonIndex.next)
     }

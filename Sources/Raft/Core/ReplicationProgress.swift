@@ -41,7 +41,8 @@ struct ReplicationProgress: Hashable, Sendable {
     /// The state of the peer's removal from the cluster, or nil if it is a current member.
     var removal: PendingRemoval?
     var sentCommit = LogIndex.zero
-    /// The index whose commit a proposal or read on the member is waiting for.
+    /// The log index that a proposal or read on this member is waiting for. The leader announces its commit to the
+    /// member without delay.
     var awaitedCommit = LogIndex.zero
 
     init(id: NodeID, next: LogIndex) {
@@ -94,7 +95,8 @@ struct ReplicationProgress: Hashable, Sendable {
         }
     }
 
-    /// Discards the record of in-flight messages and starts probing at `next` immediately.
+    /// Forgets the in-flight appends and starts probing immediately, from index `next`, for the point at which the
+    /// member's log matches the leader's.
     mutating func probe(from next: LogIndex) {
         self.next = max(next, matched.next)
         mode = .probe

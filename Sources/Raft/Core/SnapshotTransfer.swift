@@ -4,11 +4,12 @@ import Posix
 /// takes a newer one.
 struct OutgoingSnapshot: Hashable, Sendable {
     let snapshot: RaftSnapshot
-    /// The number of bytes that the member has acknowledged.
+    /// The number of snapshot bytes that the receiving member has acknowledged.
     var received = 0
-    /// The offset of the next byte to send.
+    /// The offset of the next snapshot byte to send.
     var next = 0
-    /// Whether every chunk has been sent at least once. An empty state is sent as one empty chunk.
+    /// Whether the last chunk of the snapshot has been sent. It is reset when chunks have to be resent. An empty
+    /// snapshot is sent as one empty chunk.
     var isSent = false
 
     init(snapshot: RaftSnapshot) { self.snapshot = snapshot }
@@ -35,8 +36,8 @@ struct IncomingSnapshot: Hashable, Sendable {
     }
 }
 
-/// Chunked snapshot transfer (InstallSnapshot, Raft paper section 7). Chunks use the bulk lane, and a transfer resumes
-/// at the offset that the follower reports.
+/// Chunked snapshot transfer (InstallSnapshot, Raft paper section 7). Chunks use the bulk connection, so that they do
+/// not delay heartbeats, and a transfer resumes at the offset that the follower reports.
 extension Raft {
     mutating func sendSnapshotChunks(to position: Int) {
         guard let peer = leadership?.peers[position], case .snapshot(var outgoing) = peer.mode else { return }
@@ -69,8 +70,8 @@ extension Raft {
         else { return }
         let received = Int(reply.received)
         if received < outgoing.received {
-            // Either the member restarted and lost its data, or a stale reply arrived late. In both cases, resume from
-            // the reported offset.
+            // The member reports fewer snapshot bytes than before: either it restarted and lost them, or a stale reply
+            // arrived late. In both cases, resume from the reported offset.
             outgoing.next = received
             outgoing.isSent = false
         }
@@ -91,8 +92,8 @@ extension Raft {
             return
         }
         if let rejected = following.rejectedSnapshot, rejected.last == chunk.last, now < rejected.until {
-            // Pretend that the whole snapshot has arrived. The leader then only resends an empty final chunk from time
-            // to time.
+            // This follower recently failed to install this snapshot, so it pretends to have received all of it. The
+            // leader then only resends an empty final chunk from time to time instead of the whole snapshot.
             let reply = SnapshotReply(term: term, last: chunk.last, received: chunk.totalBytes)
             return send(.snapshotReply(reply), to: sender)
         }
@@ -112,8 +113,8 @@ extension Raft {
         }
     }
 
-    /// Reports that the host has loaded the snapshot from `Ready.restore`, which now also replaces the log. Like an
-    /// append, the snapshot is acknowledged once it is durable.
+    /// Reports that the state machine has loaded the leader's snapshot from `Ready.restore`, which now also replaces
+    /// the log. Like an append, the snapshot is acknowledged once it is durable.
     package mutating func restored(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         log.restart(from: snapshot)
@@ -125,8 +126,9 @@ extension Raft {
         applied(through: snapshot.index, at: now)
     }
 
-    /// Reports that the host could not load the snapshot from `Ready.restore` and has kept its state. The snapshot is
-    /// requested again later, because the cause may be gone by then or a new leader may have a different one.
+    /// Reports that the state machine could not load the leader's snapshot from `Ready.restore` and has kept its state.
+    /// The snapshot is requested again later, because the cause may be gone by then or a new leader may have a
+    /// different one.
     package mutating func rejected(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         following.rejectedSnapshot = RejectedSnapshot(
@@ -135,7 +137,8 @@ extension Raft {
 
     private static var snapshotRetryDelay: Nanoseconds { .seconds(10) }
 
-    /// Combines the host's encoded `state` with the index, term and membership of the last applied entry.
+    /// Builds a snapshot from the state machine's encoded `state` and the index, term and membership of the last
+    /// applied entry.
     package func snapshot(ofAppliedState state: [UInt8]) -> RaftSnapshot {
         RaftSnapshot(
             index: applied, term: log.term(at: applied) ?? log.base.term, membership: log.membership(at: applied),

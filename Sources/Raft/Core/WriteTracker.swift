@@ -15,7 +15,7 @@ struct WriteTracker: Hashable, Sendable {
     private(set) var durable: LogIndex
     private(set) var recordedCommit: LogIndex
     private(set) var requestedCommit: LogIndex
-    /// The index of the first entry that has not been included in any ticket.
+    /// The index of the first log entry that has not been submitted to the disk in a `WriteTicket` yet.
     private var firstUnwritten: LogIndex
     private var unwrittenSnapshot: RaftSnapshot?
     private var requestedHardState: HardState
@@ -51,7 +51,8 @@ struct WriteTracker: Hashable, Sendable {
         for position in pending.indices { pending[position].through = .zero }
     }
 
-    /// Returns a ticket for everything that has changed since the previous one, or nil if there is nothing to write.
+    /// Returns a disk write request for the Raft state that has changed since the previous request, and records it as
+    /// in flight. Returns nil if there is nothing to write.
     mutating func nextTicket(hardState: HardState, log: RaftLog, commit: LogPosition?) -> WriteTicket? {
         let changed = hardState == requestedHardState ? nil : hardState
         let entries = log.entries(firstUnwritten, through: log.last.index)

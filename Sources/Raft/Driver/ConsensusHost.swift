@@ -10,7 +10,8 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
     static func validate(_ command: [UInt8]) throws(BinaryDecodingError)
     /// The newest applied entry whose effect must survive a restart without a quorum (see `ServedState`).
     var lastDurableChange: LogIndex { get }
-    /// Called before the first turn if the commit index is unknown, with the entries that follow the restored snapshot.
+    /// Called at startup if no commit index was found on disk, with the log entries that follow the snapshot, so that
+    /// the application can serve them provisionally until a leader confirms what is committed.
     func assumeCommitted(_ entries: [LogEntry])
     /// Applies a committed command. Every node applies the same commands in the same order. An undecodable command must
     /// change nothing and throw. The node then stops, because other nodes may have applied the command.
@@ -20,22 +21,22 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
     /// Replaces the applied state with one that `snapshotEncoder` produced on this or another node. If it throws, the
     /// state must be unchanged.
     func restore(_ state: [UInt8], through index: LogIndex) throws(SnapshotRestoreError)
-    /// Called at the end of each turn of the consensus loop, and no later than the deadline that the previous call
-    /// returned. After a result with `isIdle` set, it is only called periodically and when something other than a lease
-    /// expiry has changed.
+    /// Lets the application act on the current Raft state. It is called at the end of each iteration of the consensus
+    /// loop, and no later than the deadline that the previous call returned. After a result with `isIdle` set, it is
+    /// only called periodically and when something other than a lease expiry has changed.
     func turn(_ view: HostTurnContext) -> HostTurnResult
-    /// Called instead of `turn` when the host is idle and the lease has merely been extended. Returns the deadline for
-    /// the next `turn`.
+    /// Called instead of the more expensive `turn` when the application is idle and heartbeats have merely extended the
+    /// leader lease. Returns the deadline for the next call of `turn`.
     func leaseExtended(_ lease: Lease) -> Instant
-    /// Called when the lease of `term` is surrendered. The host must withdraw everything tied to it and then call
-    /// `RaftNode.leaseWithdrawn`.
+    /// Called when this node surrenders the leader lease of `term`. The application must withdraw everything tied to
+    /// it, such as virtual addresses, and then call `RaftNode.didWithdrawLease`.
     func surrendered(lease term: Term)
     /// Delivers the latest data that another node published with `RaftNode.publish(info:)`.
     func received(info: [UInt8], from node: NodeID, at now: Instant)
     /// Delivers a message that another node sent with `RaftNode.send(peerMessage:to:)`.
     func received(peerMessage: [UInt8], from node: NodeID)
-    /// Hands over an unauthenticated connection to the Raft port that is not meant for consensus (see
-    /// `HostConnectionPreface`). The host takes ownership of the descriptor.
+    /// Passes the application an unauthenticated connection to the Raft port that is not meant for consensus, such as a
+    /// peer cache fetch (see `HostConnectionPreface`). The application takes ownership of the descriptor.
     func received(hostConnection: Int32, _ tag: UInt64)
 }
 
@@ -51,18 +52,23 @@ package struct SnapshotRestoreError: Error, Equatable, Sendable, CustomStringCon
     package var description: String { reason }
 }
 
-/// The host's requests to Raft at the end of a turn.
+/// The requests that the application on top of Raft returns from `ConsensusHost.turn` in an iteration of the consensus
+/// loop.
 package struct HostTurnResult: Sendable {
-    /// The latest time at which the host needs its next turn.
+    /// The latest time at which the consensus loop must call the application (`ConsensusHost.turn`) again.
     package var deadline: Instant
-    /// The resources that this node lends to each peer while it is the leader. Every turn returns the complete set.
+    /// The resources (virtual addresses) that this node lends to each peer while it is the leader. This is always the
+    /// complete set, so an omitted resource is recalled.
     package var lent: [NodeID: [LendableResource]]
     package var longGrantees: Set<NodeID>
-    /// The host's borrowing preferences, or nil if it does not take part in lending.
+    /// This node's preferences for borrowing virtual addresses from the leader, or nil if it does not take part in
+    /// lending.
     package var borrowerRequest: BorrowerRequest?
-    /// Whether the host can skip turns in which nothing happens except lease extensions.
+    /// Whether the consensus loop may skip calling `ConsensusHost.turn` while heartbeats merely extend the leader
+    /// lease.
     package var isIdle: Bool
-    /// False if the host does nothing that requires the leader lease.
+    /// False if the application does nothing that requires the leader lease, such as holding virtual addresses. A
+    /// single-node cluster then skips periodic heartbeats.
     package var needsLease: Bool
 
     package init(
@@ -79,7 +85,8 @@ package struct HostTurnResult: Sendable {
     }
 }
 
-/// The consensus state that is passed to the host at the end of a turn.
+/// The consensus state that is passed to the application (`ConsensusHost.turn`) at the end of an iteration of the
+/// consensus loop.
 package struct HostTurnContext: Sendable {
     package let now: Instant
     package let raft: RaftCoreStatus

@@ -11,7 +11,8 @@ extension ConsensusLoop {
                 now: .now(), raft: status, connected: peers.filter(\.isConnected).map(\.id),
                 openedConnections: transport.openedCount, problems: problemMonitor.problems))
         heartbeatLoop.hostScheduler.recordTurn(status.lease, transport.connectionChanges, result, at: now)
-        // Update the loans first, because the host has already started to use the resources that it no longer lends.
+        // Update the loans of virtual addresses before the next heartbeat can renew them, because the application has
+        // already started to use the addresses that it no longer lends.
         raft.lend(result.lent, long: result.longGrantees, at: now)
         raft.borrow(result.borrowerRequest, at: now)
         raft.hostNeedsLease = result.needsLease
@@ -25,8 +26,8 @@ extension ConsensusLoop {
             status, peers, implausibleTerms: raft.implausibleTerms, directory: options.dataDirectory, at: now)
         for peer in status.peers { transport.recordCommit(peer.id, through: min(peer.matched, status.commit)) }
         guard !isCheckingDiskSpace, !isSuspending else { return }
-        // Persist the commit index periodically, so that changes that do not wait for it, such as key-value writes, are
-        // also replayed after a restart.
+        // Persist the commit index periodically, so that changes that take effect without waiting for that write, such
+        // as key-value writes, are also replayed after a restart.
         raft.recordCommit(through: status.commit)
         isCheckingDiskSpace = true
         submit(.checkSpace)

@@ -2,8 +2,8 @@ import Posix
 
 /// Performs the work that the core requests, in the order that `Ready` prescribes.
 extension ConsensusLoop {
-    /// The maximum number of `ready()` calls in one turn. Remaining work waits for the next turn, so that sockets are
-    /// polled in between.
+    /// The maximum number of `ready()` calls in one iteration of the consensus loop. Remaining work waits for the next
+    /// iteration, so that sockets are polled in between.
     private static var maxReadyRounds: Int { 16 }
 
     func processPendingWork() {
@@ -35,8 +35,8 @@ extension ConsensusLoop {
 
     private func send(_ outgoing: OutgoingMessage) {
         if transport.send(outgoing.message, to: outgoing.to) { return }
-        // Raft resends everything except forwarded proposals, which could be appended twice. This one was never sent,
-        // so it is safe to retry.
+        // The transport dropped the message. Raft resends everything except forwarded proposals, which could be
+        // appended twice. This one was never sent, so fail it in a way that allows a retry.
         if case .proposal(let proposal) = outgoing.message {
             failProposal(proposal.id, .notLeader(leader: outgoing.to))
         }
@@ -100,7 +100,7 @@ extension ConsensusLoop {
         let (encode, limit) = (host.snapshotEncoder(), options.limits.maxSnapshotBytes)
         let encodeWithinLimit: SnapshotEncoder = { () throws(BinaryDecodingError) in
             let state = try encode()
-            // No follower would accept a larger snapshot.
+            // Refuse to save a snapshot above the size limit, because no follower would accept it.
             guard state.count <= limit else { throw .tooLong(label: "state", limit: limit, offset: 0) }
             return state
         }

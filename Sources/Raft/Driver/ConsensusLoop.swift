@@ -1,17 +1,18 @@
 import Posix
 
-/// A result from the disk threads or the resolver. These events are never dropped, because each one completes a request
-/// of the loop.
+/// A result that a disk thread or the DNS resolver thread sends to the consensus loop. These events are never dropped,
+/// because each one completes a request of the loop.
 private enum HelperEvent: Sendable {
     case disk(DiskThread<FileSystem>.Completion)
     case resolved(PeerNameResolver.Resolution)
 }
 
-/// The event loop of the consensus thread. It feeds events to the Raft core and the host, and sends their output.
-/// Nothing in it blocks.
+/// The event loop of the consensus thread. It feeds events to the Raft core and to the application on top of it (the
+/// host), and sends their output. Nothing in it blocks.
 ///
-/// One turn handles, in order: requests and disk completions, control lanes, bulk lanes, timers, the core's `Ready`,
-/// sending, the host's turn and unauthenticated connections. Between turns, `HeartbeatLoop` handles heartbeats.
+/// One iteration (a turn) handles, in order: requests and disk completions, control connections, bulk connections,
+/// timers, the core's `Ready`, sending, `ConsensusHost.turn` and unauthenticated connections. Between turns,
+/// `HeartbeatLoop` handles heartbeats.
 ///
 /// The clock is read again after requests and messages have been received, so that no read is served under a lease that
 /// expired before the read was requested.
@@ -52,9 +53,11 @@ final class ConsensusLoop<Host: ConsensusHost> {
     /// the leader.
     private var stopDeadline: Instant?
     private var failure: RaftNodeError?
-    /// Whether a new process is taking over this node. The loop then exits as soon as no work is in progress.
+    /// Whether a new process is taking over this node in an in-place upgrade. The consensus loop then exits as soon as
+    /// no work is in progress.
     private(set) var isSuspending = false
-    /// The state from which the node's next process resumes. It is set when the loop has been suspended.
+    /// The Raft state from which the node's next process resumes after an in-place upgrade. It is set when the
+    /// consensus loop has stopped for that upgrade.
     private(set) var resumeState: RaftResumeState?
 
     init(
@@ -176,7 +179,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         _modify { yield &heartbeatLoop.raft }
     }
 
-    /// Whether the core has work left over that did not fit into the last turn.
+    /// Whether the Raft core has work left over that did not fit into the last iteration of the consensus loop.
     var hasPendingWork: Bool {
         get { heartbeatLoop.hasPendingWork }
         set { heartbeatLoop.hasPendingWork = newValue }
@@ -209,7 +212,8 @@ final class ConsensusLoop<Host: ConsensusHost> {
         resolver.stop()
     }
 
-    /// Stops the loop for a new process to take over, leaving the disk state and the host's lease intact.
+    /// Stops the consensus loop so that a new process can take over in an in-place upgrade, leaving the disk state and
+    /// the leader lease intact.
     private func suspend() {
         proposals.failAll(.stopping)
         reads.failAll(.stopping)
@@ -297,7 +301,8 @@ final class ConsensusLoop<Host: ConsensusHost> {
         for event in events {
             switch event {
             case .message(.proposal(let proposal), let sender) where (try? Host.validate(proposal.command)) == nil:
-                // Once in the log, the command would stop every node that cannot decode it, including this one.
+                // Drop a forwarded proposal that cannot be decoded. Once in the log, it would stop every node that
+                // cannot decode it, including this one.
                 Log.warning("raft: cannot read a change from node \(sender); ignoring it")
             case .message(let message, let sender):
                 raft.step(message, from: sender, at: now)

@@ -1,7 +1,7 @@
 import Posix
 
 /// The inner loop of the consensus thread. It exchanges heartbeats as long as nothing else happens, which is nearly
-/// always, and so avoids full turns that would find nothing to do.
+/// always, and so avoids full iterations of `ConsensusLoop` that would find nothing to do.
 ///
 /// It is separate from `ConsensusLoop` and not generic in order to stay small. After a few milliseconds of other
 /// processes, the code and data that a heartbeat needs have left the CPU caches, and fetching them costs more than
@@ -12,7 +12,8 @@ final class HeartbeatLoop {
     static let timerToken: UInt64 = 0
 
     var raft: Raft
-    /// Whether the core has work left over from the last turn. It starts as true to force a first full turn.
+    /// Whether the Raft core has work left over, which rules out the heartbeat fast path. It starts as true to force a
+    /// first full iteration of the consensus loop.
     var hasPendingWork = true
     var hostScheduler = HostTurnScheduler()
     private let transport: PeerTransport
@@ -20,19 +21,22 @@ final class HeartbeatLoop {
     private let timer: TimerDescriptor
     private let latencies: RaftLatencyStats
     private let onLeaseExtended: (Lease) -> Instant
-    /// The time of the last turn.
+    /// The time at which the consensus thread last handled an event.
     private var now = Instant.zero
-    /// The core's lease and deadline as of the last turn.
+    /// The Raft core's leader lease and next timer deadline, cached after the last heartbeat or iteration of the
+    /// consensus loop.
     private var heartbeatState = Raft.HeartbeatState(lease: nil, deadline: .zero)
-    /// The earliest deadline of everything except the core and the host, as of the last full turn.
+    /// The earliest deadline that belongs to neither the Raft core nor the application, such as a redial or a proposal
+    /// timeout. It ends the heartbeat fast path.
     private var otherDeadline = Instant.zero
     /// The time for which the timer is armed, or nil once it has fired.
     private var armedFor: Instant?
-    /// How far ahead the armed time must be for a later deadline to leave the timer alone. It exceeds the heartbeat
-    /// interval.
+    /// If the timer is armed for more than this far ahead, a deadline that moves later does not re-arm it, which saves
+    /// a system call. The value exceeds the heartbeat interval.
     private let rearmHorizon: Nanoseconds
 
-    /// - Parameter onLeaseExtended: Notifies the host of an extended lease and returns the deadline for its next turn.
+    /// - Parameter onLeaseExtended: Notifies the application that heartbeats have extended the leader lease, and
+    ///   returns the time by which `ConsensusHost.turn` must be called next.
     init(
         _ raft: Raft, _ transport: PeerTransport, _ poller: SharedPoller, _ latencies: RaftLatencyStats,
         onLeaseExtended: @escaping (Lease) -> Instant
@@ -47,14 +51,16 @@ final class HeartbeatLoop {
         try poller.add(timer.raw, .read, token: Self.timerToken)
     }
 
-    /// Ends a full turn. The next one is due at `deadline`, or earlier if the core or the host requires it.
+    /// Ends a full iteration of the consensus loop. The next one is due at `deadline`, or earlier if the Raft core or
+    /// the application requires it.
     func endTurn(at now: Instant, next deadline: Instant) {
         self.now = now
         heartbeatState = raft.heartbeatState()
         otherDeadline = deadline
     }
 
-    /// Handles heartbeats until a full turn is needed, and returns the poller events for that turn.
+    /// Handles heartbeats on the fast path until a full iteration of the consensus loop is needed, and returns the
+    /// poller events for that iteration.
     func wait() throws(SystemError) -> [Event] {
         while true {
             armTimer()
@@ -85,7 +91,8 @@ final class HeartbeatLoop {
         return onlyHeartbeats && finishFastTurn()
     }
 
-    /// Handles a heartbeat or heartbeat reply on the fast path. Returns false if the event needs a full turn.
+    /// Handles a heartbeat or heartbeat reply on the fast path. Returns false if the event needs a full iteration of
+    /// the consensus loop.
     private func handleHeartbeat(_ event: Event) -> Bool {
         guard let received = transport.receiveFastPathFrame(event.token, event.readiness) else { return false }
         now = received.at
@@ -104,7 +111,8 @@ final class HeartbeatLoop {
         return false
     }
 
-    /// Sends any heartbeats that are due. Returns false if a full turn is needed.
+    /// Sends any heartbeats that are due and reports an extended leader lease to the application. Returns false if a
+    /// full iteration of the consensus loop is needed.
     private func finishFastTurn() -> Bool {
         guard now < otherDeadline, hostScheduler.canSkipTurn(heartbeatState.lease, transport.connectionChanges, at: now)
         else { return false }
@@ -117,7 +125,8 @@ final class HeartbeatLoop {
         }
         transport.flush(at: now)
         hostScheduler.extendLease(heartbeatState.lease, onLeaseExtended)
-        // Check again, because flushing may have closed a connection, or the host may have requested an earlier turn.
+        // Check again whether the heartbeat fast path may continue, because flushing may have closed a connection, or
+        // the application may have asked to be called earlier.
         return hostScheduler.canSkipTurn(heartbeatState.lease, transport.connectionChanges, at: now)
     }
 }

@@ -30,7 +30,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
     private var bytes = 0
     /// The proposals in the `applied` state, which are waiting for the commit index to become durable.
     private var unrecorded: Set<ProposalID> = []
-    /// A lower bound on the next timeout or retry.
+    /// A time no later than the next timeout or retry of any pending proposal.
     package private(set) var nextDeadline = Instant.distantFuture
 
     package init(node: NodeID, boot: UInt64) {
@@ -52,8 +52,8 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
 
     package mutating func applied(_ id: ProposalID, _ outcome: Outcome) { finish(id, .success(outcome)) }
 
-    /// Defers the completion until `recorded` reaches `index` or the proposal's deadline passes. The command is
-    /// committed either way.
+    /// Handles an applied proposal, but delays its completion until the commit index on disk reaches `index`, so that a
+    /// restart cannot revert the change, or until the proposal's deadline passes. It succeeds either way.
     package mutating func applied(_ id: ProposalID, _ outcome: Outcome, awaitingRecordOf index: LogIndex) {
         guard pending[id] != nil else { return }
         pending[id]!.state = .applied(outcome, at: index)
@@ -67,7 +67,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
     }
 
     /// Handles a failed proposal. If another leader might accept it, it is retried at `retryAt`. Otherwise it completes
-    /// with an error.
+    /// with an error. `limit` is the maximum command size to report in that error.
     package mutating func failed(_ id: ProposalID, _ reason: ProposalFailure, retryAt: Instant, limit: Int) {
         switch reason {
         case .notLeader, .handingOver:

@@ -7,7 +7,8 @@ package struct PendingReads: ~Copyable {
     private struct Pending {
         var deadline: Instant
         var retryAt: Instant
-        /// Whether an attempt was explicitly rejected, as opposed to getting no reply.
+        /// Whether an attempt at this read was rejected by a node that is not the leader. A timeout is then reported as
+        /// `noLeader`.
         var isRefused = false
         var completion: Completion
     }
@@ -17,7 +18,7 @@ package struct PendingReads: ~Copyable {
     private let boot: UInt64
     private var sequence: UInt64 = 0
     private var pending: [ReadID: Pending] = [:]
-    /// A lower bound on the next timeout or retry.
+    /// A time no later than the next timeout or retry of any pending read.
     package private(set) var nextDeadline = Instant.distantFuture
 
     package init(boot: UInt64) { self.boot = boot }

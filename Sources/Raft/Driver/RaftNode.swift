@@ -2,8 +2,8 @@ import Glibc
 import Posix
 import Synchronization
 
-/// One member of a Raft cluster: the consensus thread together with its storage, its peer connections and the host that
-/// runs on it.
+/// One member of a Raft cluster: the consensus thread together with its storage, its peer connections and the
+/// application (`Host`) that runs on that thread.
 ///
 /// Methods may be called from any thread, except that `stop` waits for the consensus thread and must not be called on
 /// it. Each completion is called exactly once and must not block. It runs on the consensus thread, or on the caller's
@@ -47,7 +47,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     /// The descriptors of the data directory lock and the listener, valid while the node runs. A replacement process
     /// can take over with duplicates of them.
     package let descriptors: (lock: Int32, listener: Int32)
-    /// The result of `suspend`, which the consensus thread sets as it exits.
+    /// Whether the node stopped for an in-place upgrade, and the Raft state for its next process. The consensus thread
+    /// sets this as it exits, and `suspend` returns it.
     private let suspension = Lock<(isSuspended: Bool, continuation: RaftResumeState?)>((false, nil))
 
     /// Locks and reads the data directory, and opens the peer listener. No thread runs until `start` is called.
@@ -62,8 +63,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         pendingResources = Lock(resources)
     }
 
-    /// Starts the consensus thread, which creates and owns the host. `onExit` is called on that thread once the node
-    /// has stopped, with the error if it failed.
+    /// Starts the consensus thread, which creates and owns the application that runs on top of Raft (`Host`). `onExit`
+    /// is called on that thread once the node has stopped, with the error if it failed.
     package func start(
         makeHost: @escaping @Sendable (RaftNode) -> Host, onExit: @escaping @Sendable (RaftNodeError?) -> Void
     ) throws(RaftNodeError) {
@@ -79,7 +80,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     /// Proposes a command, forwarding it to the leader if necessary. The completion is called once the command has been
     /// applied locally.
     ///
-    /// To batch several proposals into one turn, which costs one message per peer and one sync, pass `isLast: false`.
+    /// To batch several proposals, so that together they cost one message per peer and one sync, pass `isLast: false`.
     /// The consensus thread is then not woken until `flushProposals`.
     package func propose(
         _ command: [UInt8], timeout: Nanoseconds, isLast: Bool = true, completion: @escaping ProposalCompletion
@@ -123,8 +124,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     /// been sent yet.
     package func publish(info: [UInt8]) { post(.publish(info)) }
 
-    /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the host of one peer. Messages arrive in
-    /// order, but one may be lost along with all that follow it until the nodes reconnect.
+    /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the application (`ConsensusHost`) on one peer.
+    /// Messages arrive in order, but one may be lost along with all that follow it until the nodes reconnect.
     package func send(peerMessage: [UInt8], to peer: NodeID) { post(.peerMessage(peerMessage, peer)) }
 
     /// Replaces the list of peer addresses. A node in `removed` that reconnects is notified of its removal and stops.
@@ -132,16 +133,18 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         post(.connect(peers, removed: removed))
     }
 
-    /// Reports that the host has withdrawn everything tied to the lease of `term`.
+    /// Reports that the application has withdrawn everything tied to the leader lease of `term`, such as virtual
+    /// addresses, so that another node can take over without waiting.
     package func leaseWithdrawn(_ term: Term) { post(.leaseWithdrawn(term)) }
 
-    /// Reports that everything tied to the lease of `node` in `term` has been withdrawn, according to another process
-    /// on that node.
+    /// Reports that `node` has withdrawn everything tied to its leader lease of `term`, such as virtual addresses,
+    /// according to another process on that node. This brings the next election forward.
     package func leaderReleased(_ term: Term, by node: NodeID, processGone: Bool) {
         post(.leaderReleased(node, term, processGone: processGone))
     }
 
-    /// Reports that the process of `node` that `boot` identifies is dead, which frees all resources lent to it.
+    /// Reports that the process of `node` with the random ID `boot` is dead, which frees the virtual addresses that
+    /// were lent to it.
     package func borrowerGone(_ node: NodeID, boot: UInt64) { post(.borrowerGone(node, boot: boot)) }
 
     /// Steps down as leader, for example because this node has lost its network. Has no effect on a follower.
@@ -165,7 +168,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         if !post(.change(change, completion)) { completion(.notLeader(leader: nil)) }
     }
 
-    /// The status as of the last full turn, or nil before the first one. Peers' last contact times may lag by 250 ms.
+    /// The status as of the last full iteration of the consensus loop, or nil before the first one. Peers' last contact
+    /// times may lag by 250 ms.
     package var status: RaftStatus? { publishedStatus.withLock { $0 } }
 
     /// Stops the node and waits for its threads to exit. A graceful stop transfers leadership first. Do not call this
@@ -176,12 +180,12 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         pendingResources.withLock { $0 = nil }
     }
 
-    /// Asks the voters for a long lease that covers the replacement of this process. `status.raft.longLeaseEnd` is set
-    /// once they have granted it. Has no effect on a follower.
+    /// Asks the voters for an extended lease that keeps this node leader during an in-place upgrade.
+    /// `status.raft.longLeaseEnd` is set once they have granted it. Has no effect on a follower.
     package func requestLongLease() { post(.requestLongLease) }
 
-    /// Stops the node without giving up its lease or leadership, and waits until another process can take over the data
-    /// directory and the connections.
+    /// Stops the node for an in-place upgrade, without giving up its lease or leadership, and waits until another
+    /// process can take over the data directory and the connections.
     ///
     /// - Returns: Whether the node was suspended, as opposed to having failed or stopped, and the state from which the
     ///   next process resumes. If the state is nil, that process must start normally.
@@ -211,7 +215,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     @discardableResult
     private func post(_ request: Request, wakes: Bool = true) -> Bool {
         guard !hasStopped, wakes ? requests.post(request) : requests.postWithoutWaking(request) else { return false }
-        // The loop may have exited in the meantime. The first thread to drain the mailbox fails the remaining requests.
+        // The consensus loop may have exited since the request was queued. Fail the queued requests here then, so that
+        // no completion is lost.
         if hasStopped { failQueuedRequests() }
         return true
     }

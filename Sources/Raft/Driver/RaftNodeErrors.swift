@@ -37,8 +37,8 @@ package enum ProposalError: Error, Equatable, Sendable {
     case overloaded
     /// This node is the leader and its disk is full. The proposal was not appended.
     case diskFull
-    /// The command exceeds a limit of the log or of the host's decoder. It was not appended, and retrying will not
-    /// help.
+    /// The command exceeds a size limit of the log or of the state machine's decoder. It was not appended, and retrying
+    /// will not help.
     case beyondLimit(BinaryDecodingError)
     /// The proposal timed out. It may still be committed.
     case timedOut

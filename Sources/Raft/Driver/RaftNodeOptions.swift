@@ -36,7 +36,8 @@ package struct RaftNodeOptions: Sendable {
     }
 }
 
-/// The Raft resources that an old process passes to its replacement in an upgrade. The receiver owns the descriptors.
+/// The Raft state and file descriptors that an old process passes to its replacement in an in-place upgrade. The
+/// receiver owns the descriptors.
 package struct InheritedRaftState: Sendable {
     /// The descriptor that holds the lock on the data directory.
     package var lock: Int32

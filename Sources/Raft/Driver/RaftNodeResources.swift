@@ -2,7 +2,8 @@ import Glibc
 import Posix
 import TLS
 
-/// The resources that a `RaftNode` acquires when it is created and hands to its consensus thread when it starts.
+/// The storage, directory lock, listening socket and certificate that a `RaftNode` acquires when it is created and
+/// passes to its consensus thread when it starts.
 struct RaftNodeResources: ~Copyable, Sendable {
     let options: RaftNodeOptions
     /// The node's TLS certificate. It is loaded up front so that errors are reported early. Only the consensus thread
@@ -70,7 +71,8 @@ struct RaftNodeResources: ~Copyable, Sendable {
         do throws(SystemError) {
             return try Socket.listen(on: SocketAddress(ip: IPAddress(high: 0, low: 0), port: address.port))
         } catch {
-            // Fall back to the configured address, so that an error such as a port in use mentions that address.
+            // If no dual-stack listener was opened, use the configured address, so that an error such as a port in use
+            // mentions that address.
             return try Socket.listen(on: address)
         }
     }

@@ -1,6 +1,6 @@
 import Posix
 
-/// A node's view of itself and its peers at the end of one turn of the consensus loop.
+/// A node's view of itself and its peers at the end of one iteration of the consensus loop.
 package struct RaftStatus: Sendable {
     package var at: Instant
     package var raft: RaftCoreStatus
@@ -17,7 +17,8 @@ package struct RaftStatus: Sendable {
         package var lastReceived: Instant?
         /// The peer's match index. It is nil unless this node is the leader.
         package var matched: LogIndex?
-        /// The number of frames that were dropped because the peer's lane was not open or its send queue was full.
+        /// The number of frames that were dropped because the connection to the peer was not open or its send queue was
+        /// full.
         package var framesDropped: UInt64
         /// The reason why this node refuses the peer or the peer refuses this node, or nil if neither does.
         package var refusal: String?

@@ -16,8 +16,8 @@ struct SnapshotSchedule {
         bytes += UInt64(commandBytes)
     }
 
-    /// Returns true if a snapshot is due and marks it as in progress. No further one starts until `saved` or
-    /// `postponed` is called.
+    /// Returns true if a snapshot is due and marks it as in progress. No further one starts until `recordSave` or
+    /// `recordFailure` is called.
     mutating func startIfDue(at now: Instant) -> Bool {
         guard !isInProgress, now >= notBefore, entries >= policy.entries || bytes >= policy.commandBytes else {
             return false

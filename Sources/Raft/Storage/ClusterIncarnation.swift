@@ -2,7 +2,7 @@
 /// one node, starts a new incarnation. Nodes of different incarnations never exchange Raft messages, so a node that
 /// returns with old data can neither join nor outvote the others.
 package struct ClusterIncarnation: Equatable, Sendable, CustomStringConvertible {
-    /// The incarnation's ID, which is never 0.
+    /// The ID of a cluster's lifetime (its incarnation) since a restore or a forced new start. It is never 0.
     package let number: UInt64
 
     package init(number: UInt64) { self.number = max(number, 1) }
@@ -11,7 +11,8 @@ package struct ClusterIncarnation: Equatable, Sendable, CustomStringConvertible 
         ClusterIncarnation(number: .random(in: 1...UInt64.max))
     }
 
-    /// Derives an incarnation that nodes share only if they were restored with the same token, state and members.
+    /// Derives the incarnation ID of a restored cluster. Nodes get the same ID, and can therefore communicate, only if
+    /// they were restored with the same token, state and members.
     package init(token: String, stateChecksum: UInt32, members: [NodeID]) {
         let text = "\(token)\n\(stateChecksum)\n\(members.sorted())"
         // Hash the text with FNV-1a.

@@ -28,7 +28,7 @@ struct CommitIndexFile<D: Disk>: Sendable {
             position = decode(try disk.contents(of: path))
             opened = CommitIndexFile(disk: disk, file: try disk.open(path))
         } catch { throw .system(error) }
-        // The previous process may have exited between writing the record and syncing it.
+        // Write the commit index again, because the previous process may have exited between writing and syncing it.
         if let position { try opened.save(position) }
         return (opened, position)
     }

@@ -1,6 +1,6 @@
 /// The disk space that remains available to a node, in bytes.
 package struct DiskSpace: Sendable {
-    /// The space available for log batches, or `Int.max` while space is plentiful.
+    /// The disk space available for appending to the write-ahead log, or `Int.max` while space is plentiful.
     package var logBytes: Int
     /// The space available for new files.
     package var fileBytes: Int

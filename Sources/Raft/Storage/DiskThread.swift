@@ -2,12 +2,12 @@ import CLinux
 import Posix
 import Synchronization
 
-/// Encodes an applied state, and throws if the result could not be decoded again.
+/// Encodes a copy of the state machine's state for a snapshot, and throws if the result could not be decoded again.
 package typealias SnapshotEncoder = @Sendable () throws(BinaryDecodingError) -> [UInt8]
 
-/// Runs the two threads that write to disk. The first makes all waiting tickets durable with a single sync and reports
-/// their completion. The second saves the node's own snapshots, which can be large, so that votes and entries never
-/// wait for one.
+/// Runs the two threads that write to disk. The first makes all waiting Raft writes durable with a single sync and
+/// reports their completion. The second saves the node's own snapshots, which can be large, so that votes and entries
+/// never wait for one.
 package final class DiskThread<D: Disk>: Sendable {
     package enum Job: Sendable {
         case write(WriteTicket)
@@ -29,7 +29,7 @@ package final class DiskThread<D: Disk>: Sendable {
     }
 
     package enum Completion: Sendable {
-        /// This ticket and all earlier ones are durable.
+        /// The disk write with this ID and all earlier ones are durable.
         case written(through: WriteTicket.ID)
         /// The snapshot is durable, so the log that it covers may be removed with `Job.compact`.
         case snapshotSaved(RaftSnapshot)
@@ -40,7 +40,7 @@ package final class DiskThread<D: Disk>: Sendable {
         case snapshotUnreadable(BinaryDecodingError)
         /// Reports the free disk space, on request and after every write while the disk is nearly full.
         case diskSpace(DiskSpace)
-        /// A job failed, and nothing more will be written.
+        /// A disk operation failed, and nothing more will be written.
         case failed(StorageError)
     }
 
@@ -53,7 +53,7 @@ package final class DiskThread<D: Disk>: Sendable {
     private let snapshotJobs: Mailbox<SnapshotJob>
     private let deliver: @Sendable (Completion) -> Void
     private let syncTimes: SharedHistogram
-    /// Whether a job has failed on either thread, which stops both from writing.
+    /// Whether a job has failed on the log thread or the snapshot thread, which stops both from writing.
     private let hasFailed = Atomic(false)
     private let threads: Lock<(writer: Thread?, snapshotter: Thread?)>
 

@@ -20,9 +20,10 @@ package final class FileSystem: Disk {
     /// The size of each write when a file is filled with zeros.
     private static let fillBytes = 256 << 10
 
-    /// The file that `prepare` started most recently. At most one is prepared at a time.
+    /// The file that is being preallocated in the background for a later `create`. There is at most one at a time.
     private let prepared = Lock<PreallocatedFile?>(nil)
-    /// The path of the spare file, or nil if it has not been set up or has been used.
+    /// The path of the spare file, which reserves disk space and is deleted when the disk fills up. Nil if it has not
+    /// been set up or has been deleted.
     private let sparePath = Lock<String?>(nil)
 
     package init() {}
@@ -69,8 +70,8 @@ package final class FileSystem: Disk {
     }
 
     package func create(_ path: String, reserving bytes: Int) throws(SystemError) -> File {
-        // Only take the prepared file if the path matches. Other files are created in the meantime, also by other
-        // threads.
+        // Use the file that was preallocated in the background only if its path matches, because unrelated files are
+        // created in the meantime, also by other threads.
         let ready = prepared.withLock { $0?.path == path ? $0.take() : nil }
         if let ready, let file = ready.take(), ready.bytes == bytes { return file }
         return try retryingWithSpare(for: bytes) { () throws(SystemError) in try Self.make(path, filledTo: bytes) }
@@ -126,7 +127,8 @@ package final class FileSystem: Disk {
     package func open(_ path: String) throws(SystemError) -> File { try Self.openFile(path, O_RDWR) }
 
     package func write(_ bytes: [UInt8], to file: File, at offset: Int) throws(SystemError) {
-        // A write that the kernel rejects for lack of space was not accepted, so it is safe to retry.
+        // Retrying after freeing the reserved spare file is safe, because a write that the kernel rejects for lack of
+        // space was not accepted.
         try retryingWithSpare(for: offset + bytes.count) { () throws(SystemError) in
             try Self.write(bytes[...], to: file, at: offset)
         }
@@ -198,8 +200,8 @@ extension FileSystem {
         }
     }
 
-    /// Runs `body`. If it fails for lack of space and the file is small, deletes the spare file and runs `body` once
-    /// more.
+    /// Runs `body`, which writes a file of `bytes` bytes. If it fails for lack of space and the file is small, deletes
+    /// the spare file that reserves disk space and runs `body` once more.
     private func retryingWithSpare<Value>(
         for bytes: Int, _ body: () throws(SystemError) -> Value
     ) throws(SystemError) -> Value {

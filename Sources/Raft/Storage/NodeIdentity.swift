@@ -4,11 +4,12 @@ import Posix
 package struct NodeIdentity: Sendable {
     package var cluster: String
     package var node: NodeID
-    /// A random ID that is chosen when the directory is created. Peers remember it, so that a node that has lost its
-    /// disk, including its votes and log, is not mistaken for its former self.
+    /// A random ID that is chosen when the data directory is created. Peers remember it, so that a node that has lost
+    /// its disk, including its votes and log, is not mistaken for its former self.
     package var incarnation: UInt64
     package var created: String
-    /// False from the creation of the directory until its log has been created.
+    /// Whether the data directory is fully initialized. It is false until the write-ahead log has been created, so that
+    /// an interrupted first start can be repeated.
     var isComplete: Bool
 
     static let fileName = "identity"

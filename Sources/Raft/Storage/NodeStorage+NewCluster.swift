@@ -1,7 +1,7 @@
 import Posix
 
-/// Offline operations on the data of a stopped node that start a new incarnation of its cluster. The caller must hold
-/// the directory's lock.
+/// Offline disaster recovery on the data of a stopped node. Each operation starts a new incarnation of the cluster,
+/// which refuses nodes of the old one. The caller must hold the directory's lock.
 extension NodeStorage {
     /// Initializes an empty directory as a member of a cluster that starts from `snapshot`. All members must be
     /// restored from the same snapshot with the same incarnation.

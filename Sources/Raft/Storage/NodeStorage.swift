@@ -40,7 +40,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     package struct Owner: Sendable {
         package var cluster: String
         package var node: NodeID
-        /// The incarnation to assign if the directory has to be initialized.
+        /// The random ID (incarnation) to give the data directory if it has to be initialized.
         package var newIncarnation: UInt64
         package var created: String
 
@@ -73,7 +73,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     ) throws(StorageError) -> NodeStorage {
         var identity = try identity(directory, disk, owner)
         do throws(SystemError) {
-            // An earlier process may have written the identity file and exited before it was durable.
+            // Sync the directory, because an earlier process may have written the identity file and exited before it
+            // was durable.
             try disk.syncDirectory(directory)
         } catch { throw .system(error) }
         guard identity.isComplete else {
@@ -100,7 +101,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         return storage
     }
 
-    /// Makes the tickets durable in order. Tickets between two snapshots share a single sync.
+    /// Makes the requested Raft writes durable in order. Consecutive writes share a single log sync, unless a snapshot
+    /// lies between them.
     package mutating func persist(_ tickets: [WriteTicket]) throws(StorageError) {
         try latchingErrors { (self) throws(StorageError) in try self.write(tickets) }
     }
@@ -123,8 +125,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         try flushUnsavedFiles()
     }
 
-    /// Writes the pending peer files. Files that do not fit on the disk stay pending, and their in-memory state remains
-    /// in effect.
+    /// Writes the unsaved changes to the files `peers` and `peer-starts`. Files that do not fit on the disk stay
+    /// pending, and their in-memory state remains in effect.
     package mutating func flushUnsavedFiles() throws(StorageError) {
         if unsavedFiles.isEmpty { return }
         try latchingErrors { (self) throws(StorageError) in
@@ -138,7 +140,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         }
     }
 
-    /// Measures the remaining disk space, creating the spare file first if possible.
+    /// Measures the remaining disk space. If possible, it first creates the spare file that reserves space for a full
+    /// disk.
     package mutating func diskSpace() -> DiskSpace {
         disk.ensureSpareFile(in: directory, mayCreate: true)
         return DiskSpace(logBytes: log.availableBytes(), fileBytes: disk.freeBytes(in: directory) ?? .max)

@@ -1,9 +1,10 @@
 import Posix
 
-/// The file `peers` in the data directory, which records the cluster's incarnation and the incarnation that each peer
-/// had at first contact.
+/// The file `peers` in the data directory. It records the cluster's incarnation and the random ID (incarnation) that
+/// each peer's data directory had at first contact, so that a peer that has lost its disk is refused.
 package struct PeerRegistry: Equatable, Sendable {
-    /// The cluster's incarnation, or nil for the original one.
+    /// The cluster's incarnation, which changes when it is restored from a backup or forced to start anew. Nil for the
+    /// original cluster.
     package var cluster: ClusterIncarnation?
     package private(set) var incarnations: [NodeID: UInt64]
 
@@ -18,9 +19,11 @@ package struct PeerRegistry: Equatable, Sendable {
 
     package enum CheckResult: Sendable {
         case known
-        /// This was the first contact with the peer. Its incarnation has been recorded, so the registry must be saved.
+        /// This was the first contact with the peer. The ID of its data directory has been recorded, so the registry
+        /// must be saved.
         case new
-        /// The peer's incarnation differs from the one that was first seen with this node ID.
+        /// The peer's data directory has a different ID than at first contact, so the peer may have lost its votes and
+        /// log.
         case mismatch(expected: UInt64)
     }
 

@@ -1,10 +1,10 @@
 import Posix
 
-/// The file `peer-starts`, which records the latest known start and committed index of each peer. It is used to detect
-/// a peer whose data directory was rolled back to an older copy.
+/// The file `peer-starts`, which records the latest known process start and committed index of each peer. It is used to
+/// detect a peer whose data directory was rolled back to an older copy.
 package struct PeerStartRegistry: Equatable, Sendable {
     package struct Record: Equatable, Sendable {
-        /// The incarnation of the peer's data directory.
+        /// The random ID that the peer's data directory got when it was created.
         package var incarnation: UInt64
         package var start: StartHistory.Start
         /// An index that is committed and durable on the peer, so its log can never legitimately end before it.
@@ -20,7 +20,8 @@ package struct PeerStartRegistry: Equatable, Sendable {
 
     package enum CheckResult: Equatable, Sendable {
         case known
-        /// The peer's start was new and has been recorded, so the registry must be saved.
+        /// The peer reported a process start that was not known yet. It has been recorded, so the registry must be
+        /// saved.
         case updated
         case rolledBack
     }

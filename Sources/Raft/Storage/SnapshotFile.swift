@@ -4,7 +4,7 @@ import Posix
 /// incarnation (8), index (8), term (8), membership, state length (8), state checksum (4), checksum of all preceding
 /// fields (4) and the state.
 enum SnapshotFile {
-    private static let magic: UInt64 = 0x3150_414E_5357_4721  // Stored as "!GWSNAP1".
+    private static let magic: UInt64 = 0x3150_414E_5357_4721  // The magic's bytes spell "!GWSNAP1".
     private static let version: UInt32 = 1
 
     static func encode(_ snapshot: RaftSnapshot, incarnation: UInt64) -> [UInt8] {

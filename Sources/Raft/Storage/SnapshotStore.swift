@@ -20,7 +20,8 @@ package struct SnapshotStore<D: Disk>: Sendable {
         do throws(SystemError) {
             let names = try disk.names(in: directory)
             try disk.removeTemporaries(in: directory, names: names)
-            // A file that the previous process renamed into place may not be durable yet.
+            // Sync the directory, because a snapshot that the previous process renamed into place may not be durable
+            // yet.
             try disk.syncDirectory(directory)
             newest = names.compactMap(SnapshotFile.index(ofFile:)).max()
         } catch { throw .system(error) }

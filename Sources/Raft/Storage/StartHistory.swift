@@ -5,9 +5,9 @@ import Posix
 /// Peers remember the newest start that they have seen. A directory that was rolled back to an older copy lacks that
 /// start, and has lost everything that it acknowledged since.
 package struct StartHistory: Equatable, Sendable {
-    /// The random marks of the most recent starts, oldest first.
+    /// One random number (a mark) for each of the node's most recent process starts, oldest first.
     package private(set) var marks: [UInt64]
-    /// The total number of starts, including those whose marks were discarded.
+    /// The total number of times that the node has started, including starts that are too old to be listed in `marks`.
     package private(set) var count: UInt64
 
     static let fileName = "starts"
@@ -21,7 +21,8 @@ package struct StartHistory: Equatable, Sendable {
         self.count = count ?? UInt64(marks.count)
     }
 
-    /// The sequence number and random mark by which peers remember one start of a node.
+    /// The sequence number and random mark by which peers remember one process start of a node, in order to detect a
+    /// rolled-back data directory.
     package struct Start: Equatable, Sendable {
         package var number: UInt64
         package var mark: UInt64
@@ -34,8 +35,8 @@ package struct StartHistory: Equatable, Sendable {
 
     package var newest: Start? { marks.last.map { Start(number: count, mark: $0) } }
 
-    /// Returns false if `start` never happened in this directory. A start that is older than all retained marks is
-    /// trusted.
+    /// Returns false if the process start that a peer remembers is missing from this history, which means that the data
+    /// directory was rolled back. A start that is older than all retained ones is trusted.
     package func contains(_ start: Start) -> Bool {
         guard start.number <= count else { return false }
         let age = count - start.number
@@ -47,8 +48,8 @@ package struct StartHistory: Equatable, Sendable {
         count += 1
     }
 
-    /// Durably adds this start to the history and returns the result. In an upgrade, the new process continues the old
-    /// one's start and adds none.
+    /// Durably adds this process start, identified by the random `mark`, to the node's start history and returns that
+    /// history. An in-place upgrade does not count as a start.
     package static func recordStart<D: Disk>(
         _ mark: UInt64, isUpgrade: Bool, in directory: String, _ disk: D
     ) throws(StorageError) -> StartHistory {

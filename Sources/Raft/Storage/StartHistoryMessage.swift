@@ -7,7 +7,7 @@ package struct StartHistoryMessage: Equatable, Sendable {
     /// The index of the last entry in the sender's log.
     package var last: LogIndex
 
-    /// The first byte of the message, which no other peer message uses.
+    /// The first byte of the message, which distinguishes it from the application's messages between nodes.
     private static let kind: UInt8 = 0xC5
     private static let version: UInt8 = 1
 

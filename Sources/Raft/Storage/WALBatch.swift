@@ -19,14 +19,15 @@ enum WALBatch {
     /// The maximum payload of one batch. More records are split into several batches, each with its own sync.
     static let maxPayloadBytes = 16 << 20
     private static let trailerSize = 4
-    private static let magic: UInt32 = 0x4854_4221  // Stored as "!BTH".
+    private static let magic: UInt32 = 0x4854_4221  // The magic's bytes spell "!BTH".
     /// The end marker of a batch. Every byte has several bits set, so a torn write, which leaves zeros, can be
     /// distinguished from a flipped bit.
     private static let trailer: UInt32 = 0x5A3C_A5C3
     /// The unit that a disk writes atomically.
     private static let sectorSize = 512
 
-    /// Derives the secret checksum seed of a data directory's batches from its incarnation.
+    /// Derives the secret seed of the write-ahead log's checksums from the random ID (incarnation) of the data
+    /// directory.
     static func key(of incarnation: UInt64) -> UInt32 {
         UInt32(truncatingIfNeeded: incarnation ^ incarnation >> 32)
     }
@@ -65,12 +66,13 @@ enum WALBatch {
         case batch([WALRecord], end: Int)
         /// Nothing has been written at or after this offset.
         case blank
-        /// A crash interrupted the write of this batch, so some of its bytes are still zero.
+        /// A crash interrupted the write of this batch of log records, so some of its bytes are still zero.
         case torn
         case damaged(BinaryDecodingError)
     }
 
-    /// Reads the batch at offset `start` of a segment. `sequence` is its expected sequence number.
+    /// Reads the batch of log records at offset `start` of a segment. `sequence` is its expected sequence number, and
+    /// `key` is the checksum seed.
     static func read(_ bytes: [UInt8], at start: Int, sequence: UInt64, key: UInt32) -> ReadResult {
         let header: Header
         do throws(BinaryDecodingError) {
@@ -175,7 +177,8 @@ enum WALBatch {
         }
     }
 
-    /// Returns whether only a prefix of the header was written, or one of the two sectors that it spans is missing.
+    /// Returns whether an invalid batch header looks like a torn write: only a prefix of it was written, or one of the
+    /// two sectors that it spans is missing.
     private static func isTornHeader(_ bytes: [UInt8], at start: Int, lastWritten: Int) -> Bool {
         let end = min(start + headerSize, bytes.count)
         return lastWritten < end || blankSectors(bytes, in: start..<end) > 0

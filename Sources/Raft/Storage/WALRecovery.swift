@@ -16,7 +16,8 @@ struct WALRecovery {
     /// The file size of the last segment.
     private(set) var capacity = 0
     private(set) var nextSequence: UInt64 = 0
-    /// The offset and bytes of the newest batch. All earlier batches were durable by the time it was written.
+    /// The offset and bytes of the newest batch in the write-ahead log. It is the only one that may not be durable,
+    /// because earlier batches were synced before it was written.
     private(set) var lastBatch: (start: Int, bytes: ArraySlice<UInt8>) = (0, [])
     /// Whether a torn write follows `end`, in which case writing must resume in a new segment.
     private(set) var isTorn = false

@@ -7,7 +7,8 @@ package struct WALReplayError: Error {
 /// one.
 package struct WALReplay {
     package private(set) var hardState = HardState()
-    /// The position that `entries` follow after a reset record, or `zero` if there has been no reset.
+    /// The position of the snapshot that last replaced the whole log, and that `entries` follow. It is `zero` if the
+    /// replayed records include no such reset.
     package private(set) var base = LogPosition.zero
     package private(set) var entries: [LogEntry] = []
 

@@ -6,12 +6,12 @@ import Posix
 /// a torn write. The header also seals the previous segment by recording where that one ends.
 struct WALSegmentHeader: Sendable {
     static let size = 48
-    private static let magic: UInt64 = 0x314C_4157_4E57_4721  // Stored as "!GWNWAL1".
+    private static let magic: UInt64 = 0x314C_4157_4E57_4721  // The magic's bytes spell "!GWNWAL1".
     private static let version: UInt32 = 1
 
     /// The segment number. Numbers start at 1 and have no gaps.
     var number: UInt64
-    /// The incarnation of the data directory that this segment belongs to.
+    /// The random ID (incarnation) of the data directory that this log segment belongs to.
     var incarnation: UInt64
     /// The offset at which the valid data of the previous segment ends.
     var previousEnd: UInt64

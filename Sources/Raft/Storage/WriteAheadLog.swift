@@ -67,8 +67,8 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         let file: D.File
         do throws(SystemError) {
             file = try disk.open("\(directory)/\(WALSegmentHeader.fileName(last))")
-            // After a failed sync the kernel may mark unwritten pages as clean, so the only fix is to write the batch
-            // again.
+            // Rewrite the log's last batch before syncing it. If an earlier sync failed, the kernel may have marked its
+            // unwritten pages as clean, and another sync alone would skip them.
             try disk.write(Array(recovery.lastBatch.bytes), to: file, at: recovery.lastBatch.start)
             try disk.sync(file)
             try disk.syncDirectory(directory)
@@ -102,8 +102,8 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         do throws(SystemError) {
             while segments.count > 1, segments[0].highestIndex < index {
                 try disk.remove("\(directory)/\(WALSegmentHeader.fileName(segments[0].number))")
-                // Sync after each removal. A crash that preserved a later removal but lost an earlier one would leave a
-                // gap.
+                // Sync after removing each log segment. A crash that preserved a later removal but lost an earlier one
+                // would leave a gap in the log.
                 try disk.syncDirectory(directory)
                 segments.removeFirst()
             }
@@ -119,13 +119,14 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         if disk.isPrepared("\(directory)/\(next)\(temporarySuffix)") {
             return max(capacity - end, options.segmentBytes)
         }
-        // Preparing the next segment may have failed earlier, and there may be enough space again now.
+        // Try again to preallocate the next log segment, because an earlier attempt may have failed for lack of disk
+        // space.
         if end > capacity / 2, free > options.segmentBytes + Self.reservedBytes { prepareNext() }
         return capacity - end
     }
 
-    /// The free space above which no accounting is needed. It is several times the amount of data that can be in
-    /// flight.
+    /// The free disk space above which the log reports unlimited capacity instead of counting bytes. It is several
+    /// times the amount of data that can be in flight.
     private static var plentifulBytes: Int { 128 << 20 }
     /// The disk space that is left for other files when a segment is preallocated.
     private static var reservedBytes: Int { 1 << 20 }

@@ -8,8 +8,8 @@ package struct FastPathFrame {
     package var heartbeat: FastPathHeartbeat
     package var isReply: Bool
 
-    /// The body consists of the frame type, the message type, four 64-bit numbers and a flag for the absent grant or
-    /// borrower report.
+    /// The size of a fast-path heartbeat's frame body: the frame type, the message type, four 64-bit numbers and a zero
+    /// byte that marks the optional lending data as absent.
     private static let bodySize = 2 + 4 * 8 + 1
     package static let size = PeerFrame.headerSize + bodySize
 
@@ -119,7 +119,8 @@ extension PeerConnection {
             let count = retryingOnInterrupt {
                 Glibc.send(descriptor, bytes.baseAddress!, bytes.count, Int32(MSG_NOSIGNAL))
             }
-            // Leave error handling to `flush`, which will run into the same error.
+            // Fall back to the send queue if nothing was written. Its next `flush` runs into the same socket error, if
+            // any, and handles it.
             guard count > 0 else { return false }
             if count < bytes.count { output.append(bytes[count...]) }
             return true

@@ -6,7 +6,7 @@ import Posix
 /// flow only from the dialing node to the accepting one.
 package struct HandshakeHello: Equatable, Sendable {
     package static let maxClusterNameBytes = 128
-    static let magic: UInt64 = 0x3154_4652_5747_5721  // Sent as "!WGWRFT1".
+    static let magic: UInt64 = 0x3154_4652_5747_5721  // The magic's bytes spell "!WGWRFT1".
     package static let version: UInt16 = 1
 
     package var version = HandshakeHello.version
@@ -46,7 +46,7 @@ package enum PeerFrameBody: Equatable, Sendable {
     /// Data that a node publishes about itself, which is opaque to Raft.
     case info([UInt8])
     case message(RaftMessage)
-    /// A message from one node's host to another's, which is opaque to Raft.
+    /// A message between the applications (`ConsensusHost`) of two nodes, which is opaque to Raft.
     case peerMessage([UInt8])
 
     package static let maxInfoBytes = 64 << 10

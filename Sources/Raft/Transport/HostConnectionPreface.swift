@@ -1,16 +1,19 @@
 import Glibc
 import Posix
 
-/// The first 16 bytes of a connection to the Raft port that is meant for the host rather than for consensus, such as a
-/// peer cache fetch. The host receives the connection and the 64-bit tag from the preface.
+/// The first 16 bytes of a connection to the Raft port that is meant for the application (`ConsensusHost`) rather than
+/// for consensus, such as a peer cache fetch. The application receives the connection and the 64-bit tag from the
+/// preface.
 package enum HostConnectionPreface {
-    /// The preface's first eight bytes. Neither a TLS record nor a Raft frame starts with them.
+    /// The first eight bytes of a connection to the Raft port that is not meant for consensus. Neither a TLS record nor
+    /// a Raft frame starts with them.
     private static let magic = Array("gwnode>1".utf8)
     package static let byteCount = 16
 
     package static func bytes(_ tag: UInt64) -> [UInt8] { magic + withUnsafeBytes(of: tag.bigEndian) { Array($0) } }
 
-    /// Returns the tag of a preface, or nil if `bytes` is not a preface.
+    /// Returns the 64-bit tag that follows the magic bytes at the start of a non-Raft connection, or nil if `bytes` is
+    /// not such a preface.
     package static func tag(in bytes: [UInt8]) -> UInt64? {
         guard bytes.count == byteCount, bytes.starts(with: magic) else { return nil }
         return bytes[magic.count...].reduce(0) { $0 << 8 | UInt64($1) }
@@ -18,8 +21,8 @@ package enum HostConnectionPreface {
 }
 
 extension PeerTransport {
-    /// Hands an unauthenticated connection to the host if it starts with a `HostConnectionPreface`, and returns whether
-    /// it did. Data after the preface stays in the socket.
+    /// Passes an unauthenticated connection to the application (`ConsensusHost`) if it starts with a
+    /// `HostConnectionPreface`, and returns whether it did. Data after the preface stays in the socket.
     func divertToHost(_ connection: PeerConnection) -> Bool {
         guard connection.purpose == .unidentified, !connection.isPrefaceChecked else { return false }
         connection.isPrefaceChecked = true

@@ -1,6 +1,7 @@
 import Posix
 
-/// The reconnect state machine of one outbound lane to a peer. It performs no I/O.
+/// The reconnect state machine of one outbound connection (the control or the bulk lane) to a Raft peer. It performs no
+/// I/O.
 package struct LaneDialer {
     package enum State: Equatable {
         case waiting(until: Instant)
@@ -10,8 +11,8 @@ package struct LaneDialer {
         case open(token: UInt64)
     }
 
-    /// The first retry delay. It is short because a dying process closes its connections just before its listener, and
-    /// only the closed listener proves that it is dead.
+    /// The first delay before redialing a peer. It is short because a dying process closes its connections just before
+    /// its listener, and only the closed listener proves that it is dead.
     static let minBackoff = Nanoseconds.milliseconds(1)
     static let maxBackoff = Nanoseconds.milliseconds(200)
     /// The retry delay after a connection was refused during the handshake.
@@ -62,7 +63,7 @@ package struct LaneDialer {
         state = .waiting(until: now + Self.refusalBackoff)
     }
 
-    /// The time of the next connection attempt, or `distantFuture` while one is in progress or the lane is open.
+    /// The time of the next connection attempt, or `distantFuture` while one is in progress or the connection is open.
     package var nextAttempt: Instant {
         switch state {
         case .waiting(let until): until

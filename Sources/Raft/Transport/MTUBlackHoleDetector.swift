@@ -1,10 +1,10 @@
 import Posix
 
-/// Distinguishes a path that drops only large packets from one that was temporarily down. Both make the bulk lane time
-/// out.
+/// Distinguishes a network path to a peer that drops only large packets from one that was temporarily down. Both make
+/// the connection for log entries and snapshots time out.
 package struct MTUBlackHoleDetector {
-    /// The time without traffic after which a peer counts as silent. It exceeds the intervals of heartbeats and
-    /// reports, but is shorter than an outage that breaks a connection.
+    /// The time without traffic after which a peer counts as silent. It exceeds the intervals of heartbeats and node
+    /// status reports, but is shorter than an outage that breaks a connection.
     private static let silenceThreshold = Nanoseconds.seconds(1)
     private static let reportDuration = Nanoseconds.seconds(30)
 
@@ -20,7 +20,8 @@ package struct MTUBlackHoleDetector {
         lastActivity = now
     }
 
-    /// Records that the bulk lane timed out because sent data was not acknowledged.
+    /// Records that the connection for log entries and snapshots timed out on unacknowledged data. If the peer was
+    /// heard throughout, this counts as a loss of large packets.
     package mutating func timedOut(at now: Instant) {
         if !isSilent(at: now), activeSince + PeerTransport.userTimeout <= now { lostAt = now }
     }

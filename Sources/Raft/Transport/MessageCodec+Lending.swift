@@ -1,6 +1,7 @@
 import Posix
 
-// These extensions encode the grants in heartbeats and the borrower reports in heartbeat replies.
+// These extensions encode the data for lending virtual addresses: the leader's `LoanGrant` in heartbeats and the
+// follower's `BorrowerReport` in heartbeat replies.
 
 extension BinaryWriter {
     mutating func write(_ grant: LoanGrant?) {

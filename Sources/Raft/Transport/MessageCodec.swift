@@ -149,7 +149,8 @@ extension BinaryWriter {
         case .notLeader(let leader):
             write(UInt8(0))
             write(leader)
-        // Nodes of the first release have no code for a full disk, so it is sent as overload.
+        // Nodes of the first release have no wire code for a proposal that failed on a full disk, so it is sent as
+        // `overloaded`.
         case .overloaded, .diskFull: write(UInt8(1))
         case .tooLarge: write(UInt8(2))
         case .handingOver: write(UInt8(3))

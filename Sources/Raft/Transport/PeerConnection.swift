@@ -31,16 +31,19 @@ final class PeerConnection {
     var parser = PeerFrameParser()
     var output: SendQueue
     private let session: BufferedTLSConnection?
-    /// The value of `PeerTransport.handshakeStepCount` when this connection was last served while unauthenticated.
+    /// The value of `PeerTransport.handshakeStepCount` when this unauthenticated connection last got a handshake step,
+    /// so that the one that has waited longest goes next.
     var lastServedStep: UInt64 = 0
-    /// Whether the first bytes have been checked for a `HostConnectionPreface`.
+    /// Whether the connection's first bytes have been checked for a `HostConnectionPreface`, which marks traffic that
+    /// is not Raft.
     var isPrefaceChecked = false
     var isRemoved = false
     /// Whether the socket is registered with the poller for writability.
     var awaitsWritable = false
     private let socket: FileDescriptor
 
-    /// The maximum number of bytes to read from a control lane at a time, so that one peer cannot starve the others.
+    /// The maximum number of bytes to read at a time from a peer's control connection, which carries heartbeats and
+    /// votes, so that one peer cannot starve the others.
     private static let controlReadLimit = 256 << 10
     private static let bulkReadLimit = 1 << 20
 
@@ -143,7 +146,8 @@ final class PeerConnection {
 
     private func queueTLSOutput() { session?.takeOutput { output.append($0) } }
 
-    /// Reads the available bytes into the parser, up to the lane's read limit. `scratch` is a temporary buffer.
+    /// Reads the available bytes into the frame parser, up to the connection's read limit. `scratch` is a temporary
+    /// buffer.
     func read(using scratch: UnsafeMutableRawBufferPointer) -> ReadResult {
         var budget = lane == .bulk ? Self.bulkReadLimit : Self.controlReadLimit
         while budget > 0 {

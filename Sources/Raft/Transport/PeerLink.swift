@@ -1,6 +1,7 @@
 import Posix
 
-/// The two outbound lanes to one peer, and this node's connection state for that peer.
+/// The two outbound connections to one Raft peer (the control lane and the bulk lane), and this node's connection state
+/// for that peer.
 final class PeerLink {
     let address: String
     /// The peer's addresses in the order in which to try them. A host name is resolved again when none are left.
@@ -10,13 +11,14 @@ final class PeerLink {
     var bulk = LaneDialer()
     var packetLoss = MTUBlackHoleDetector()
     var framesDropped: UInt64 = 0
-    /// Whether the newest published info has yet to be sent to this peer.
+    /// Whether the newest status data that this node published with `publish(info:)` has yet to be sent to this peer.
     var needsInfo = false
     /// The reason why an outbound connection to the peer was refused, or nil once one is accepted.
     var outboundRefusal: String?
     /// The reason why this node refuses the peer's inbound connections, or nil once it accepts one.
     var inboundRefusal: String?
-    /// The time at which the control lane was last opened.
+    /// The time at which the outbound control connection to the peer, which carries heartbeats and votes, was last
+    /// opened.
     var openedAt = Instant.zero
 
     init(address: String) {
@@ -42,8 +44,8 @@ final class PeerLink {
     }
 
     /// Returns whether a peer that refused this node earlier has now kept a connection open long enough to count as
-    /// accepting it. The welcome is no proof, because the peer detects a rolled-back data directory only after sending
-    /// it.
+    /// accepting it. A completed handshake is no proof, because the peer detects a rolled-back data directory only
+    /// afterwards.
     func isAccepted(at now: Instant) -> Bool {
         outboundRefusal != nil && control.openToken != nil && now >= openedAt + Self.acceptanceDelay
     }

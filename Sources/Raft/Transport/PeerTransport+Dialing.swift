@@ -8,7 +8,8 @@ extension PeerTransport {
     func dial(_ peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant) {
         guard let link = links[peer] else { return }
         guard let address = link.resolved else {
-            // One lookup serves both lanes, and its result restarts both.
+            // One DNS lookup serves both connections to the peer (control and bulk), and its result makes both dial
+            // again.
             links[peer]![lane].resolve()
             let isResolving = link[lane == .control ? .bulk : .control].state == .resolving
             if !isResolving, !resolve(link.address) { links[peer]![lane].refused(at: now) }
@@ -126,7 +127,8 @@ extension PeerTransport {
             [.event("peer-connected"), .node(peer.number), .address(address)])
     }
 
-    /// Returns whether the peer has the incarnation that was first seen with its ID. The first contact records it.
+    /// Returns whether the peer's data directory has the same random ID (incarnation) as at first contact. If not, the
+    /// peer may have lost its votes and log. The first contact records the ID.
     func checkIncarnation(_ peer: NodeID, _ incarnation: UInt64) -> Bool {
         switch registry.register(peer, incarnation: incarnation) {
         case .known: return true

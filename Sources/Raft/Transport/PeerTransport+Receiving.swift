@@ -85,7 +85,8 @@ extension PeerTransport {
         case .unidentified:
             warnThrottled("unknown \(connection.address.ip)", at: now, "raft: \(connection.address) refused: \(reason)")
         case .accepted:
-            // Persist what is known about the peer's log now, because the peer may come back with less data.
+            // Persist how far the peer's log is known to reach, so that a peer that comes back with a rolled-back data
+            // directory is detected.
             if hasUnsavedPeerStarts { events.append(.peerStartsChanged(peerStarts)) }
             hasUnsavedPeerStarts = false
         }
@@ -171,8 +172,9 @@ extension PeerTransport {
         links[peer]?.recordActivity(at: now)
     }
 
-    /// Handles `payload` if it is a `StartHistoryMessage`, and returns false if it is meant for the host. That message
-    /// precedes all others, so nothing is ever accepted from a node whose data was rolled back.
+    /// Handles `payload` if it is a `StartHistoryMessage`, and returns false if it is meant for the application. A peer
+    /// sends that message before all others, so one whose data directory was rolled back is refused before anything is
+    /// accepted from it.
     private func handleStartHistory(
         _ payload: [UInt8], from peer: NodeID, on connection: PeerConnection, at now: Instant
     ) -> Bool {
@@ -199,8 +201,8 @@ extension PeerTransport {
         removeConnection(connection.token)
     }
 
-    /// Makes a joining node permanently adopt the cluster incarnation of the first peer whose hello addresses it by its
-    /// ID.
+    /// Makes a joining node without data permanently adopt the cluster incarnation (the ID that changes when a cluster
+    /// is restored) of the first peer whose handshake addresses it by its node ID.
     private func adoptIncarnation(_ state: QualifiedClusterName.IncarnationState) {
         guard local.cluster.incarnationState == .unknown, state != .unknown else { return }
         local.cluster.incarnationState = state

@@ -1,19 +1,20 @@
 import Posix
 import TLS
 
-/// Connections whose remote end has not proved its identity yet. They get one handshake step per turn, after all other
-/// work, because a TLS handshake costs as much as hundreds of heartbeats and anyone can start one.
+/// Connections whose remote end has not proved its identity yet. Together they get one handshake step per iteration of
+/// the consensus loop, after all other work, because a TLS handshake costs as much as hundreds of heartbeats and anyone
+/// can start one.
 extension PeerTransport {
-    /// The maximum number of unauthenticated inbound connections. The two lanes of each authenticated peer do not count
-    /// toward it.
+    /// The maximum number of unauthenticated inbound connections to the Raft port. Connections of authenticated peers
+    /// do not count toward it.
     static let maxUnauthenticated = 128
     /// The maximum number of unauthenticated connections from one IP address that is not a peer's.
     static let maxUnauthenticatedPerAddress = 32
     private static let acceptsPerTurn = 16
 
     /// Accepts new connections and performs one step of one handshake. Outbound connections have priority, followed by
-    /// those from a peer's address, and ties go to the one that has waited longest. The others are reported by the
-    /// poller again in the next turn.
+    /// those from a peer's address, and ties go to the one that has waited longest. The poller reports the remaining
+    /// connections again in the next loop iteration.
     package func serveUnauthenticated(_ events: [(token: UInt64, readiness: Readiness)], at now: Instant) {
         var next: (event: (token: UInt64, readiness: Readiness), rank: (UInt64, UInt64))?
         for event in events {

@@ -30,17 +30,19 @@ package final class PeerTransport {
         case message(RaftMessage, from: NodeID)
         case info([UInt8], from: NodeID)
         case peerMessage([UInt8], from: NodeID)
-        /// A connection that is meant for the host rather than for consensus (see `HostConnectionPreface`). The
-        /// receiver owns the descriptor.
+        /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
+        /// cache fetch (see `HostConnectionPreface`). The receiver owns the descriptor.
         case hostConnection(Int32, tag: UInt64)
         /// The peer's connection closed and reconnecting failed with ECONNREFUSED, which proves that its process is
         /// dead.
         case processGone(NodeID)
         /// The given peer reports that this node was removed from the cluster.
         case removed(by: NodeID)
-        /// The registry has changed, for example on first contact with a peer, and must be persisted.
+        /// The recorded IDs of the cluster or of the peers' data directories have changed, for example on first contact
+        /// with a peer, and must be persisted.
         case registryChanged(PeerRegistry)
-        /// The record of the peers' starts and logs has changed and must be persisted.
+        /// The record of the peers' process starts and log lengths, which detects rolled-back data directories, has
+        /// changed and must be persisted.
         case peerStartsChanged(PeerStartRegistry)
     }
 
@@ -58,10 +60,11 @@ package final class PeerTransport {
     var registry: PeerRegistry
     package internal(set) var peerStarts: PeerStartRegistry
     var hasUnsavedPeerStarts = false
-    /// The last index of the local log, which is sent to peers on each new outbound connection.
+    /// The last index of the local log. It is sent on each new outbound connection, so that the peer can detect a
+    /// rolled-back data directory.
     package var lastLogIndex = LogIndex.zero
     var links: [NodeID: PeerLink] = [:]
-    /// The total number of outbound connections opened so far, on both lanes.
+    /// The total number of outbound connections to peers opened so far, counting both control and bulk connections.
     var openedCount: UInt64 = 0
     /// A counter that increases whenever an outbound connection opens or any connection closes.
     var connectionChanges: UInt64 { openedCount + closedCount }
@@ -77,7 +80,7 @@ package final class PeerTransport {
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 16)
     private var nextToken: UInt64
     private var info: [UInt8] = []
-    /// Whether any peer may still be waiting for the newest published info.
+    /// Whether any peer may still be waiting for the newest status data that this node published with `publish(info:)`.
     var needsInfo = false
     /// The connections that have queued output since the last `flush`, except those that are waiting to become
     /// writable.
@@ -92,7 +95,7 @@ package final class PeerTransport {
     /// - Parameter certificate: If set, all connections use TLS, and a peer is accepted only if its certificate names
     ///   it.
     /// - Parameter firstToken: The lowest poller token that the transport uses. It also owns all higher ones.
-    /// - Parameter resolve: Starts the lookup of an address. The result must be passed to `resolved`.
+    /// - Parameter resolve: Starts the DNS lookup of an address. The result must be passed to `handleResolution`.
     package init(
         local: LocalNode, certificate: NodeCertificate? = nil, listener: consuming FileDescriptor,
         registry: PeerRegistry,
@@ -130,8 +133,8 @@ package final class PeerTransport {
         send(.message(message), to: peer, on: message.lane)
     }
 
-    /// Queues a message for the host of `peer` on the bulk lane. Returns false if it was dropped and will certainly not
-    /// be sent.
+    /// Queues a message for the application (`ConsensusHost`) of `peer` on the bulk connection. Returns false if it was
+    /// dropped and will certainly not be sent.
     @discardableResult
     package func send(peerMessage: [UInt8], to peer: NodeID) -> Bool {
         fits(peerMessage, PeerFrameBody.maxPeerMessageBytes) && send(.peerMessage(peerMessage), to: peer, on: .bulk)
@@ -164,8 +167,8 @@ package final class PeerTransport {
         needsInfo = true
     }
 
-    /// Writes as much queued output as the sockets accept, control lanes first. The rest is sent when they become
-    /// writable.
+    /// Writes as much queued output as the sockets accept, starting with the control connections, which carry
+    /// heartbeats. The rest is sent when the sockets become writable.
     package func flush(at now: Instant) {
         if needsInfo { queueInfo() }
         if connectionsToFlush.isEmpty { return }
@@ -217,12 +220,14 @@ package final class PeerTransport {
         if readiness.contains(.write) { flush(connection, at: now) }
     }
 
-    /// The phase of a turn in which a connection's events are handled.
+    /// The stage of a consensus loop iteration in which a peer connection's events are handled.
     package enum Priority: Equatable, Sendable {
         case control
-        /// Bulk lanes are handled after all control lanes have been read.
+        /// Connections for log entries and snapshots are handled after all control connections have been read, so that
+        /// they do not delay heartbeats.
         case bulk
-        /// Unauthenticated connections are handled at the very end of the turn, by `serveUnauthenticated`.
+        /// Unauthenticated connections are handled at the very end of a consensus loop iteration, by
+        /// `serveUnauthenticated`.
         case unauthenticated
     }
 
@@ -257,8 +262,8 @@ package final class PeerTransport {
         }
     }
 
-    /// Records that the log of `peer` is durable and committed up to `index`. The record is persisted when a connection
-    /// from a peer is lost.
+    /// Records that the log of `peer` is durable and committed up to `index`, so that a later rollback of its data
+    /// directory is detected. This is persisted when a connection from a peer is lost.
     package func recordCommit(_ peer: NodeID, through index: LogIndex) {
         if peerStarts.recordCommit(peer, through: index) { hasUnsavedPeerStarts = true }
     }

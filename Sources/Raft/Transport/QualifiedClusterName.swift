@@ -1,11 +1,12 @@
-/// The cluster name and incarnation that a node sends in the handshake. The form is `web` for the original cluster,
-/// `web@5f3a` for a later incarnation, and `web@?` for a node without data, which adopts the incarnation of the first
-/// peer that connects to it. Cluster names never contain `@`.
+/// The cluster name and incarnation (an ID that changes when the cluster is restored) that a node sends in the
+/// handshake. The form is `web` for the original cluster, `web@5f3a` for a later incarnation, and `web@?` for a node
+/// without data, which adopts the incarnation of the first peer that connects to it. Cluster names never contain `@`.
 package struct QualifiedClusterName: Sendable, CustomStringConvertible {
     package enum IncarnationState: Equatable, Sendable {
         case original
         case later(ClusterIncarnation)
-        /// The node is joining and has not voted or stored anything, so it has no incarnation yet.
+        /// The node is joining and has not voted or stored anything, so it does not know yet which incarnation
+        /// (lifetime) of the cluster it belongs to.
         case unknown
     }
 
@@ -17,8 +18,8 @@ package struct QualifiedClusterName: Sendable, CustomStringConvertible {
         self.incarnationState = incarnationState
     }
 
-    /// Parses the handshake form. If the part after `@` is not a valid incarnation, the whole text is treated as the
-    /// name.
+    /// Parses a cluster name of the form `name` or `name@incarnation`. If the part after `@` is not a valid
+    /// incarnation, the whole text is treated as the name.
     package init(_ text: String) {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
         self.init(name: String(parts[0]), incarnationState: .original)

@@ -11,7 +11,8 @@ extension InboundTLSFailure {
         case .clientCertificate:
             let verifyResult = SSL_get_verify_result(ssl)
             if verifyResult == Int(X509_V_OK) { return "it sent no certificate" }
-            // `gw_check_subject` sets this result when the subject is too long.
+            // The verification callback `gw_check_subject` sets this result when the subject of the client's
+            // certificate is too long.
             if verifyResult == Int(X509_V_ERR_APPLICATION_VERIFICATION) {
                 return "the subject of its certificate is longer than \(GW_MAX_SUBJECT_BYTES) bytes"
             }

@@ -50,7 +50,8 @@ public final class SessionTicketKeyRing: Sendable {
     private nonisolated(unsafe) static let algorithm = EVP_CIPHER_fetch(nil, "AES-256-CBC", nil)
     private static let exDataIndex = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, nil, nil, nil, nil)
 
-    /// Starts with a random process-local key, which is used until the cluster's replicated keys are known.
+    /// Starts with a random session ticket key that only this process knows, which is used until the cluster's
+    /// replicated keys are available.
     public init(now: @escaping @Sendable () -> Int = { time(nil) }) {
         keys = Lock([.random()])
         self.now = now

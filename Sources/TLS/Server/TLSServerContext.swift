@@ -11,7 +11,8 @@ public final class TLSServerContext: @unchecked Sendable {
     private let names: SNICertificateMap
     private let rejectsUnknownNames: Bool
     public let supportsHTTP2: Bool
-    /// Retained here because OpenSSL's ticket callbacks use the keys for as long as the contexts live.
+    /// The session ticket keys. They are retained here because OpenSSL's ticket callbacks use them for as long as the
+    /// `SSL_CTX` objects live.
     private let ticketKeys: SessionTicketKeyRing
     private let secret: InstalledPreSharedKey?
 

@@ -8,27 +8,30 @@ package protocol AddressController: AnyObject {
     var held: [IPAddress] { get }
     var fence: AddressFence { get }
     var canHoldAddresses: Bool { get }
-    /// The guard process that manages the addresses, or nil if there is none.
+    /// The helper process (the guard) that adds and removes the virtual addresses, or nil if there is none.
     var guardIdentity: GuardIdentity? { get }
-    /// Whether every address claimed before the last turn without a lease has been removed from the machine.
+    /// Whether the virtual addresses are off this machine, with no removal pending. Check it after calling `turn`
+    /// without a lease, to confirm that the release is complete.
     var isClear: Bool { get }
     /// The virtual addresses that may still be assigned on this machine, including those whose removal is pending.
     var occupied: Set<IPAddress> { get }
-    /// The addresses that this node should hold but failed to claim.
+    /// The virtual addresses that this node should hold but failed to claim.
     var refused: Set<IPAddress> { get }
-    /// Sets the configured addresses and ports. A newly configured address that a killed process left on the machine is
-    /// removed. The next `turn` claims and releases whatever changed.
+    /// Sets the configured virtual addresses and ports. A newly configured address that a killed process left on the
+    /// machine is removed. The next call of `turn` claims and releases whatever changed.
     func configure(addresses: [IPAddress], ports: [UInt16])
-    /// Blocks inbound traffic to `addresses` ahead of a planned move. Affects only held addresses, and only if the
-    /// fence supports blocking.
+    /// Blocks inbound traffic to `addresses` before they move to another node. It affects only virtual addresses that
+    /// this node holds, and only if the implementation can block traffic.
     func blockIngress(_ block: IngressBlock, for addresses: Set<IPAddress>)
-    /// The most recent `blockIngress` request that has taken effect.
+    /// The kind of inbound traffic to the virtual addresses that is blocked, according to the last `blockIngress`
+    /// request that has taken effect.
     var ingressBlock: IngressBlock { get }
-    /// Reconciles the held addresses with the lease. Call it after each event on the consensus thread and at
-    /// `nextDeadline`. A nil lease (this node is not the leader, or is surrendering its lease) releases every address.
+    /// Claims or releases virtual addresses so that this node holds those in `share` while `lease` is valid. Call it
+    /// after each event on the consensus thread and at `nextDeadline`. A nil lease (this node is not the leader, or is
+    /// surrendering its lease) releases every address.
     func turn(now: Instant, lease: Lease?, share: AddressShare, isShuttingDown: Bool) -> AddressTurnResult
-    /// A fast path for when only the lease has been extended since the last turn. Returns the deadline for the next
-    /// turn, or nil if the extension needs a full turn now.
+    /// A cheaper alternative to `turn` for when nothing has changed except that the lease was extended. Returns the
+    /// time at which `turn` is next due, or nil if `turn` must be called now.
     func leaseExtended(to lease: Lease) -> Instant?
     /// Leaves the addresses in place when this controller is destroyed, because the new process of an upgrade takes
     /// them over.
@@ -43,9 +46,11 @@ extension AddressController {
 /// The subset of the configured virtual addresses that a node should hold under its lease.
 package enum AddressShare: Equatable, Sendable {
     case all
-    /// The addresses that the leader keeps while others are lent out.
+    /// The node is the leader and holds these virtual addresses, which are the ones that it has not lent to other
+    /// nodes.
     case leader([IPAddress])
-    /// The addresses that the leader lent to the process identified by `bootID`.
+    /// The node holds these virtual addresses on loan from the leader. `bootID` identifies the run of the borrowing
+    /// process.
     case borrowed([IPAddress], bootID: UInt64)
 
     package func wanted(of configuredAddresses: [IPAddress]) -> [IPAddress] {

@@ -4,7 +4,7 @@ import Raft
 /// A problem with one virtual address on the node that should hold it.
 package struct AddressProblem: Equatable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable {
-        /// This machine failed to claim the address.
+        /// This machine failed to claim the virtual address.
         case refused = 1
         /// Another machine also answers for the address (an address conflict).
         case heldElsewhere = 2
@@ -24,7 +24,7 @@ package struct AddressProblem: Equatable, Sendable {
     }
 
     package enum Limit {
-        /// The maximum number of address problems in one report from the guard.
+        /// The maximum number of virtual address problems in one report from the guard process to the gateway.
         package static let maxCount = 12
         package static let maxDetailBytes = 200
     }

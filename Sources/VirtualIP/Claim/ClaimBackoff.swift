@@ -3,8 +3,8 @@ import Posix
 /// Exponential backoff for leader resignations and for retries of a failed address claim. If no node can hold the
 /// addresses, resigning does not help, and the cluster still needs a leader for its other work.
 package struct ClaimBackoff: Equatable, Sendable {
-    /// The initial delay between two attempts. It doubles up to `maxDelay`, and resets after twice `maxDelay` without
-    /// an attempt.
+    /// The initial delay between two attempts to claim a virtual address, or between two resignations as leader. It
+    /// doubles up to `maxDelay`, and resets after twice `maxDelay` without an attempt.
     package static let minDelay = Nanoseconds.seconds(1)
     package static let maxDelay = Nanoseconds.seconds(5)
 

@@ -9,17 +9,18 @@ package final class NetlinkProvider: VirtualIPProvider {
     private var attachment: InterfaceResources
     private let onChange: @Sendable () -> Void
     private var netlink: NetlinkSocket
-    /// The nftables gate, or nil if the kernel does not support or permit one.
+    /// The nftables rules that drop packets for a virtual address once the lease has expired, or nil if the kernel does
+    /// not support or permit them.
     private var gate: KernelGate?
     private let fallbackFence: AddressFence
     private let claim: InterfaceLock?
     private var configured: Set<IPAddress> = []
     /// The configured virtual addresses that are in fact the machine's own, due to a configuration mistake. They are
-    /// never gated, added or removed.
+    /// never filtered, added or removed.
     private var hostAddresses: Set<IPAddress> = []
     private var claimed: Set<IPAddress> = []
-    /// The link monitor's count of address removals at the last check. Nil after the interface was recreated, which
-    /// forces a check.
+    /// The number of address removals that the link monitor had counted when the held addresses were last verified. Nil
+    /// after the interface was recreated, which forces a new verification.
     private var seenRemovals: UInt64?
     private var seenAdditions: UInt64
     private var lifetimesSetAt = Instant.zero
@@ -27,16 +28,17 @@ package final class NetlinkProvider: VirtualIPProvider {
 
     private static let lifetimeRenewalInterval = Nanoseconds.seconds(1)
     private static let reattachInterval = Nanoseconds.seconds(1)
-    /// The time allowed for the last admitted client to get its response from a fast backend before the gate closes.
+    /// The time allowed for the last admitted client to get its response from a fast backend, before the lease expires
+    /// and the kernel drops its packets.
     private static let lastExchangeAllowance = Nanoseconds.milliseconds(2)
 
     /// Looks up the interface, checks the process's privileges and warns about sysctl settings that would delay a
     /// failover.
     ///
     /// - Parameters:
-    ///   - fallbackFence: The fence that this process provides without a kernel gate.
+    ///   - fallbackFence: The mechanism that stops this node from serving after its lease if nftables is unavailable.
     ///   - claim: The lock on the interface, which is held for the provider's lifetime.
-    ///   - onChange: Called on another thread when the link or its addresses change. Run a turn then.
+    ///   - onChange: Called on another thread when the link or its addresses change, so that the caller can react.
     package init(
         interface name: String, fallbackFence: AddressFence, claim: InterfaceLock? = nil,
         onChange: @escaping @Sendable () -> Void
@@ -67,7 +69,8 @@ package final class NetlinkProvider: VirtualIPProvider {
 
     deinit {
         attachment.stop()
-        // Keep the gate if an address could not be removed, so that the address stays fenced.
+        // Keep the nftables gate if a virtual address could not be removed, so that the kernel continues to drop its
+        // packets.
         if let present = try? presentAddresses(), present.isDisjoint(with: configured.subtracting(hostAddresses)) {
             try? gate?.remove()
         }
@@ -102,7 +105,8 @@ package final class NetlinkProvider: VirtualIPProvider {
         }
         (seenRemovals, seenAdditions) = (nil, attachment.monitor.additions)
         if gate != nil {
-            // The kernel may have deleted the gate's rules together with the old interface.
+            // The kernel may have deleted the nftables gate's rules together with the old interface, so recreate the
+            // gate.
             try? gate?.remove()
             do throws(SystemError) { gate = try KernelGate.makeClosed(name) } catch { disableGate(error) }
         }
@@ -115,7 +119,8 @@ package final class NetlinkProvider: VirtualIPProvider {
         closeGate()
     }
 
-    /// Puts all configured addresses behind the gate, except for the machine's own.
+    /// Puts the configured virtual addresses behind the nftables gate, which drops their packets unless a lease is
+    /// valid. The machine's own addresses are exempt.
     private func closeGate() {
         let present = try? netlink.addresses()
         if let present { hostAddresses = present.hostAddresses.intersection(configured) }
@@ -139,7 +144,7 @@ package final class NetlinkProvider: VirtualIPProvider {
                 "\(address) is this machine's own address", hint: "remove it from virtualAddresses in the gateway file")
         }
         try Self.mapErrors(name) { () throws(SystemError) in
-            // If the gate fails to open in time here, the `extend` call that follows opens it.
+            // If the nftables gate does not open for the address in time here, the `extend` call that follows opens it.
             _ = try openGate([address], until: end)
             try attachment.addresses.add(address)
             claimed.insert(address)
@@ -158,7 +163,8 @@ package final class NetlinkProvider: VirtualIPProvider {
         }
     }
 
-    /// Opens the gate until `end`, and first recreates it if a reload of the machine's firewall has removed it.
+    /// Lets packets for `addresses` through the nftables gate until `end`. Recreates the gate if a reload of the
+    /// machine's firewall has removed it.
     private func openGate(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         do throws(SystemError) { return try gate?.open(addresses, until: end) ?? true } catch {
             guard error.code == ENOENT else { throw error }
@@ -193,9 +199,10 @@ package final class NetlinkProvider: VirtualIPProvider {
         }
     }
 
-    /// Starts buffering packets for `addresses` until their next holder has restored the open connections.
+    /// Starts buffering packets for the virtual `addresses` until the node that takes them over has restored the open
+    /// connections.
     ///
-    /// - Returns: The relay, which must be notified once the connections are restored.
+    /// - Returns: The packet relay, which must be notified once the connections are restored.
     package func bufferPackets(for addresses: [IPAddress]) -> PacketRelay {
         attachment.relay.start(Set(addresses), .everything, awaitsConnections: true)
         return attachment.relay
@@ -215,8 +222,8 @@ package final class NetlinkProvider: VirtualIPProvider {
             attachment.relay.start([address])
         }
         try Self.mapErrors(name) { () throws(SystemError) in
-            // A failure to close the gate is harmless: the address is removed next, and the gate closes when the lease
-            // ends.
+            // A failure to close the nftables gate is harmless: the address is removed next, and the gate closes by
+            // itself when the lease ends.
             try? gate?.close(address)
             try attachment.addresses.remove(address)
         }

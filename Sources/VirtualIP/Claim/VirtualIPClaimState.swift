@@ -13,7 +13,7 @@ import Raft
 package struct VirtualIPClaimState: Equatable, Sendable {
     package static let maxAddresses = 16
 
-    /// A snapshot of the inputs from which the claim state decides which addresses to hold.
+    /// A snapshot of the inputs from which `VirtualIPClaimState` decides which virtual addresses to hold.
     package struct Conditions: Sendable {
         package var now: Instant
         /// The lease under which addresses may be held, or nil if this node has none.
@@ -81,7 +81,8 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         }
     }
 
-    /// The delays after a claim at which the address is announced again.
+    /// The delays after claiming a virtual address at which it is announced again (gratuitous ARP or neighbour
+    /// advertisement), in case an announcement was lost.
     package static let announcementOffsets: [Nanoseconds] = [
         .milliseconds(20), .milliseconds(100), .milliseconds(1000),
     ]
@@ -91,7 +92,8 @@ package struct VirtualIPClaimState: Equatable, Sendable {
     }
 
     package private(set) var held: [IPAddress] = []
-    /// When `turn` must be called again at the latest; earlier calls do no harm.
+    /// The time at which `turn` must next be called to claim, announce or release a virtual address, or to resign.
+    /// Earlier calls do no harm.
     package private(set) var nextDeadline = Instant.distantFuture
 
     private var heldTerm = Term.zero
@@ -101,7 +103,7 @@ package struct VirtualIPClaimState: Equatable, Sendable {
     private var announcementsSent = 0
     private var released: ReleasedTerm?
     private var resignationBackoff = ClaimBackoff()
-    /// The addresses that failed while others stayed held, each with its retry backoff.
+    /// The virtual addresses that this node failed to claim or keep while it held others, each with its retry backoff.
     private var refused: [IPAddress: ClaimBackoff] = [:]
 
     package init() {}
@@ -123,8 +125,8 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         return actions
     }
 
-    /// Accepts a lease extension without a full `turn`. Returns false unless the lease's expiry is the only pending
-    /// deadline.
+    /// Records a later expiry of the current lease, which is cheaper than calling `turn`. Returns false if `turn` is
+    /// needed, for example because another deadline comes before the lease's expiry.
     package mutating func extend(_ lease: Lease) -> Bool {
         guard !held.isEmpty, nextDeadline == heldUntil, lease.term == heldTerm, lease.validUntil > heldUntil else {
             return false
@@ -134,7 +136,8 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         return true
     }
 
-    /// Removes the addresses whose retry backoff has not elapsed from the wanted ones.
+    /// Returns `conditions` without the wanted virtual addresses that failed recently and whose retry backoff has not
+    /// elapsed.
     private func withoutRefused(_ conditions: Conditions) -> Conditions {
         if refused.isEmpty { return conditions }
         var conditions = conditions
@@ -144,8 +147,8 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         return conditions
     }
 
-    /// Handles the provider's failure to claim or keep `address`. The other addresses stay held. If there are none, the
-    /// node resigns so that another can try.
+    /// Handles a failure to claim or keep the virtual `address`. The other addresses stay held. If there are none, the
+    /// node resigns as leader so that another can try.
     package mutating func refuse(_ address: IPAddress, because reason: Reason, _ conditions: Conditions) -> [Action] {
         guard held != [address] else {
             refused = [:]
@@ -157,7 +160,8 @@ package struct VirtualIPClaimState: Equatable, Sendable {
         return [.release(address, because: reason)]
     }
 
-    /// Releases all addresses and resigns. Call this when no address can be held any longer.
+    /// Returns the actions that release all virtual addresses and resign as leader. Call this when no address can be
+    /// held any longer.
     package mutating func fail(because reason: Reason, _ conditions: Conditions) -> [Action] {
         var actions: [Action] = []
         releaseAll(because: reason, at: conditions.now, &actions)
@@ -198,7 +202,8 @@ package struct VirtualIPClaimState: Equatable, Sendable {
 
     private mutating func releaseAll(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
         guard !held.isEmpty else { return }
-        // The addresses were held for a while, so resigning is likely to help. Reset the backoff.
+        // The virtual addresses were held for a while, so this is a new failure and another leader is likely to do
+        // better. Reset the backoff that delays resigning.
         if now - claimedAt >= ClaimBackoff.minDelay { resignationBackoff = ClaimBackoff() }
         actions += held.map { .release($0, because: reason) }
         held = []

@@ -9,14 +9,16 @@ package final class VirtualIPManager: AddressController {
     private var claim = VirtualIPClaimState()
     private var configured: [IPAddress] = []
     private var extendedUntil = Instant.zero
-    /// The time since which the gate has been closed because a lease extension reached the kernel too late.
+    /// The time since which the nftables gate has been dropping packets because a lease extension reached the kernel
+    /// too late, or nil if it is open.
     private var gateClosedSince: Instant?
     private var pendingRemoval: Set<IPAddress> = []
-    /// The held addresses for which all inbound traffic is blocked until `ingressBlock` changes.
+    /// The held virtual addresses for which all inbound traffic is blocked because they are about to move to another
+    /// node.
     private var blocked: Set<IPAddress> = []
     /// Whether new connections are blocked because the lease is about to expire.
     private var isBlockingForExpiry = false
-    /// The reason for each address that this machine should hold but does not.
+    /// The virtual addresses that this machine should hold but does not, each with the reason.
     private var refusals: [IPAddress: AddressProblem] = [:]
     package private(set) var problems: [AddressProblem] = []
     private let onProblemsChanged: ([AddressProblem]) -> Void
@@ -59,7 +61,8 @@ package final class VirtualIPManager: AddressController {
         case .nothing, .newConnections: blocked = []
         case .everything: blocked = addresses
         }
-        // Force the next lease extension through, so that it reopens the gate for the addresses that were blocked.
+        // Forget the last extension time, so that the lease is passed to the kernel again and unblocked addresses
+        // receive packets.
         extendedUntil = .zero
         isBlockingForExpiry = false
         applyBlock(block, for: claim.held.filter(addresses.contains))
@@ -71,8 +74,8 @@ package final class VirtualIPManager: AddressController {
         }
     }
 
-    /// Blocks new connections shortly before an unrenewed lease expires. They wait for the renewal or for the next
-    /// holder, which may be this node again.
+    /// Blocks new connections shortly before an unrenewed lease expires. Their SYNs wait for the renewal or for the
+    /// next node that holds the virtual addresses, which may be this one again.
     ///
     /// - Returns: The time at which blocking should start, or `distantFuture` if nothing is to be scheduled.
     private func blockBeforeExpiry(_ conditions: VirtualIPClaimState.Conditions) -> Instant {
@@ -180,8 +183,9 @@ package final class VirtualIPManager: AddressController {
         }
     }
 
-    /// Logs when a late extension closes the gate and when it reopens. No address is released for this: a later
-    /// extension reopens the gate, and only the lease's expiry ends the claim.
+    /// Logs when the nftables gate starts dropping packets because a lease extension came late, and when it reopens. No
+    /// virtual address is released for this: a later extension reopens the gate, and only the lease's expiry ends the
+    /// claim.
     private func recordGateState(_ isClosed: Bool, at now: Instant) {
         if isClosed, gateClosedSince == nil {
             gateClosedSince = now
@@ -193,7 +197,8 @@ package final class VirtualIPManager: AddressController {
         }
     }
 
-    /// Executes the actions and returns the reason for resigning, if one of them calls for that.
+    /// Claims, announces and releases virtual addresses as `actions` say. Returns the reason to resign as leader, if
+    /// there is one.
     private func execute(
         _ actions: [VirtualIPClaimState.Action], _ conditions: VirtualIPClaimState.Conditions
     ) -> VirtualIPClaimState.Reason? {
@@ -207,7 +212,8 @@ package final class VirtualIPManager: AddressController {
                     resignation = own ?? resignation
                 }
             case .announce(let address):
-                // The preceding claim of the address may have failed.
+                // Announce only an address that is still held, because the claim just before this action may have
+                // failed.
                 if claim.held.contains(address) { announce(address) }
             case .release(let address, let reason):
                 remove(address)

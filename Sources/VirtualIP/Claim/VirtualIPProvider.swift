@@ -6,7 +6,8 @@ package protocol VirtualIPProvider: AnyObject {
     /// The mechanism that stops this machine from serving an address after its lease has expired.
     var fence: AddressFence { get }
     var canHoldAddresses: Bool { get }
-    /// Picks up changes to the machine's network state. Call it at the start of each turn.
+    /// Picks up changes to the machine's network state, such as a recreated interface. Call it before deciding which
+    /// virtual addresses to claim or release.
     func pollChanges()
     var hasCarrier: Bool { get }
     /// Sets the addresses that may be claimed later. `ports` are the gateway's ports, for providers that open the
@@ -18,13 +19,13 @@ package protocol VirtualIPProvider: AnyObject {
     /// Lets the node serve its claimed addresses until `end`. Returns false if the extension took effect too late; the
     /// node then serves none of them until the next extension.
     func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool
-    /// Whether each lease extension needs a full turn, because `extend` has work to do or other programs can remove
-    /// addresses. If false, only the lease's expiry matters.
+    /// Whether the provider must be called for every lease extension, because `extend` has work to do or other programs
+    /// can remove addresses. If false, only the lease's expiry matters.
     var needsLeaseUpdates: Bool { get }
     /// Announces to the neighbours on the link that `address` is now on this machine.
     func announce(_ address: IPAddress) throws(VirtualIPError)
-    /// How long before the lease expires new connections should be held back for the next holder, because they could
-    /// not be served completely here. Nil if the provider cannot block traffic.
+    /// How long before the lease expires new connections should be held back for the node that takes over the virtual
+    /// addresses, because they could not be served completely here. Nil if the provider cannot block traffic.
     var expiryLeadTime: Nanoseconds? { get }
     /// Blocks inbound traffic to `addresses` and replaces any earlier block, so that other held addresses accept new
     /// connections again.
@@ -49,8 +50,8 @@ extension VirtualIPProvider {
 /// The inbound traffic that is blocked for virtual addresses before they move to another node.
 package enum IngressBlock: UInt8, Hashable, Sendable {
     case nothing = 0
-    /// SYNs are held for at most a second and then relayed to the next holder. Established connections are not
-    /// affected.
+    /// SYNs are held for at most a second and then relayed to the node that takes over the virtual address. Established
+    /// connections are not affected.
     case newConnections = 1
     /// All inbound packets are blocked until the block is lifted or the address is claimed again.
     case everything = 2
@@ -59,9 +60,11 @@ package enum IngressBlock: UInt8, Hashable, Sendable {
 /// The mechanism that stops a node from serving a virtual address after its lease expires. The cases go from strongest
 /// to weakest.
 package enum AddressFence: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
-    /// The kernel drops packets for the address, even if none of the node's processes is running.
+    /// The kernel drops packets for the virtual address once the lease has expired, even if none of the node's
+    /// processes is running.
     case kernel = 1
-    /// The guard, a small separate process that outlives the gateway, removes the address.
+    /// The guard, a small separate process that outlives the gateway, removes the virtual address when the lease
+    /// expires.
     case `guard` = 2
     /// The gateway process itself releases the address when its lease expires.
     case lease = 3

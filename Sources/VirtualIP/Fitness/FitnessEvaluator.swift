@@ -19,7 +19,7 @@ package struct FitnessEvaluator: Sendable {
 
     package init() {}
 
-    /// Updates the set of unfit nodes.
+    /// Updates the set of unfit nodes, which should hold no virtual address because another node serves clients better.
     ///
     /// - Parameters:
     ///   - nodes: The impairments of each node that is reachable and reports them.

@@ -10,21 +10,25 @@ import Posix
 /// deletes a self-expiring one, and fails as a whole if that has expired. The deleted element is either the address's
 /// previous element or a short-lived *permit*.
 package struct KernelGate: ~Copyable {
-    /// The time that submitting a renewal to the kernel may take. Timeouts are shortened by this amount.
+    /// The time that submitting a lease renewal to nftables may take. Set element timeouts are shortened by this
+    /// amount, so that they do not outlast the lease.
     private static let tolerance = Nanoseconds.milliseconds(1)
     private static let maxAttempts = 5
 
     private var table: NftablesTable
     private let timeouts = GateTimeout(tick: KernelGate.tick(), tolerance: tolerance)
-    /// The addresses behind the gate, or nil if they are unknown because an earlier process may have left some.
+    /// The virtual addresses that the nftables rules filter, or nil if they are unknown because an earlier process may
+    /// have left some.
     private var gated: Set<IPAddress>?
-    /// The addresses for which the gate was opened, each with the latest time at which the kernel closes it again.
+    /// The virtual addresses whose packets nftables currently accepts, each with the latest time at which the kernel
+    /// starts dropping them again.
     private var openUntil: [IPAddress: Instant] = [:]
     private var permitCounter: UInt32 = 0
     private static let blockMilliseconds: UInt64 = 1000
 
-    /// Creates a closed gate on `interface`. It covers the addresses that an earlier process gated there and those
-    /// passed to `setGatedAddresses` later. Throws if nf_tables is unavailable or not permitted.
+    /// Creates the nftables gate on `interface` in its closed state, in which it drops packets for virtual addresses.
+    /// It covers the addresses that an earlier process gated there and those passed to `setGatedAddresses` later.
+    /// Throws if nf_tables is unavailable or not permitted.
     package static func makeClosed(_ interface: String) throws(SystemError) -> KernelGate {
         var gate = KernelGate(table: try NftablesTable(tableName(for: interface), .netdev))
         do throws(SystemError) {
@@ -47,8 +51,8 @@ package struct KernelGate: ~Copyable {
         return gate
     }
 
-    /// Recreates the gate's chain and rules if they are missing. Some kernels delete them with the interface but keep
-    /// the table and sets.
+    /// Recreates the nftables chain and rules that filter the virtual addresses, if they are missing. Some kernels
+    /// delete them with the interface but keep the table and sets.
     private mutating func restoreChain(_ interface: String) throws(SystemError) {
         do throws(SystemError) {
             try table.commit("close the gate of \(interface)") { batch in
@@ -94,8 +98,8 @@ package struct KernelGate: ~Copyable {
         if try renew(addresses, until: end) { return true }
         for attempt in 1...Self.maxAttempts where Instant.now() < end {
             guard try openWithPermit(addresses, until: end) else { continue }
-            // Opening with a permit shortens the timeout by the permit's lifetime. On the first attempt, renew to
-            // recover that time.
+            // Opening the gate with a permit (a short-lived set element that acts as a commit deadline) shortens the
+            // timeout by the permit's lifetime. On the first attempt, renew to recover that time.
             if attempt > 1 { return true }
             if try renew(addresses, until: end) { return true }
         }
@@ -103,8 +107,8 @@ package struct KernelGate: ~Copyable {
         return false
     }
 
-    /// Extends the timeouts of open addresses. Returns false if one had already closed, or if the commit took so long
-    /// that packets might be accepted after `end`.
+    /// Extends the nftables timeouts of virtual addresses that are accepting packets. Returns false if one had already
+    /// expired, or if the commit took so long that packets might be accepted after `end`.
     private mutating func renew(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         let now = Instant.now()
         guard addresses.allSatisfy({ openUntil[$0].map { $0 > now } ?? false }),
@@ -127,8 +131,9 @@ package struct KernelGate: ~Copyable {
         return done - now <= Self.tolerance
     }
 
-    /// Opens the gate for addresses that are closed or may be open for too long. Returns false if the caller must
-    /// retry.
+    /// Makes nftables accept packets for `addresses` until `end`, in a transaction that a short-lived set element (the
+    /// permit) makes fail if it commits late. It is for addresses that are closed or may be open for too long. Returns
+    /// false if the caller must retry.
     private mutating func openWithPermit(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         let now = Instant.now()
         guard timeouts.milliseconds(from: now + (timeouts.permitDuration ?? Self.tolerance), until: end) != nil else {
@@ -137,7 +142,8 @@ package struct KernelGate: ~Copyable {
         let permit = try addPermit()
         let latest = permit?.end ?? now + Self.tolerance
         guard let timeout = timeouts.milliseconds(from: latest, until: end) else { return false }
-        // The sets are flushed below, so add the other open addresses again with their remaining time.
+        // The nftables sets of accepted addresses are flushed below, so add the other accepted addresses again with
+        // their remaining time.
         var open = openUntil.compactMapValues { timeouts.milliseconds(from: latest, until: min($0, end)) }
         for address in addresses { open[address] = timeout }
         do throws(SystemError) {
@@ -150,7 +156,8 @@ package struct KernelGate: ~Copyable {
                 }
             }
         } catch {
-            // ENOENT means that the permit expired before the kernel committed the transaction.
+            // ENOENT means that the permit, the set element that acts as the transaction's deadline, expired before the
+            // kernel committed.
             guard error.code == ENOENT, permit != nil else { throw error }
             return false
         }
@@ -165,7 +172,8 @@ package struct KernelGate: ~Copyable {
     private mutating func addPermit() throws(SystemError) -> (name: IPAddress, end: Instant)? {
         guard let duration = timeouts.permitDuration else { return nil }
         permitCounter = permitCounter % 0xff_ffff + 1
-        // The permit is an address in 0.0.0.0/8 ("this network", RFC 1122), to which no packet is sent.
+        // The permit is only a self-expiring marker in the nftables set, so use an address in 0.0.0.0/8 ("this
+        // network", RFC 1122), to which no packet is sent.
         let name = IPAddress(v4: permitCounter)
         try table.commit("prepare to open the gate") {
             $0.add(name, to: .alive4, timeoutMilliseconds: duration.count / 1_000_000)
@@ -189,17 +197,18 @@ package struct KernelGate: ~Copyable {
         do throws(SystemError) {
             try table.commit("close the gate") { $0.delete(address, from: .alive(address)) }
         } catch {
-            // ENOENT means that the element has already expired.
+            // ENOENT means that the nftables set element has already expired, so there is nothing to delete.
             if error.code != ENOENT { throw error }
         }
     }
 
-    /// Removes `addresses` from the gate for good, because they are the machine's own.
+    /// Stops filtering `addresses` with nftables, because they are the machine's own and must stay reachable without a
+    /// lease.
     package mutating func ungate(_ addresses: Set<IPAddress>) throws(SystemError) {
         guard !addresses.isEmpty else { return }
         try table.commit("remove addresses from the gate") { batch in
             for address in addresses {
-                // Add the element first, because deleting a missing element would fail the whole transaction.
+                // Add the element first, because deleting a missing element would fail the whole nftables transaction.
                 batch.add(address, to: .virtual(address))
                 batch.delete(address, from: .virtual(address))
             }

@@ -34,9 +34,11 @@ package struct NftablesBatch {
         case virtual4, virtual6
         /// The addresses that this machine may serve, each until its element expires.
         case alive4, alive6
-        /// The addresses for which SYNs are dropped, each until its element expires.
+        /// The nftables sets of virtual addresses for which SYNs are dropped, to hold back new connections during a
+        /// move. Each element expires by itself.
         case held4, held6
-        /// The addresses whose outgoing RSTs are dropped, each until its element expires.
+        /// The nftables sets of virtual addresses whose outgoing RSTs are dropped while their connections are being
+        /// restored. Each element expires by itself.
         case muted4, muted6
 
         package static let gateSets: [AddressSet] = [.virtual4, .virtual6, .alive4, .alive6, .held4, .held6]
@@ -70,7 +72,7 @@ package struct NftablesBatch {
         }
     }
 
-    /// The hook priority, which is low enough to run before the operator's own filter chains.
+    /// The netfilter hook priority, which is low enough to run before the operator's own filter chains.
     private static let priority: Int32 = -500
 
     private let table: String
@@ -97,7 +99,7 @@ package struct NftablesBatch {
         return messages.flatMap(\.self)
     }
 
-    /// Creates the table. The batch fails with EEXIST if the table exists.
+    /// Adds a message that creates the nftables table. The whole batch fails with EEXIST if the table exists.
     package mutating func addTable() {
         append(NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL, [.string(NFTA_TABLE_NAME, table)])
     }
@@ -106,7 +108,7 @@ package struct NftablesBatch {
 
     package mutating func deleteTable() { append(NFT_MSG_DELTABLE, 0, [.string(NFTA_TABLE_NAME, table)]) }
 
-    /// Creates the ingress chain. The batch fails with EEXIST if the chain exists.
+    /// Adds a message that creates the nftables ingress chain. The whole batch fails with EEXIST if the chain exists.
     package mutating func addIngressChain(on interface: String) {
         addChain(UInt32(NF_NETDEV_INGRESS.rawValue), NLM_F_EXCL, [.string(NFTA_HOOK_DEV, interface)])
     }

@@ -67,7 +67,7 @@ struct NftablesTable: ~Copyable {
         }
     }
 
-    /// Discards leftover responses to an earlier batch that failed or timed out.
+    /// Discards leftover netlink responses to an earlier nftables batch that failed or timed out.
     private borrowing func drain() {
         while (try? receive("drain", flags: Int32(MSG_DONTWAIT))) != nil {}
     }

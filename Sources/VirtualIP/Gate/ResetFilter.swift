@@ -12,8 +12,8 @@ package final class ResetFilter: Sendable {
     let socket: Int32
     private let table: Lock<NftablesTable>
 
-    /// Sets up the table and rules, reusing those of an earlier process. Throws if nf_tables is unavailable or not
-    /// permitted.
+    /// Sets up the nftables table and rules that can drop outgoing RSTs, reusing those of an earlier process. Throws if
+    /// nf_tables is unavailable or not permitted.
     package init(interface: String) throws(SystemError) {
         var table = try NftablesTable("gwnode-rebuild-\(interface)", .inet)
         try table.commit("set up the TCP reset filter") { batch in

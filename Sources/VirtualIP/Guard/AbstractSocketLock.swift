@@ -9,8 +9,8 @@ import Posix
 /// Any user can bind an abstract address, so an owner that may not manage addresses (see `LockOwner`) delays others
 /// only until their timeout. The lock is then bound with a random suffix, and owner lookups check both names.
 struct AbstractSocketLock: ~Copyable {
-    /// The maximum number of pending connections from processes that query the owner. Further queries fail until
-    /// `drainOwnerQueries` runs.
+    /// The listen backlog of the lock's socket. Other processes connect to it to learn who owns the lock, and once it
+    /// is full they fail until `drainOwnerQueries` runs.
     private static let listenBacklog: Int32 = 4096
     /// How long a terminated process may take to release the lock.
     static let defaultTimeout = Nanoseconds.seconds(2)
@@ -20,8 +20,8 @@ struct AbstractSocketLock: ~Copyable {
 
     private let descriptor: FileDescriptor
 
-    /// Tries once to acquire the lock. Returns nil if a trusted process holds it, or if an untrusted one does and is
-    /// not to be bypassed.
+    /// Tries once to acquire the lock `name`. Returns nil if another process holds it. With `bypassingUntrusted`, an
+    /// owner without the privileges to manage addresses is ignored, and a suffixed name is bound instead.
     init?(_ name: String, bypassingUntrusted bypassesUntrusted: Bool = false) {
         var fullName = name
         var acquired = Self.socket(boundTo: fullName)
@@ -30,15 +30,15 @@ struct AbstractSocketLock: ~Copyable {
             acquired = Self.socket(boundTo: fullName)
         }
         guard let socket = acquired.take(), listen(socket.raw, Self.listenBacklog) == 0 else { return nil }
-        // If two processes bind different variants of the name at the same time, at least one of them sees the other
-        // here.
+        // Look for other owners of the lock under a different random suffix. If two processes bind such variants at the
+        // same time, at least one of them sees the other here.
         let others = Self.variants(of: name).filter { $0 != fullName }
         if others.contains(where: { Self.owner(ofExactly: $0) != nil }) { return nil }
         descriptor = socket
     }
 
-    /// Acquires the lock, waiting for an owner that is about to exit. Returns nil if a trusted process still holds it
-    /// after `timeout`.
+    /// Acquires the lock, waiting for an owner that is about to exit. Returns nil if a process with the privileges to
+    /// manage addresses still holds it after `timeout`.
     init?(_ name: String, timeout: Nanoseconds) {
         let deadline = Instant.now() + timeout
         while true {
@@ -70,7 +70,8 @@ struct AbstractSocketLock: ~Copyable {
         }
     }
 
-    /// Returns the trusted process that holds the lock `name`, or nil if the lock is free or its owner is untrusted.
+    /// Returns the process that holds the lock `name`, or nil if the lock is free or its owner lacks the privileges to
+    /// manage addresses.
     static func owner(of name: String) -> LockOwner? {
         owner(ofExactly: name) ?? variants(of: name).lazy.compactMap { owner(ofExactly: $0) }.first
     }
@@ -82,7 +83,8 @@ struct AbstractSocketLock: ~Copyable {
         return owner
     }
 
-    /// Returns `name` with a random suffix, for use when an untrusted process has bound `name`.
+    /// Returns the abstract socket name `name` with a random suffix, for use when an untrusted process has bound `name`
+    /// itself.
     static func variant(of name: String) -> String {
         "\(name)\(separator)\(String(UInt64.random(in: 0 ... .max), radix: 16))"
     }

@@ -1,25 +1,28 @@
 import Posix
 import Raft
 
-/// A guard's signed notice to the other nodes that its node no longer serves any virtual address in `term`.
+/// A signed UDP notice in which a node's guard process, which manages its virtual addresses, tells the other nodes that
+/// it no longer serves any in `term`.
 package struct AddressReleaseNotice: Equatable, Sendable {
     package enum Cause: UInt8, Hashable, Sendable {
         /// The gateway process has exited, so nothing relies on its lease any longer.
         case processGone = 1
-        /// The lease expired at the guard. The gateway may still be running and may rely on a longer lease.
+        /// The guard process released the virtual addresses because the last lease that it received expired. The
+        /// gateway may still be running and may rely on a longer lease.
         case leaseExpired = 2
-        /// The borrower process identified by `bootID` has exited, and its borrowed addresses are off the machine. This
-        /// implies nothing about any leader's lease.
+        /// The gateway process identified by `bootID` has exited, and the virtual addresses that the leader had lent to
+        /// it are off the machine. This implies nothing about any leader's lease.
         case borrowerGone = 3
     }
 
     package var node: NodeID
     package var term: Term
     package var cause: Cause
-    /// The number of open connections that the next holder can fetch from the sender. It is nonzero whenever there may
-    /// be any.
+    /// The number of the exited gateway's client connections that the node taking over its virtual addresses can fetch
+    /// from the sender. It is nonzero whenever there may be any.
     package var connections: UInt32
-    /// The boot ID of the borrower process, or 0 if the notice is not about borrowed addresses.
+    /// Identifies the exited gateway process that had borrowed virtual addresses from the leader, or 0 if the notice is
+    /// not about borrowed addresses.
     package var bootID: UInt64
 
     package init(node: NodeID, term: Term, cause: Cause, connections: UInt32 = 0, bootID: UInt64 = 0) {
@@ -63,16 +66,18 @@ package struct AddressReleaseNotice: Equatable, Sendable {
     }
 }
 
-/// Decides which release notice a guard sends, and when. Each notice is sent several times, because UDP datagrams can
-/// be lost.
+/// Decides when a guard process tells the other nodes that it has released the virtual addresses, and with which cause.
+/// Each notice is sent several times, because UDP datagrams can be lost.
 package struct ReleaseNoticeSchedule: Sendable {
-    /// The delays after a release at which the notice is sent.
+    /// The delays after releasing the virtual addresses at which the notice to the other nodes is sent. It is repeated
+    /// because UDP datagrams can be lost.
     package static let offsets: [Nanoseconds] = [
         .zero, .milliseconds(2), .milliseconds(6), .milliseconds(14), .milliseconds(30), .milliseconds(60),
     ]
 
     private var pending: Pending?
-    /// The term in which this node holds addresses, or last held them without the gateway withdrawing the lease.
+    /// The Raft term that a release notice would name: the one in which this node holds or last held virtual addresses.
+    /// Nil once the gateway has withdrawn the lease or exited.
     private var term: Term?
     private var isExpiryReported = false
 
@@ -87,7 +92,9 @@ package struct ReleaseNoticeSchedule: Sendable {
 
     package var nextDeadline: Instant { pending.map { $0.since + Self.offsets[$0.sent] } ?? .distantFuture }
 
-    /// Updates the schedule after each turn of the guard. `lease` is the term of the last lease that the gateway sent.
+    /// Schedules a notice to the other nodes if the virtual addresses were released because the gateway exited or its
+    /// lease expired. Call it on each iteration of the guard process's event loop. `lease` is the term of the last
+    /// lease that the gateway sent.
     package mutating func update(holdsAddresses: Bool, lease: Term?, isGatewayGone: Bool, now: Instant) {
         if holdsAddresses, lease != term {
             term = lease
@@ -98,7 +105,8 @@ package struct ReleaseNoticeSchedule: Sendable {
             pending = Pending(term: term, cause: .processGone, since: now)
             self.term = nil
         } else if lease == nil {
-            // The gateway is surrendering the lease and notifies the other nodes itself.
+            // The gateway is surrendering the lease and notifies the other nodes itself, so the guard process sends no
+            // release notice.
             self.term = nil
         } else if !isExpiryReported {
             isExpiryReported = true

@@ -4,24 +4,25 @@ import Raft
 /// The `AddressController` that delegates to the guard process: it forwards the lease and tracks the guard's reports.
 /// While no guard is running, the node holds no address and resigns as leader.
 package final class GuardAddressController: AddressController {
-    /// A guard that does not confirm a command within this time is killed and replaced.
+    /// A guard process that does not confirm a command from the gateway within this time is killed and replaced.
     private static let confirmationTimeout = Nanoseconds.seconds(1)
-    /// A guard counts as lost if it still reports addresses this long after its lease expired, because it must have
-    /// missed the extension.
+    /// The guard process counts as failed if it still reports virtual addresses this long after the expiry of its last
+    /// lease, because it must have missed the extension.
     private static let expiryGrace = Nanoseconds.milliseconds(50)
 
     private let supervisor: GuardSupervisor
     private var configured: [IPAddress] = []
     private var lease: Lease?
     private var share = AddressShare.all
-    /// The addresses requested by commands that the guard may not have executed yet.
+    /// The virtual addresses that the guard process was told to claim by commands that it may not have executed yet.
     private var requested: Set<IPAddress> = []
     private var isShuttingDown = false
     private var resignationBackoff = ClaimBackoff()
     private var lastHeld: [IPAddress] = []
 
-    /// Starts the guard and waits until it is ready. Both callbacks run on another thread. `onChange` signals that the
-    /// guard's state changed and a turn is due.
+    /// Starts the guard process, which adds and removes the virtual addresses, and waits until it is ready. Both
+    /// callbacks run on another thread. `onChange` signals that the guard's state changed and that `turn` must be
+    /// called.
     package init(
         interface: String, interfaceLock: InterfaceLock, descriptorStore: DescriptorStore?,
         onChange: @escaping @Sendable () -> Void,
@@ -46,8 +47,9 @@ package final class GuardAddressController: AddressController {
 
     package func detachForUpgrade() { supervisor.detachForUpgrade() }
 
-    /// A function that returns the state that the new process needs to adopt the guard, or nil if no guard is running.
-    /// Call it after `detachForUpgrade`, on any thread except the one that runs the turns.
+    /// A function that stops supervising the guard process and returns what the new process of an upgrade needs to
+    /// adopt it, or nil if no guard is running. Call it after `detachForUpgrade`, on any thread except the one that
+    /// calls `turn`.
     package var makeHandoff: @Sendable () -> GuardHandoff? { { [supervisor] in supervisor.makeHandoff() } }
 
     package var held: [IPAddress] { supervisor.view.state?.held ?? [] }
@@ -68,8 +70,8 @@ package final class GuardAddressController: AddressController {
         supervisor.set(addresses: addresses)
     }
 
-    /// The addresses that may be on the machine. This includes all requested addresses until the guard confirms the
-    /// last command.
+    /// The virtual addresses that may be assigned on this machine. This includes all requested addresses until the
+    /// guard process confirms the last command.
     package var occupied: Set<IPAddress> {
         let view = supervisor.view
         guard let state = view.state else { return view.isCleared ? [] : Set(configured) }
@@ -84,15 +86,18 @@ package final class GuardAddressController: AddressController {
 
     package var ingressBlock: IngressBlock { supervisor.view.state?.ingressBlock ?? .nothing }
 
-    /// A function that sets the nodes that the guard notifies of a release. It may be called on any thread.
+    /// A function that sets the nodes that the guard process notifies when it releases the virtual addresses. It may be
+    /// called on any thread.
     package var setNoticePeers: @Sendable (NoticePeers) -> Void { { [supervisor] in supervisor.set(noticePeers: $0) } }
 
     package func turn(now: Instant, lease: Lease?, share: AddressShare, isShuttingDown: Bool) -> AddressTurnResult {
         let view = supervisor.takeView()
-        // Addresses that an exited guard held must not be claimed again in the same term.
+        // Ignore the lease if the guard process exited in its term, because the virtual addresses that it held must not
+        // be claimed again in that term.
         let usable = lease.flatMap { isUsable($0, by: share, view) ? $0 : nil }
         if usable != self.lease || share != self.share || isShuttingDown != self.isShuttingDown || view.needsLease {
-            // The guard may still execute an unconfirmed command, so keep counting its addresses.
+            // The guard process may still execute an unconfirmed command, so keep treating that command's virtual
+            // addresses as possibly assigned.
             requested = view.unconfirmedSince == nil ? [] : requested
             if usable != nil { requested.formUnion(share.wanted(of: configured)) }
             self.lease = usable
@@ -129,16 +134,17 @@ package final class GuardAddressController: AddressController {
         return turn
     }
 
-    /// Returns false for a leader lease from a term in which a guard was lost. Borrowed addresses are exempt, because
-    /// the leader decides whether to lend them again.
+    /// Returns whether virtual addresses may be claimed under `lease`, which is false for a leader's lease from a term
+    /// in which the guard process exited. Borrowed addresses are exempt, because the leader decides whether to lend
+    /// them again.
     private func isUsable(_ lease: Lease, by share: AddressShare, _ view: GuardSupervisor.View) -> Bool {
         share.tenure == .borrowed || lease.term > view.lastLostTerm
     }
 
     private func held(in view: GuardSupervisor.View) -> [IPAddress] { view.state?.held ?? [] }
 
-    /// Returns whether the guard cannot hold the addresses under this lease, because it is not running, was lost in
-    /// this term or missed an extension.
+    /// Returns whether the guard process cannot hold the virtual addresses under this lease, because it is not running,
+    /// exited earlier in this term or missed a lease extension.
     private func isGuardLost(_ lease: Lease, _ share: AddressShare, _ view: GuardSupervisor.View, _ now: Instant)
         -> Bool
     {

@@ -2,8 +2,8 @@ import CLinux
 import Glibc
 import Posix
 
-/// One end of the SOCK_SEQPACKET connection between a gateway and its guard. It delivers datagrams in order and signals
-/// EOF when the peer dies.
+/// One end of the SOCK_SEQPACKET connection between a gateway and its guard process. It delivers datagrams in order and
+/// signals EOF when the peer dies.
 package final class GuardChannel: Sendable {
     private let descriptor: FileDescriptor
 

@@ -2,9 +2,10 @@ import CLinux
 import Glibc
 import Posix
 
-/// A gateway's knowledge of its guard, serialized for the new process of an upgrade, which adopts that guard.
+/// The last known state of the guard process, which manages the virtual addresses. It is serialized for the new process
+/// of an upgrade, which adopts the running guard.
 package struct GuardSnapshot: Equatable, Sendable, BinaryCodable {
-    /// The sequence number of the last command sent to the guard.
+    /// The sequence number of the last command that the gateway sent to its guard process.
     package var sequence: UInt64
     package var state: GuardReport.State
     package var identity: GuardIdentity
@@ -43,8 +44,8 @@ extension GuardIdentity: BinaryCodable {
     }
 }
 
-/// The snapshot and the descriptors with which the new process of an upgrade adopts the guard. The receiver owns the
-/// descriptors.
+/// The state and the descriptors with which the new process of an upgrade adopts the running guard process, so that the
+/// virtual addresses stay in place. The receiver owns the descriptors.
 package struct GuardHandoff: Sendable {
     package var snapshot: GuardSnapshot
     package var channelDescriptor: Int32

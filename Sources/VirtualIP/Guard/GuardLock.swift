@@ -1,12 +1,14 @@
 import Glibc
 import Posix
 
-/// Ensures that only one guard manages an interface at a time, because two would undo each other's changes.
+/// Ensures that only one guard process manages the virtual addresses of an interface at a time, because two would undo
+/// each other's changes.
 package struct GuardLock: ~Copyable {
     private let lock: AbstractSocketLock
 
-    /// Acquires the lock, waiting for the guard of a gateway that has just exited. If that guard does not exit (for
-    /// example, it is stopped) and `gateway` owns the interface, the guard serves no gateway and is killed.
+    /// Acquires the right to be the only guard process on `interface`, waiting for the guard of a gateway that has just
+    /// exited. If that guard does not exit (for example, it is stopped) and `gateway` owns the interface, the old guard
+    /// serves no gateway and is killed.
     package init(
         interface: String, gateway: pid_t, timeout: Nanoseconds = AbstractSocketLock.defaultTimeout
     ) throws(VirtualIPError) {

@@ -1,24 +1,26 @@
 import Posix
 import Raft
 
-/// A numbered message from the gateway to its guard. Each one fits in a datagram and contains everything that has
-/// changed.
+/// A numbered message from the gateway to its guard process, which says what virtual addresses to hold and until when.
+/// Each one fits in a datagram and contains everything that has changed.
 package struct GuardCommand: Equatable, Sendable {
-    /// The version of the protocol between gateway and guard. Increment it with every change to commands or reports,
-    /// because a guard outlives its gateway across an upgrade.
+    /// The version of the protocol between the gateway and its guard process. Increment it with every change to
+    /// commands or reports, because a guard outlives its gateway across an upgrade.
     package static let version: UInt8 = 3
 
     package var sequence: UInt64
-    /// The lease under which the guard may hold addresses, or nil if it must hold none.
+    /// The lease under which the guard process may hold virtual addresses, or nil if it must hold none.
     package var lease: Lease?
     package var isShuttingDown: Bool
     package var share: AddressShare
-    /// The inbound traffic to block ahead of a planned move.
+    /// The inbound traffic to block before virtual addresses move to another node.
     package var ingressBlock: IngressBlock
     package var blockedAddresses: [IPAddress]
-    /// The configured virtual addresses, or nil if they have not changed.
+    /// The configured virtual addresses, or nil if they have not changed since the previous command to the guard
+    /// process.
     package var addresses: [IPAddress]?
-    /// The nodes to notify of a release, or nil if they have not changed.
+    /// The nodes that the guard process notifies when it releases the virtual addresses, or nil if they have not
+    /// changed since the previous command.
     package var noticePeers: NoticePeers?
 
     package init(
@@ -91,9 +93,10 @@ package struct GuardCommand: Equatable, Sendable {
     }
 }
 
-/// The nodes to which a guard sends release notices, with the sender's ID and signing key.
+/// The nodes that a guard process notifies when it releases the virtual addresses, with the sender's ID and signing
+/// key.
 package struct NoticePeers: Equatable, Sendable {
-    /// The ID of the node that sends the notices.
+    /// The ID of the node whose guard process sends the notices that its virtual addresses were released.
     package var node: NodeID
     package var key: NoticeSigningKey
     package var peers: [SocketAddress]
@@ -105,22 +108,27 @@ package struct NoticePeers: Equatable, Sendable {
     }
 }
 
-/// A message from the guard to its gateway, sent at startup, after each command and whenever the guard's state changes.
+/// A message from the guard process, which manages the virtual addresses, to its gateway. It is sent at startup, after
+/// each command and whenever the guard's state changes.
 package enum GuardReport: Equatable, Sendable {
-    /// The guard's first message, with its protocol version (see `GuardCommand.version`) and its program version.
+    /// The first message of the guard process, with its protocol version (see `GuardCommand.version`) and its program
+    /// version.
     case handshake(protocolVersion: UInt8, version: String)
     case state(State)
-    /// The guard cannot run on this machine and exits.
+    /// The guard process cannot manage virtual addresses on this machine and exits. `hint` tells the operator how to
+    /// fix that.
     case refused(message: String, hint: String)
-    /// The current address problems, sent whenever they change. Older gateways ignore this report.
+    /// The current virtual address problems, which the guard process sends whenever they change. Older gateways ignore
+    /// this report.
     case problems([AddressProblem])
 
     package struct State: Equatable, Sendable {
-        /// The sequence number of the last command that the guard executed.
+        /// The sequence number of the last gateway command that the guard process executed.
         package var sequence: UInt64
         package var fence: AddressFence
         package var held: [IPAddress]
-        /// The expiry of the latest lease that the guard has received.
+        /// The expiry of the latest lease that the guard process has received, after which it releases the virtual
+        /// addresses.
         package var holdsUntil: Instant
         package var pendingRemoval: [IPAddress]
         package var ingressBlock: IngressBlock
@@ -146,7 +154,8 @@ package enum GuardReport: Equatable, Sendable {
 
     private static let maxTextBytes = 1000
 
-    /// Encodes the report. The format of the handshake must never change, so that every version can read it.
+    /// Encodes the guard process's report for the gateway. The format of the handshake must never change, so that every
+    /// version can read it.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         switch self {
@@ -194,7 +203,8 @@ package enum GuardReport: Equatable, Sendable {
                     pendingRemoval: pendingRemoval,
                     ingressBlock: ingressBlock, resignation: resignation))
         case 2:
-            // Truncation can produce U+FFFD, which is up to three times as long as the bytes that it replaces.
+            // The sender truncates the text at a byte limit, which can split a UTF-8 sequence. The resulting U+FFFD is
+            // up to three times as long as the bytes that it replaces.
             let limit = Self.maxTextBytes * 3
             self = .refused(
                 message: try reader.readString("message", limit: limit),

@@ -3,15 +3,16 @@ import Glibc
 import Posix
 import Raft
 
-/// Receives UDP messages from the guards of other nodes on a dedicated thread. It uses the same port number as Raft's
-/// TCP listener.
+/// Receives, on a dedicated thread, the UDP messages in which other nodes' guard processes report released virtual
+/// addresses or hand over connections. It uses the same port number as Raft's TCP listener.
 package final class GuardNoticeListener: Sendable {
     package enum Event: Sendable {
         case notice(AddressReleaseNotice, from: ReplyAddress)
         case orphanMessage(OrphanMessage)
     }
 
-    /// The address of a remote guard, with the socket on which its datagram arrived and from which replies are sent.
+    /// The UDP address of another node's guard process, with the socket on which its datagram arrived and from which
+    /// replies are sent.
     package final class ReplyAddress: Sendable {
         private let socket: BoundSocket
         private let address: SocketAddress
@@ -45,7 +46,7 @@ package final class GuardNoticeListener: Sendable {
         init() throws(SystemError) { event = try WakeEvent() }
     }
 
-    /// Starts the listener.
+    /// Starts listening for UDP messages from the guard processes of other nodes.
     ///
     /// - Parameters:
     ///   - inherited: A socket that is already bound to `address`.

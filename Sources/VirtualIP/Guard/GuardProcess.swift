@@ -4,7 +4,7 @@ import Posix
 import Raft
 
 /// The entry point of `gwnode guard`, the only process that changes a gateway's virtual addresses. It removes them even
-/// if the gateway dies, is paused or is overloaded. It reads and writes no files, and lives as long as its gateway.
+/// if the gateway dies, is paused or is overloaded. It keeps no state on disk, and exits after its gateway has.
 package enum GuardProcess {
     /// The first command-line argument of a guard process. The second is the interface.
     package static let subcommand = "guard"
@@ -15,7 +15,8 @@ package enum GuardProcess {
     /// Serves the gateway that is connected to standard input. Returns the exit status once the gateway has exited and
     /// the addresses are removed.
     package static func run(interface: String, version: String) -> Int32 {
-        // Stopping the gateway's service also signals the guard, which must outlive the gateway.
+        // Ignore signals, because stopping the gateway's service also signals the guard process, which must outlive the
+        // gateway to remove its virtual addresses.
         for number in [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGPIPE] { _ = signal(number, SIG_IGN) }
         Log.inheritFormat()
         let channel = GuardChannel(owning: STDIN_FILENO)
@@ -24,7 +25,8 @@ package enum GuardProcess {
         do throws(VirtualIPError) {
             let lock = try GuardLock(interface: interface, gateway: clinux_peer_pid(STDIN_FILENO))
             let orphans = try runSession(of: interface, channel)
-            // Release the lock so that another guard can manage the interface while this one hands over the orphans.
+            // Release the lock so that another guard process can manage the interface while this one hands the killed
+            // gateway's connections to their new owner.
             _ = consume lock
             orphans?.wait()
             return 0
@@ -34,11 +36,12 @@ package enum GuardProcess {
         }
     }
 
-    /// Runs the guard session. Returns once the addresses are removed and this guard no longer touches the interface.
+    /// Runs the guard process's event loop until the gateway has exited and its virtual addresses are removed. Returns
+    /// the exporter of any client connections that the gateway left behind.
     private static func runSession(
         of interface: String, _ channel: GuardChannel
     ) throws(VirtualIPError) -> OrphanExporter? {
-        // Raise the priority first, so that the session's threads inherit it.
+        // Raise the scheduling priority first, so that the threads started afterwards inherit it.
         raisePriority()
         return try GuardSession(interface: interface, channel).serve()
     }

@@ -5,7 +5,8 @@ import Posix
 /// A handle for signalling the guard process and waiting for its exit.
 enum GuardProcessHandle: Sendable {
     case child(ChildProcess)
-    /// A guard that the previous process of this node started before an upgrade.
+    /// A guard process that this node's previous gateway process started before an upgrade, and that is therefore not a
+    /// child of this one.
     case adopted(ProcessHandle)
 
     func signal(_ number: Int32) {
@@ -25,8 +26,8 @@ enum GuardProcessHandle: Sendable {
         return raw >= 0 ? raw : nil
     }
 
-    /// Waits for the guard to exit and describes its exit status. A guard without a gateway has little left to do, so
-    /// one that outlasts `timeout` is stopped or hung, and is killed.
+    /// Waits for the guard process to exit and describes its exit status. A guard without a gateway has little left to
+    /// do, so one that outlasts `timeout` is stopped or hung, and is killed.
     func waitForExit(_ timeout: Nanoseconds) -> String {
         let deadline = Instant.now() + timeout
         switch self {

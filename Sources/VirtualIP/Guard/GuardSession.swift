@@ -3,13 +3,14 @@ import Glibc
 import Posix
 import Raft
 
-/// The guard's event loop. It executes one gateway's commands and releases the addresses when the lease expires or the
-/// gateway exits.
+/// The event loop of the guard process. It executes one gateway's commands, and releases the virtual addresses when the
+/// lease expires or the gateway exits.
 final class GuardSession {
-    /// How long after the lease's expiry a gateway's exit still preserves its connections. The kernel frees a process's
-    /// memory before it closes the descriptors, so the guard may notice the exit late.
+    /// The guard process preserves a dead gateway's client connections if it notices the exit within this time after
+    /// the lease's expiry. It may notice late, because the kernel frees a process's memory before it closes the
+    /// descriptors.
     private static let exitDetectionGrace = Nanoseconds.seconds(1)
-    /// How long the guard keeps trying to remove addresses after the gateway has exited.
+    /// How long the guard process keeps trying to remove the virtual addresses after the gateway has exited.
     private static let removalTimeout = Nanoseconds.seconds(10)
 
     private let interface: String
@@ -22,18 +23,20 @@ final class GuardSession {
     private var noticePeers: NoticePeers?
     private var schedule = ReleaseNoticeSchedule()
     private var gatewayExitedAt: Instant?
-    /// A resignation request that has not been reported yet, because the gateway's socket was full.
+    /// The reason why the gateway should resign as leader, kept until the guard process has managed to report it.
     private var resignation: VirtualIPClaimState.Reason?
     private var needsReport = true
     private var reportedProblems: [AddressProblem] = []
     private let noticeSocket: GuardNoticeSocket
-    /// The guard's side of the descriptor store, or nil if the gateway stores no connections.
+    /// The duplicates of the gateway's client sockets that keep connections alive if the gateway is killed, or nil if
+    /// the gateway passes none.
     private var store: GuardDescriptorStore?
     /// A duplicate of the gateway's `ResetFilter` socket, held so that the gateway's exit does not wait for the kernel
     /// to close it.
     private var resetFilterSocket: ReceivedDescriptor?
     private var lastHeld: (addresses: [IPAddress], lease: Lease)?
-    /// The connections of a gateway that exited while it held their addresses, or shortly afterwards.
+    /// The client connections of a gateway that exited while it held their virtual addresses, or shortly afterwards.
+    /// They are offered to another gateway once the addresses are removed.
     private var pendingOrphans: PendingOrphans?
     private var orphans: OrphanExporter?
 
@@ -56,9 +59,9 @@ final class GuardSession {
         }
     }
 
-    /// Runs until the gateway has exited and its addresses are removed.
+    /// Runs the guard process's event loop until the gateway has exited and its virtual addresses are removed.
     ///
-    /// - Returns: The gateway's orphaned connections, if any, which are waiting for their next holder.
+    /// - Returns: The exporter of the client connections that the gateway left behind, if there are any.
     func serve() -> OrphanExporter? {
         while true {
             let next = turn(.now())
@@ -81,8 +84,8 @@ final class GuardSession {
         return isDone || Instant.now() - gatewayExitedAt > Self.removalTimeout
     }
 
-    /// Applies the current command and due timers, sends notices and reports, and returns the deadline for the next
-    /// turn.
+    /// Runs one iteration of the guard process's event loop: claims or releases virtual addresses, notifies other nodes
+    /// and reports to the gateway. Returns the time at which the next iteration is due.
     private func turn(_ now: Instant) -> Instant {
         let isGatewayGone = gatewayExitedAt != nil
         let lease = isGatewayGone || command.isShuttingDown ? nil : command.lease
@@ -108,8 +111,8 @@ final class GuardSession {
         return min(turn.nextDeadline, schedule.nextDeadline, end)
     }
 
-    /// Sends a release notice to all peers. For borrowed addresses only the gateway's exit is reported, because after
-    /// an expiry the leader may have lent them again.
+    /// Tells all peers that this node has released its virtual addresses. For addresses borrowed from the leader, only
+    /// the gateway's exit is reported, because after an expiry the leader may have lent them again.
     private func send(_ cause: AddressReleaseNotice.Cause, of term: Term, to noticePeers: NoticePeers) {
         var notice = AddressReleaseNotice(
             node: noticePeers.node, term: term, cause: cause,
@@ -159,7 +162,8 @@ final class GuardSession {
         guard command.ingressBlock != previous.ingressBlock || command.blockedAddresses != previous.blockedAddresses
         else { return }
         manager.blockIngress(command.ingressBlock, for: Set(command.blockedAddresses))
-        // The gateway has exported connections that may return soon, so close the guard's duplicates now.
+        // The gateway is moving connections to another node, from which they may soon return, so close this process's
+        // duplicates of their sockets now.
         if command.ingressBlock == .everything { store?.sweepNow() }
     }
 }
@@ -175,7 +179,7 @@ extension GuardSession {
     private struct PendingOrphans {
         var addresses: Set<IPAddress>
         var openFlows: OpenFlowScan
-        /// The number of connections in the descriptor store.
+        /// The number of client sockets of which the guard process held duplicates when the gateway exited.
         var count: Int
         var relay: PacketRelay
     }
@@ -185,17 +189,17 @@ extension GuardSession {
         guard 2...3 ~= owned.count else { return Log.error("guard: unexpected number of descriptors received") }
         do throws(SystemError) {
             let table = try DescriptorStoreTable(memory: FileDescriptor(owning: owned[1].take()))
-            // An existing store belongs to this node's old process. Its connections are now owned by the old or the new
-            // process.
+            // Stop any existing descriptor store, which dates from before an upgrade. The old or the new gateway
+            // process now owns its connections.
             store?.stop()
             store = try GuardDescriptorStore(channel: GuardChannel(owning: owned[0].take()), table: table)
             resetFilterSocket = owned.dropFirst(2).first
         } catch { Log.warning("guard: open connections will not survive if the gateway is killed: \(error)") }
     }
 
-    /// Prepares to hand over the exited gateway's connections. That needs the kernel gate, which keeps packets away
-    /// from connections in transit. Connections to borrowed addresses are closed, because only a new leader asks for
-    /// orphans.
+    /// Prepares to hand the exited gateway's client connections to the next gateway that holds their virtual addresses.
+    /// That needs the nftables gate, which keeps packets away from connections in transit. Connections to addresses
+    /// borrowed from the leader are closed, because only a new leader asks for them.
     private func recordOrphans() {
         guard let store else { return }
         if !command.isShuttingDown, command.share.tenure != .borrowed, let lastHeld,
@@ -212,8 +216,8 @@ extension GuardSession {
         }
     }
 
-    /// Starts offering the orphans to their next holder. Call this only after the addresses are removed, because the
-    /// kernel acknowledges incoming data until then.
+    /// Starts offering the exited gateway's client connections to the next gateway that holds their virtual addresses.
+    /// Call this only after the addresses are removed, because the kernel acknowledges incoming data until then.
     private func offerOrphans() {
         guard let pendingOrphans, let store else { return }
         self.store = nil

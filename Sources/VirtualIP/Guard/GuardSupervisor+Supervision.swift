@@ -4,10 +4,12 @@ import Posix
 import Raft
 import Synchronization
 
-/// The supervisor thread, which reads the guard's reports and restarts the guard when it exits.
+/// The gateway's supervisor thread, which reads the reports of the guard process and restarts that process when it
+/// exits.
 extension GuardSupervisor {
     func supervise() {
-        // Run at high priority, because a report that is read late looks like an unresponsive guard.
+        // Run at high priority, because a report that is read late makes the guard process look unresponsive, which
+        // gets it killed.
         ThreadPriority.raise()
         var delay = Self.minRestartDelay
         while true {
@@ -28,8 +30,8 @@ extension GuardSupervisor {
         }
     }
 
-    /// Waits for `delay` and starts a guard. Returns true if one is running or no longer needed, and false if the start
-    /// failed.
+    /// Waits for `delay` and starts a guard process. Returns true if one is running or no longer needed, and false if
+    /// the start failed.
     private func tryStart(after delay: Nanoseconds) -> Bool {
         _ = poll(nil, 0, Int32(delay.milliseconds))
         if state.withLock({ $0.isStopping }) { return true }
@@ -43,7 +45,7 @@ extension GuardSupervisor {
         }
     }
 
-    /// Processes the guard's reports until the guard exits or is handed to a new process.
+    /// Processes the reports of the guard process until it exits or the new process of an upgrade adopts it.
     private func readReports() {
         let (channel, interfaceLock) = state.withLock { ($0.channel, $0.interfaceLock) }
         guard let channel, let interfaceLock else { return }
@@ -69,8 +71,8 @@ extension GuardSupervisor {
         }
     }
 
-    /// Removes the addresses that an exited guard left behind. Returns the guard's exit status, or nil if it was asked
-    /// to stop.
+    /// Removes the virtual addresses that an exited guard process left behind. Returns its exit status, or nil if it
+    /// was asked to stop.
     private func cleanUpAfterExit() -> String? {
         descriptorStore?.disconnect()
         let exitStatus = state.withLock { $0.process }.map { $0.waitForExit(Self.exitTimeout) }
@@ -105,8 +107,8 @@ extension GuardSupervisor {
         }
     }
 
-    /// Returns the guard's next report, or nil if the guard exits, the deadline passes or `event` is signalled. While
-    /// it waits, it drains owner queries on the interface lock.
+    /// Returns the next report from the guard process, or nil if it exits, the deadline passes or `event` is signalled.
+    /// While it waits, it closes the connections of processes that ask who owns `interfaceLock`.
     static func nextReport(
         _ raw: Int32, until deadline: Instant, orWhen event: Int32 = -1, for interfaceLock: InterfaceLock? = nil
     ) -> GuardReport? {

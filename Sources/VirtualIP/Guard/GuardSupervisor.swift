@@ -8,22 +8,26 @@ import Synchronization
 final class GuardSupervisor: Sendable {
     /// The gateway's current knowledge of its guard process.
     struct View: Sendable {
-        /// The guard's latest reported state, or nil while no guard is running.
+        /// The latest state that the guard process reported, or nil while none is running.
         var state: GuardReport.State?
-        /// The guard's PID and version, or nil while no guard is running.
+        /// The PID and version of the guard process, or nil while none is running.
         var identity: GuardIdentity?
-        /// The addresses that the guard failed to claim.
+        /// The virtual addresses that the guard process failed to claim.
         var refused: Set<IPAddress> = []
-        /// The resignation that the guard has requested since the last `takeView`, if any.
+        /// The reason why the guard process has asked this node to resign as leader since the last `takeView`, or nil
+        /// if it has not.
         var resignation: VirtualIPClaimState.Reason?
         var lastSequence: UInt64 = 0
-        /// The time at which the oldest command that the guard has not confirmed was sent.
+        /// The time since which the guard process has had unconfirmed commands, for detecting that it hangs. Nil if it
+        /// has confirmed the latest command.
         var unconfirmedSince: Instant?
-        /// The highest term in which a guard exited while it had a lease.
+        /// The highest Raft term in which a guard process exited while it had a lease. As the leader, this node claims
+        /// no virtual address again in that term.
         var lastLostTerm = Term.zero
-        /// Whether a newly started or adopted guard has yet to be sent the current lease.
+        /// Whether a newly started or adopted guard process has yet to be sent the current lease.
         var needsLease = false
-        /// Whether all addresses of the last guard have been removed. Meaningful only while no guard is running.
+        /// Whether the virtual addresses that the last guard process left behind have been removed. Meaningful only
+        /// while no guard is running.
         var isCleared = true
     }
 
@@ -36,21 +40,21 @@ final class GuardSupervisor: Sendable {
         var isShuttingDown = false
         var ingressBlock = IngressBlock.nothing
         var blockedAddresses: [IPAddress] = []
-        /// The configured addresses. Nil until the first configuration, so that addresses left by an earlier gateway
-        /// stay fenced until then.
+        /// The configured virtual addresses. Nil until the first configuration, so that the kernel keeps dropping
+        /// packets for addresses that an earlier gateway left behind.
         var addresses: [IPAddress]?
         var noticePeers: NoticePeers?
         var isStopping = false
-        /// The descriptors to pass to an adopted guard with the first command. Until then, the guard follows the old
-        /// process's last command.
+        /// The descriptor store's descriptors, which go with the first command to a guard process that was adopted in
+        /// an upgrade. Until then, the guard follows the old gateway process's last command.
         var pendingDescriptors: [Int32] = []
-        /// Whether the new process of an upgrade takes over the guard.
+        /// Whether the new process of an upgrade takes over the guard process, which must then be left running.
         var isDetached = false
         /// The lock on the interface, or nil once it has been handed to the new process of an upgrade.
         var interfaceLock: InterfaceLock?
     }
 
-    /// How long a new guard may take to become ready. It may have to wait for its predecessor to exit.
+    /// How long a new guard process may take to become ready. It may have to wait for its predecessor to exit.
     private static let startTimeout = Nanoseconds.seconds(5)
     static let exitTimeout = Nanoseconds.seconds(2)
     static let minRestartDelay = Nanoseconds.milliseconds(20)
@@ -62,11 +66,12 @@ final class GuardSupervisor: Sendable {
     let onProblemsChanged: @Sendable ([AddressProblem]) -> Void
     let state = Lock(State())
     private let thread = Lock<Posix.Thread?>(nil)
-    /// Stops the supervisor thread from reading reports when the guard is handed to a new process.
+    /// Stops the supervisor thread from reading the guard process's reports when the new process of an upgrade adopts
+    /// the guard.
     let handoffEvent: WakeEvent
 
-    /// Starts a guard and returns once it is ready. Every guard is connected to `descriptorStore`. `onProblemsChanged`
-    /// runs on the supervisor thread.
+    /// Starts the guard process, which manages the virtual addresses, and returns once it is ready. Each guard that is
+    /// started receives the client sockets of `descriptorStore`. `onProblemsChanged` runs on the supervisor thread.
     init(
         interface: String, interfaceLock: InterfaceLock, descriptorStore: DescriptorStore?,
         onChange: @escaping @Sendable () -> Void,
@@ -161,8 +166,8 @@ final class GuardSupervisor: Sendable {
         }
     }
 
-    /// Returns whether the interface is up although an adopted guard reported a lost carrier. Guards of older versions
-    /// do not reattach to a recreated interface.
+    /// Returns true if the guard process predates an upgrade and the interface is up. Call it when the guard reports a
+    /// lost carrier: guards of older versions do not reattach to a recreated interface, and must then be replaced.
     func hasStaleInterface() -> Bool {
         guard case .adopted = state.withLock({ $0.process }), var socket = try? NetlinkSocket() else { return false }
         return (try? socket.isUp(interface: if_nametoindex(interface))) == true
@@ -173,7 +178,7 @@ final class GuardSupervisor: Sendable {
         onProblemsChanged(problems)
     }
 
-    /// Kills the guard, after which the supervisor thread starts a new one.
+    /// Kills the guard process, after which the supervisor thread starts a new one.
     func replaceGuard(_ reason: String) {
         Log.error("vip: the guard process \(reason); restarting it")
         state.withLock { state in
@@ -182,7 +187,8 @@ final class GuardSupervisor: Sendable {
         }
     }
 
-    /// Closes the channel, which makes the guard release all addresses and exit, and waits for the exit.
+    /// Closes the channel to the guard process, which makes it release all virtual addresses and exit, and waits for
+    /// that. Does nothing if the new process of an upgrade takes over the guard.
     func stop() {
         let isDetached = state.withLock { state -> Bool in
             if state.isDetached { return true }
@@ -205,7 +211,8 @@ final class GuardSupervisor: Sendable {
                 let identity = state.view.identity, let interfaceLock = state.interfaceLock,
                 let descriptor = process.duplicatedPidfd
             else { return nil }
-            // Close this process's descriptors, which could otherwise outlive the new process.
+            // Close this process's copies of the guard channel and the interface lock, which could otherwise stay open
+            // after the new process of the upgrade has died.
             defer {
                 state.channel = nil
                 state.interfaceLock = nil
@@ -231,7 +238,8 @@ final class GuardSupervisor: Sendable {
         }
         guard let isSent = state.channel?.send(command.encoded(), passing: allDescriptors) else { return }
         if state.view.unconfirmedSince == nil { state.view.unconfirmedSince = .now() }
-        // The guard's socket is full or closed. A guard cannot recover from a missed command, so kill it.
+        // The socket to the guard process is full or closed. The guard cannot recover from a missed command, so kill it
+        // to have it restarted.
         if !isSent { state.process?.signal(SIGKILL) }
     }
 
@@ -242,7 +250,7 @@ final class GuardSupervisor: Sendable {
             let ends = try GuardChannel.pair()
             channel = GuardChannel(owning: ends.gateway)
             let guardEnd = FileDescriptor(owning: ends.guard)
-            // Start the guard from the running executable, even if an upgrade has replaced the file on disk.
+            // Start the guard process from the running executable, even if an upgrade has replaced the file on disk.
             let program = executablePath() ?? ""
             process = try ChildProcess(program, [GuardProcess.subcommand, interface], input: guardEnd.raw)
         } catch { throw VirtualIPError("cannot start the guard process: \(error)", hint: error.hint) }
@@ -279,8 +287,8 @@ final class GuardSupervisor: Sendable {
             "the guard process ended before it was ready: \(process.wait())", hint: "see the previous messages")
     }
 
-    /// Connects the descriptor store to a new guard and returns the guard's endpoint, or nil if the store is disabled
-    /// or fails.
+    /// Opens the channel over which a new guard process receives duplicates of client sockets, and returns the guard's
+    /// end. Returns nil if that feature is disabled or fails.
     private func connectDescriptorStore() -> DescriptorStoreEndpoint? {
         do throws(SystemError) { return try descriptorStore?.connect() } catch {
             Log.warning("vip: open connections will not survive if this process is killed: \(error)")

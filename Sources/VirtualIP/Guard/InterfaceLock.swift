@@ -1,9 +1,9 @@
 import Glibc
 import Posix
 
-/// Ensures that only one gateway manages addresses on an interface, because two would remove each other's addresses and
-/// close each other's gates. The gateway holds the lock, not its guard: it is passed on in an upgrade and released when
-/// the gateway exits. So a guard on an unlocked interface has no gateway.
+/// Ensures that only one gateway manages virtual addresses on an interface, because two would remove each other's
+/// addresses and nftables entries. The gateway holds the lock, not its guard process: it is passed on in an upgrade and
+/// released when the gateway exits. So a guard on an unlocked interface has no gateway.
 package final class InterfaceLock: Sendable {
     private let lock: AbstractSocketLock
 
@@ -18,7 +18,8 @@ package final class InterfaceLock: Sendable {
 
     package init(adopting raw: Int32) { lock = AbstractSocketLock(adopting: raw) }
 
-    /// The lock's listening socket, which is readable while owner queries are waiting to be drained.
+    /// The lock's listening socket. It is readable when other processes have connected to learn who owns the lock, and
+    /// `drainOwnerQueries` is due.
     var raw: Int32 { lock.raw }
 
     /// Closes the connections of processes that queried the lock's owner. Call it periodically, or the listen backlog

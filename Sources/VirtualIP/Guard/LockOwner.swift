@@ -21,7 +21,8 @@ package struct LockOwner: Equatable {
     var mayManageAddresses: Bool {
         if uid == 0 || uid == geteuid() { return true }
         guard pid > 0, let status = Self.readProcFile(pid, "status") else { return false }
-        // A process in its own user namespace has all capabilities there, but none in this one.
+        // Compare the UID maps, because a process in a user namespace of its own has all capabilities there, but none
+        // in this one.
         guard let uidMap = Self.readProcFile(pid, "uid_map"), uidMap == Self.readProcFile(getpid(), "uid_map") else {
             return false
         }

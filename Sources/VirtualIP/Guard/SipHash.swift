@@ -51,8 +51,8 @@ package enum SipHash {
     }
 }
 
-/// The SipHash key with which a guard signs its messages. Each gateway process has its own, and sends it to the other
-/// nodes over the Raft connections.
+/// The SipHash key with which a guard process signs its UDP messages to other nodes. Each gateway process has its own,
+/// and sends it to the other nodes over the Raft connections.
 package struct NoticeSigningKey: Equatable, Sendable {
     package var first: UInt64
     package var second: UInt64

@@ -15,13 +15,14 @@ package final class HookAddressController: AddressController {
     private var configured: [IPAddress] = []
     private var machines: [IPAddress: HookStateMachine] = [:]
     private var isDetached = false
-    /// The reason for each address that this node should hold but does not.
+    /// The virtual addresses that this node should hold but does not, each with the reason.
     private var refusals: [IPAddress: AddressProblem] = [:]
     private var reportedProblems: [AddressProblem] = []
     private let onProblemsChanged: ([AddressProblem]) -> Void
 
-    /// Creates the controller. `onChange` is called on another thread when a turn is due. `onProblemsChanged` is called
-    /// during the turn in which the address problems change.
+    /// Creates a controller that moves virtual addresses with the operator's command. `onChange` is called on another
+    /// thread when a command has finished and `turn` must be called. `onProblemsChanged` is called from `turn` when the
+    /// address problems change.
     package init(
         _ hook: AddressHookSettings, cluster: String, node: NodeID, name: String,
         onChange: @escaping @Sendable () -> Void, onProblemsChanged: @escaping ([AddressProblem]) -> Void = { _ in }
@@ -42,7 +43,7 @@ package final class HookAddressController: AddressController {
         } catch { throw VirtualIPError("\(error)", hint: error.hint) }
     }
 
-    /// Releases all held addresses and waits for the commands, for at most twice the hook timeout.
+    /// Runs the operator's command to release all held virtual addresses, and waits for at most twice its timeout.
     deinit {
         defer { runner.stop() }
         if isDetached { return }
@@ -55,8 +56,8 @@ package final class HookAddressController: AddressController {
         }
     }
 
-    /// Leaves the addresses in place. The new process claims them again, which has no effect on addresses that are
-    /// already here.
+    /// Leaves the virtual addresses in place when this controller is destroyed. The new process of the upgrade claims
+    /// them again, which has no effect on addresses that are already here.
     package func detachForUpgrade() { isDetached = true }
 
     package var held: [IPAddress] { configured.filter { machines[$0]?.isHeld == true } }

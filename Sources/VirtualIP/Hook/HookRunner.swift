@@ -76,8 +76,8 @@ final class HookRunner: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    /// Queues a request for the runner's thread. The mailbox cannot overflow, because each address has at most one call
-    /// and one kill pending.
+    /// Asks the hook thread to start or kill a command. The mailbox cannot overflow, because each virtual address has
+    /// at most one start and one kill pending.
     private func post(_ request: Request) {
         let isQueued = requests.post(request)
         precondition(isQueued, "calls of hooks are bounded by the number of addresses")
@@ -135,8 +135,8 @@ final class HookRunner: Sendable {
 
     private func finish(_ run: RunningHook) {
         run.captured.read()
-        // Kill any background children so that they cannot change the address later. The process group ID cannot be
-        // reused before `wait`.
+        // Kill any background children of the hook command, so that they cannot change the virtual address later. The
+        // process group ID cannot be reused before `wait`.
         run.process.signalGroup(SIGKILL)
         let outcome: HookOutcome =
             switch run.process.wait() {

@@ -11,8 +11,8 @@ package struct HookCall: Equatable, Sendable, CustomStringConvertible {
 
     package var verb: Verb
     package var address: IPAddress
-    /// The Raft term in which this node is or was the leader. Zero when releasing an address that an earlier process
-    /// may have left.
+    /// The Raft term that is passed to the hook command, in which this node holds or held the virtual address. Zero
+    /// when releasing an address that an earlier process may have left.
     package var epoch: Term
 
     package init(_ verb: Verb, _ address: IPAddress, _ epoch: Term) {
@@ -52,7 +52,8 @@ package enum HookOutcome: Equatable, Sendable, CustomStringConvertible {
 package struct HookStateMachine: Equatable, Sendable {
     package struct Limits: Equatable, Sendable {
         package var timeout: Nanoseconds
-        /// The delay between the end of one `status` call and the start of the next.
+        /// The delay between two `status` calls of the hook command, which verify that this node still has the virtual
+        /// address.
         package var statusInterval: Nanoseconds
         package var releaseRetryInterval = Nanoseconds.seconds(1)
 
@@ -76,7 +77,8 @@ package struct HookStateMachine: Equatable, Sendable {
     private enum Presence: Equatable, Sendable {
         case absent
         case present(Term)
-        /// A hook call in this epoch may have assigned the address to this node.
+        /// A hook command that ran in this Raft term may have assigned the virtual address to this node, so it must be
+        /// released before it is claimed again.
         case unknown(Term)
     }
 
@@ -93,7 +95,7 @@ package struct HookStateMachine: Equatable, Sendable {
     private var presence = Presence.unknown(.zero)
     private var run: RunningCall?
     private var wantedTerm: Term?
-    /// The earliest time for the next `status` or `release` call.
+    /// The earliest time at which the hook command is next run with `status` or `release`.
     private var notBefore = Instant.zero
 
     package init(_ address: IPAddress, _ limits: Limits) {
@@ -101,7 +103,8 @@ package struct HookStateMachine: Equatable, Sendable {
         self.limits = limits
     }
 
-    /// Whether the claim succeeded in the wanted term and no `status` call has contradicted it since.
+    /// Whether the hook command claimed the virtual address in the term in which it is wanted, and no `status` call has
+    /// contradicted that since.
     package var isHeld: Bool { wantedTerm.map { presence == .present($0) } ?? false }
 
     /// Whether the address is known to be released and no hook call is running.
@@ -114,7 +117,8 @@ package struct HookStateMachine: Equatable, Sendable {
         notBefore = .zero
     }
 
-    /// Returns the next action, which the caller must execute immediately. Call this repeatedly until it returns nil.
+    /// Returns the hook command to start or kill next, which the caller must do immediately. Call this repeatedly until
+    /// it returns nil.
     package mutating func nextAction(at now: Instant) -> Action? {
         if let run {
             let isUnwanted = run.call.verb != .release && run.call.epoch != wantedTerm
@@ -134,8 +138,8 @@ package struct HookStateMachine: Equatable, Sendable {
         }
     }
 
-    /// Records that the running call and all its processes have exited. Returns a failure if the wanted address cannot
-    /// be held.
+    /// Records that the running hook command and all its processes have exited. Returns a failure if the virtual
+    /// address is wanted but cannot be held.
     package mutating func handleExit(_ outcome: HookOutcome, at now: Instant) -> Failure? {
         guard let call = run?.call else { return nil }
         run = nil
@@ -161,7 +165,8 @@ package struct HookStateMachine: Equatable, Sendable {
         }
     }
 
-    /// The time at which `nextAction` must be called again if nothing else happens.
+    /// The time at which `nextAction` must be called again, to time out the running hook command or to start the next
+    /// one.
     package var nextDeadline: Instant {
         if let run { return run.isKilled ? .distantFuture : run.deadline }
         return presence == .absent ? .distantFuture : notBefore

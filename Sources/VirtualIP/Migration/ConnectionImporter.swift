@@ -40,7 +40,7 @@ final class ConnectionImporter: Sendable {
 
     func offered(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
 
-    /// Discards an offer because `node` keeps the connections after all.
+    /// Discards the client connections that `node` offered in the migration `move`, because it keeps them after all.
     func withdrawn(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
     func orphaned(_ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress) {
@@ -100,9 +100,10 @@ final class ConnectionImporter: Sendable {
         }
     }
 
-    /// Restores and resumes the connections of a killed node whose addresses this node now holds.
+    /// Restores with TCP_REPAIR and resumes the client connections of a killed gateway whose virtual addresses this
+    /// node now holds.
     ///
-    /// - Returns: The flows that were restored.
+    /// - Returns: The 4-tuples of the connections that were restored.
     private func takeOver(_ images: [TCPConnectionImage]) -> Set<ConnectionRecord.Flow> {
         var flows: Set<ConnectionRecord.Flow> = []
         for batch in images.chunks(of: Self.restoreBatchSize) {
@@ -115,7 +116,8 @@ final class ConnectionImporter: Sendable {
         return flows
     }
 
-    /// Returns whether `node` is entitled to hand over `addresses` and this node does not hold any of them yet.
+    /// Returns whether this node accepts the client connections that `node` offers: `node` must be entitled to hand
+    /// over the virtual `addresses`, and this node must not hold any of them yet.
     private func acceptsOffer(from node: NodeID, for addresses: Set<IPAddress>) -> Bool {
         guard let view = host.view else { return false }
         return addresses.isDisjoint(with: view.heldAddresses)
@@ -126,7 +128,8 @@ final class ConnectionImporter: Sendable {
         host.send(.acknowledgement(move: move, count: count), to: [node])
     }
 
-    /// Resumes the imported connections whose addresses have arrived, and drops those that have expired.
+    /// Resumes the connections imported from other nodes whose virtual addresses this node now holds, and drops those
+    /// whose addresses did not arrive.
     private func takeOver(_ imports: inout ImportedConnections) {
         let arrived = imports.takeSockets(for: Set(host.view?.heldAddresses ?? []))
         if !arrived.isEmpty, case let count = resume(with: arrived), count > 0 {
@@ -141,8 +144,8 @@ final class ConnectionImporter: Sendable {
         } ?? false
     }
 
-    /// Drops connections whose addresses never arrived, and broadcasts them. The actual holder may not know them all,
-    /// and must reset their clients.
+    /// Gives up imported connections whose virtual addresses never arrived, and sends their 4-tuples to all peers. The
+    /// node that does hold the addresses may not know them all, and must reset their clients.
     private func drop(_ expired: [ConnectionRecord.Flow]) {
         if expired.isEmpty { return }
         Log.warning("vip: dropped \(expired.count) open connections that arrived without their virtual addresses")

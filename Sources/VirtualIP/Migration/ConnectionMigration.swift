@@ -9,11 +9,11 @@ package final class ConnectionMigration: Sendable {
     /// Recovers connections after a machine failure. Nil if that feature is disabled.
     private let recovery: ConnectionRecovery?
 
-    /// Starts connection migration.
+    /// Starts the threads that move open client connections between nodes.
     ///
     /// - Parameters:
     ///   - interface: The interface that carries the virtual addresses.
-    ///   - sharing: Nil if connections should not survive a machine failure.
+    ///   - sharing: Sends connection state to other nodes. Nil if connections need not survive a machine failure.
     package init(
         on interface: String, _ host: any MigrationHost, sharing: ConnectionRecordPublisher?, resetFilter: ResetFilter?,
         moves: MigrationStats, rebuilds: RebuildStats
@@ -34,7 +34,8 @@ package final class ConnectionMigration: Sendable {
 
     package func serve(addresses: [IPAddress], ports: [UInt16]) { importer.serve(addresses: addresses, ports: ports) }
 
-    /// Updates connection sharing and rebuilding. Call it at the end of each consensus turn.
+    /// Passes the held virtual addresses and the Raft status to the code that lets connections survive a machine
+    /// failure. Call it at the end of each iteration of the consensus loop.
     package func turn(_ turn: HostTurnContext, held: [IPAddress]) { recovery?.turn(turn, held: held) }
 
     package func received(_ message: MigrationMessage, from node: NodeID) {
@@ -52,7 +53,8 @@ package final class ConnectionMigration: Sendable {
 
     // MARK: Called on the notice listener's thread
 
-    /// Handles a notice that the gateway that held the addresses was killed and that its guard has the connections.
+    /// Handles a notice that another node's gateway was killed and that its guard process has kept the client
+    /// connections, which this node can then fetch.
     package func orphaned(
         _ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress
     ) {

@@ -3,15 +3,16 @@ import Raft
 
 /// The services that connection migration needs from its node. The methods may be called on any thread.
 package protocol MigrationHost: Sendable {
-    /// The current view of the cluster, or nil before the first consensus turn.
+    /// The current view of the cluster, or nil before the first iteration of the consensus loop.
     var view: MigrationView? { get }
 
     func send(_ message: MigrationMessage, to nodes: [NodeID])
 
-    /// Hands the connections to the workers, which continue to serve them.
+    /// Hands client connections from another node or process to the worker threads, which continue to serve them.
     func adopt(_ connections: [MigratedConnection])
 
-    /// Makes the workers drop their connections to `addresses` without sending a FIN or RST.
+    /// Makes the workers drop their connections to `addresses` without sending a FIN or RST, because another node now
+    /// holds those virtual addresses.
     func abandon(_ addresses: Set<IPAddress>)
 }
 
@@ -23,7 +24,7 @@ package struct MigrationView: Sendable {
     var loans: AddressLoanTable
     var connectedPeers: [NodeID]
     var heldAddresses: [IPAddress]
-    /// The held addresses that each other node last reported, with the time of the report.
+    /// The virtual addresses that each other node last reported holding, with the time of the report.
     var reports: [NodeID: Report]
 
     package init(

@@ -6,10 +6,11 @@ package struct MovedConnectionCounts: Codable, Hashable, Sendable {
     package var away: UInt64
     /// The number of connections that were taken over and resumed on this node.
     package var here: UInt64
-    /// The number of connections that could not be exported or restored.
+    /// The number of client connections that were lost while migrating between nodes, because they could not be
+    /// exported or restored.
     package var lost: UInt64
-    /// The number of idle connections in the guard's descriptor store, which would survive if the gateway were killed
-    /// now.
+    /// The number of idle client connections whose sockets the guard process has duplicates of, and which would
+    /// therefore survive if the gateway were killed now.
     package var guarded: UInt64
 
     package init(away: UInt64 = 0, here: UInt64 = 0, lost: UInt64 = 0, guarded: UInt64 = 0) {

@@ -8,10 +8,11 @@ package struct AddressConflictDetector: Sendable {
     package typealias MACAddress = [UInt8]
 
     package static let initialDelay = Nanoseconds.milliseconds(200)
-    /// The delay between a first reply and the probe that confirms the conflict.
+    /// The delay between another machine's first ARP or neighbour reply for a held virtual address and the probe that
+    /// confirms the conflict.
     package static let confirmationDelay = Nanoseconds.milliseconds(500)
     package static let probeInterval = Nanoseconds.seconds(10)
-    /// A conflict is cleared after this many consecutive probes without a reply.
+    /// An address conflict is cleared after this many consecutive ARP or neighbour probes without a reply.
     private static let maxUnansweredProbes = 3
 
     private struct ProbeState: Equatable, Sendable {
@@ -35,7 +36,7 @@ package struct AddressConflictDetector: Sendable {
 
     package var nextDeadline: Instant { states.values.map(\.nextProbeAt).min() ?? .distantFuture }
 
-    /// Returns the addresses to probe now, and schedules their next probes.
+    /// Returns the held virtual addresses to probe for conflicts now, and schedules their next probes.
     package mutating func dueProbes(at now: Instant) -> [IPAddress] {
         let due = states.filter { now >= $0.value.nextProbeAt }.keys
         for address in due { Self.recordProbe(&states[address]!, at: now) }

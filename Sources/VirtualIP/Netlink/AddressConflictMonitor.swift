@@ -18,7 +18,8 @@ package final class AddressConflictMonitor: Sendable {
     private let wake: WakeEvent
     private let onChange: @Sendable () -> Void
 
-    /// Starts the monitor, which needs CAP_NET_RAW. `onChange` is called on its thread when `conflicts` changes.
+    /// Starts the thread that detects address conflicts, which needs CAP_NET_RAW. `onChange` is called on that thread
+    /// when `conflicts` changes.
     package init(interface: UInt32, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
         packetSocket = try PacketSocket(interface: interface)
         icmpv6Socket = Self.openICMPv6Socket(on: interface)?.take()
@@ -73,7 +74,8 @@ package final class AddressConflictMonitor: Sendable {
         state.withLock { $0.detector.handleReply(address, from: sender, at: .now()) }
     }
 
-    /// Sends a probe for `address`. Errors are ignored, because the probe is repeated later.
+    /// Sends an ARP probe or neighbour solicitation to learn whether another machine has `address`. Errors are ignored,
+    /// because the probe is repeated later.
     private func sendProbe(for address: IPAddress) {
         let mac = packetSocket.macAddress
         guard !mac.isEmpty else { return }

@@ -53,7 +53,8 @@ final class AddressLifetimeRenewer: Sendable {
         lost.withLock { _ = $0.remove(address) }
     }
 
-    /// Removes the address. Afterwards no renewal can add it again, not even one that was in progress.
+    /// Removes the address from the interface. Afterwards no renewal of its lifetime can add it again, not even one
+    /// that was in progress.
     func remove(_ address: IPAddress) throws(SystemError) {
         try state.withLock { state throws(SystemError) in
             state.held.remove(address)
@@ -61,10 +62,10 @@ final class AddressLifetimeRenewer: Sendable {
         }
     }
 
-    /// Asks the thread to renew all addresses, without blocking.
+    /// Asks the renewal thread to extend the kernel lifetime of all added addresses, without blocking.
     func renew() { renewalDue.signal() }
 
-    /// Returns the addresses whose renewal has failed since the last call.
+    /// Returns the virtual addresses whose kernel lifetime could not be extended since the last call.
     func takeLost() -> Set<IPAddress> {
         lost.withLock { lost in
             defer { lost = [] }

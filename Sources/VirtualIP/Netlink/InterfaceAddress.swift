@@ -18,7 +18,7 @@ package struct InterfaceAddress: Equatable, Sendable {
     /// Whether the prefix length is /32 or /128, as it is for virtual addresses.
     private var hasFullPrefix: Bool { prefixLength == (address.isIPv4 ? 32 : 128) }
 
-    /// Whether a gwnode guard added the address, judging by its full-length prefix and short lifetime.
+    /// Whether this is a virtual address that gwnode added, judging by its full-length prefix and short lifetime.
     var isVirtual: Bool {
         hasFullPrefix && secondsLeft.map { $0 <= AddressLifetimeRenewer.lifetimeSeconds } ?? false
     }

@@ -10,7 +10,8 @@ final class InterfaceResources {
     let relay: PacketRelay
     let conflictMonitor: AddressConflictMonitor
 
-    /// Opens the sockets and starts the threads. `onChange` is called on those threads.
+    /// Opens the sockets and starts the threads that manage virtual addresses on one interface. `onChange` is called on
+    /// those threads when the link, its addresses or an address conflict change.
     init(
         _ interface: UInt32, name: String, _ netlink: consuming NetlinkSocket, onChange: @escaping @Sendable () -> Void
     ) throws(SystemError) {

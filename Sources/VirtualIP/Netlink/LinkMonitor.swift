@@ -46,8 +46,8 @@ package final class LinkMonitor: Sendable {
             }
         }
 
-        /// Checks whether the name now refers to another index. Only the name counts, because unrelated links come and
-        /// go on container hosts.
+        /// Checks whether the monitored interface's name now refers to another index, which means that it was
+        /// recreated. Only the name counts, because unrelated links come and go on container hosts.
         func checkForReplacement() {
             let index = if_nametoindex(name)
             guard index != 0, index != interface else { return }

@@ -13,14 +13,15 @@ package struct AddressDeparture: Equatable, Sendable {
     }
 }
 
-/// Coordinates address moves that involve no change of leadership. The consensus thread requests a move, and the mover
-/// thread performs it and reports when the clients have been evacuated.
+/// Coordinates moves of virtual addresses that involve no change of leadership. The consensus thread requests a move.
+/// The mover thread performs it, and reports when the clients have been migrated or told to reconnect.
 package final class AddressDepartureCoordinator: Sendable {
     private struct State {
         var requested = AddressDeparture()
         var isInProgress = false
         var evacuated: Set<IPAddress> = []
-        /// The evacuated addresses that have stayed on this machine without interruption since their evacuation.
+        /// The virtual addresses whose clients have been moved away, but which have not yet left this machine
+        /// themselves.
         var remaining: Set<IPAddress> = []
     }
 
@@ -31,11 +32,12 @@ package final class AddressDepartureCoordinator: Sendable {
     /// The addresses whose clients have been migrated, or were told to reconnect and had time to do so.
     package var evacuated: Set<IPAddress> { state.withLock { $0.evacuated } }
 
-    /// Whether every evacuated address has left this machine at some point, even if it has since come back.
+    /// Whether every virtual address whose clients were moved away has left this machine at some point, even if it has
+    /// since come back.
     package var haveLeft: Bool { state.withLock { $0.remaining.isEmpty } }
 
-    /// Updates the requested move. Call it on every turn, so that even a brief absence of an address is noticed.
-    /// Returns true if the mover has a move to start.
+    /// Sets which virtual addresses should move to another node. Call it on every iteration of the consensus loop, so
+    /// that even a brief absence from `held` is noticed. Returns true if the mover thread has a move to start.
     package func request(_ departure: AddressDeparture, held: [IPAddress]) -> Bool {
         state.withLock { state in
             state.requested = departure
@@ -44,7 +46,8 @@ package final class AddressDepartureCoordinator: Sendable {
         }
     }
 
-    /// Starts the requested move. Returns nil if none is requested or one is already in progress.
+    /// Marks the requested move of virtual addresses to another node as in progress, and returns it. Returns nil if
+    /// none is requested or one is already in progress.
     package func start() -> AddressDeparture? {
         state.withLock { state in
             guard !state.requested.addresses.isEmpty, !state.isInProgress else { return nil }

@@ -5,12 +5,14 @@ import Raft
 /// may hold which address.
 package struct AddressLoan: Equatable, Sendable {
     package var node: NodeID
-    /// Whether the leader wants the address back once its clients have been evacuated.
+    /// Whether the leader wants the lent virtual address back, once the borrower has migrated its clients or told them
+    /// to reconnect.
     package var isRecalled: Bool
-    /// Whether long grants are allowed, because the leader or the borrower is being upgraded or just was.
+    /// Whether the leader may let the borrower use the virtual address for a longer time without a renewal, so that the
+    /// loan outlasts an in-place upgrade of either node.
     package var isLong: Bool
-    /// A version number that is unique over the cluster's lifetime, so that a delayed change applies to the intended
-    /// loan or not at all.
+    /// The version of this virtual address loan. It is unique over the cluster's lifetime, so that a delayed change
+    /// applies to the intended loan or not at all.
     package var number: UInt64
 
     package init(_ node: NodeID, isRecalled: Bool = false, isLong: Bool = false, number: UInt64) {
@@ -27,19 +29,22 @@ package enum DesiredLoanState: Equatable, Sendable {
     case withLeader
     case lent(NodeID)
     case recalled(NodeID)
-    /// Keeps the loan and allows long grants for it.
+    /// Keeps the virtual address with its borrower, and allows leases on it that are long enough to outlast an in-place
+    /// upgrade.
     case long
-    /// Keeps the loan and disallows long grants, all of which have expired.
+    /// Keeps the virtual address with its borrower, and returns to leases of regular length after the long ones given
+    /// for an upgrade have expired.
     case short
 }
 
-/// A leader's compare-and-swap update of a loan. It has no effect if another change came first or if it is appended in
-/// a later term.
+/// A leader's compare-and-swap update of which node a virtual address is lent to. It has no effect if another change
+/// came first or if it is appended to the log in a later term.
 package struct AddressLoanChange: Equatable, Sendable {
     package var address: IPAddress
     package var from: AddressLoan?
     package var to: DesiredLoanState
-    /// The term in which the leader established that no third node may hold the address.
+    /// The Raft term in which the leader verified that no other node can still hold the virtual address. The change is
+    /// refused if it is appended in another term.
     package var term: Term
     /// The wall-clock time of the change, set by the proposer.
     package var at = WallTime(millisecondsSince1970: 0)
@@ -55,7 +60,7 @@ package struct AddressLoanChange: Equatable, Sendable {
 /// The replicated table of a cluster's virtual address loans.
 package struct AddressLoanTable: Equatable, Sendable {
     package private(set) var all: [IPAddress: AddressLoan]
-    /// The number of changes applied so far, from which loan numbers are taken.
+    /// The number of changes to virtual address loans so far, from which each loan takes its unique version number.
     package private(set) var changeCount: UInt64
 
     package init(_ all: [IPAddress: AddressLoan] = [:], changeCount: UInt64 = 0) {
@@ -63,8 +68,8 @@ package struct AddressLoanTable: Equatable, Sendable {
         self.changeCount = changeCount
     }
 
-    /// Applies the change, or returns false if another change came first. The caller must have checked that the change
-    /// was appended in its own term.
+    /// Applies a change to a virtual address loan, or returns false if another change came first. The caller must have
+    /// checked that it was appended to the log in `change.term`.
     package mutating func apply(_ change: AddressLoanChange) -> Bool {
         let previous = change.from
         guard all[change.address] == previous else { return false }

@@ -3,9 +3,9 @@ import Raft
 
 /// Balances the virtual addresses across the nodes when no other loan change is pending.
 extension AddressSpreader {
-    /// Moves one address at a time from the node with the most to the node with the fewest, while the cluster is
-    /// stable. It is not stable right after a borrower lost an address, because the leader is still rebuilding those
-    /// connections.
+    /// Moves one virtual address at a time from the node with the most to the node with the fewest, while the cluster
+    /// is stable. It is not stable right after a node lost an address that was lent to it, because the leader is still
+    /// rebuilding those connections.
     func balance(_ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision) {
         updatePeerHealth(conditions, &leaderState)
         if let move = leaderState.pendingMove {
@@ -47,8 +47,8 @@ extension AddressSpreader {
         }
     }
 
-    /// Advances the move of one of the leader's addresses to a borrower, starting with the evacuation of its clients.
-    /// Returns false once the move is complete or cancelled.
+    /// Advances the lending of one of the leader's virtual addresses to another node, which starts with moving its
+    /// clients away. Returns false once the move is complete or cancelled.
     private func continueMove(
         _ move: PendingMove, _ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision
     ) -> Bool {

@@ -2,7 +2,8 @@ import Posix
 import Raft
 
 extension AddressSpreader {
-    /// A snapshot of the inputs from which the spreader decides which addresses to hold and to lend.
+    /// A snapshot of the inputs from which `AddressSpreader` decides which virtual addresses this node holds and which
+    /// it lends to other nodes.
     package struct Conditions: Sendable {
         package var now: Instant
         package var raft: RaftCoreStatus
@@ -11,13 +12,15 @@ extension AddressSpreader {
         package var loans: [IPAddress: AddressLoan]
         /// The nodes that should hold no address as long as other nodes can.
         package var drained: Set<NodeID>
-        /// The nodes that must hold no address but do not know that themselves, so the leader recalls their loans.
+        /// The nodes that must hold no virtual address but do not know that themselves, because their version is
+        /// outdated. The leader takes back the addresses that it lent to them.
         package var barred: Set<NodeID>
         /// The virtual addresses that may still be assigned on this machine.
         package var occupied: Set<IPAddress>
-        /// The addresses whose clients have been evacuated, as `Decision.departing` requested.
+        /// The virtual addresses in `Decision.departing` whose clients have been migrated or told to reconnect, so that
+        /// the addresses can leave this node.
         package var evacuated: Set<IPAddress>
-        /// The addresses that this machine failed to claim.
+        /// The virtual addresses that this machine failed to claim.
         package var refused: Set<IPAddress>
         package var canHold: Bool
         /// Whether an upgrade is about to replace this process.
@@ -45,14 +48,17 @@ extension AddressSpreader {
     }
 
     package struct Decision: Sendable {
-        /// The lease under which this node holds its share of the addresses.
+        /// The lease under which this node holds its virtual addresses, either as the leader or on loan from the
+        /// leader. Nil if it has none.
         package var lease: Lease?
         package var share = AddressShare.all
         package var lent: [NodeID: [LendableResource]] = [:]
         package var longGrantees: Set<NodeID> = []
-        /// The request that this node sends to the leader as a borrower, or nil if it takes no part in lending.
+        /// The message that tells the leader whether this node accepts lent virtual addresses and which it returns, or
+        /// nil if it takes no part in lending.
         package var request: BorrowerRequest?
-        /// The loan changes to propose. A change that is not applied is returned again later.
+        /// The changes to virtual address loans that the leader should propose to Raft. A change that is not applied is
+        /// returned again later.
         package var changes: [AddressLoanChange] = []
         /// The addresses that are about to leave this node. Their clients must be migrated or told to reconnect.
         package var departing: Set<IPAddress> = []
@@ -63,7 +69,7 @@ extension AddressSpreader {
 }
 
 extension AddressSpreader.Conditions {
-    /// The loans sorted by address, so that their order is deterministic.
+    /// The loans of virtual addresses to other nodes, sorted by address so that their order is deterministic.
     var sortedLoans: [(address: IPAddress, loan: AddressLoan)] {
         loans.sorted { LendableResource($0.key) < LendableResource($1.key) }.map { ($0.key, $0.value) }
     }

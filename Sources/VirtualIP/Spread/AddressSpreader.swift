@@ -5,37 +5,42 @@ import Raft
 /// leader.
 ///
 /// The leader holds every address that is not lent, under its lease. A loan is replicated before the borrower may use
-/// it, and is usable only while the leader renews its grant (`Raft.lend`). These rules keep two nodes from holding one
-/// address:
+/// it, and is usable only while the leader renews its *grant*, a time-limited permission (`Raft.lend`). These rules
+/// keep two nodes from holding one address:
 /// - An address is lent only when no other borrower can still use it, and is granted only once it is off the leader's
 ///   machine.
 /// - An address that the borrower lost, returned or did not renew goes back to the leader once the borrower can no
 ///   longer use it. The loan ends after that, and is never granted again in this term.
 /// - A new leader honours and renews the existing loans. It reclaims a loan immediately only from the previous leader,
 ///   whose grants ended with its lease. For any other, it waits until all grants of earlier terms have expired.
-/// - A long grant (`AddressLoan.isLong`) is given only once the log allows it, so that a new leader knows to wait
-///   longer.
+/// - A long grant, which outlasts an upgrade, is given only once the log allows it (`AddressLoan.allowsLongGrants`), so
+///   that a new leader knows to wait longer.
 package struct AddressSpreader: Sendable {
-    /// How long a node must be healthy before it is lent an address. The period doubles with each further address that
-    /// the node loses, up to `maxBackoffFactor` times this value.
+    /// How long a node must be healthy before the leader lends it a virtual address. The period doubles with each
+    /// further address that the node loses, up to `maxBackoffFactor` times this value.
     package static let stablePeriod = Nanoseconds.seconds(3)
     static let maxBackoffFactor: UInt64 = 20
-    /// A peer that has been silent for this long does not count as healthy.
+    /// A peer that has been silent for this long does not count as healthy, so the leader lends it no further virtual
+    /// address.
     static let contactTimeout = Nanoseconds.milliseconds(250)
     private static let proposalRetryInterval = Nanoseconds.seconds(1)
 
-    /// The lending state that a leader keeps for the duration of its term.
+    /// The state that a leader keeps for the duration of its term about the virtual addresses that it lends to other
+    /// nodes.
     struct LeaderState: Sendable {
         let term: Term
-        /// The loans whose grants are no longer renewed in this term.
+        /// The lent virtual addresses whose borrowers' leases the leader no longer renews in this term, so that it can
+        /// take them back.
         var ended: [IPAddress: AddressLoan] = [:]
         var firstGrantedAt: [IPAddress: Instant] = [:]
         var proposed: [IPAddress: Proposal] = [:]
-        /// The loans for which a change to short grants has been proposed, and may be applied at any moment.
+        /// The lent virtual addresses for which a return to leases of regular length has been proposed after an
+        /// upgrade. The proposal may be applied at any moment, so they get no more long leases.
         var shortened: [IPAddress: AddressLoan] = [:]
         var healthySince: [NodeID: Instant] = [:]
         var losses: [NodeID: UInt64] = [:]
-        /// The last time at which a borrower lost an address unexpectedly.
+        /// The last time at which a node unexpectedly lost a virtual address that was lent to it. Rebalancing pauses
+        /// for `stablePeriod` afterwards.
         var lostAt: Instant?
         var pendingMove: PendingMove?
     }
@@ -52,8 +57,8 @@ package struct AddressSpreader: Sendable {
 
     let stablePeriod: Nanoseconds
     private var leaderState: LeaderState?
-    /// The borrowed addresses whose connections have already moved to the leader. The leader's grants still list them
-    /// until it learns of the return.
+    /// The borrowed virtual addresses whose connections have already moved back to the leader. This node no longer
+    /// holds them, although the leader renews their loans until it learns of the return.
     private var givenBack: Set<IPAddress> = []
 
     package init(stablePeriod: Nanoseconds = AddressSpreader.stablePeriod) { self.stablePeriod = stablePeriod }
@@ -80,8 +85,8 @@ package struct AddressSpreader: Sendable {
         return lend(conditions, by: lease)
     }
 
-    /// Keeps the addresses that this leader's old process held, until the new process is ready to make lending
-    /// decisions.
+    /// Keeps the virtual addresses that this leader held before an in-place upgrade, until the new process is ready to
+    /// decide which to lend to other nodes.
     private func continueAfterUpgrade(_ conditions: Conditions, _ lease: Lease) -> Decision {
         Decision(
             lease: lease, share: .leader(conditions.occupied.sorted { LendableResource($0) < LendableResource($1) }))
@@ -89,7 +94,8 @@ package struct AddressSpreader: Sendable {
 
     // MARK: Borrowing
 
-    /// Decides as a borrower, which holds only the addresses that the leader currently grants to it.
+    /// Decides which virtual addresses this node holds while it is not acting as the leader: only those that the leader
+    /// has lent to it, until their lease expires.
     private mutating func borrow(_ conditions: Conditions) -> Decision {
         let id = conditions.raft.id
         let isDrained = conditions.drained.contains(id)
@@ -169,7 +175,8 @@ package struct AddressSpreader: Sendable {
             || conditions.now < confirmationDeadline(for: loan, since: grantedAt, conditions.raft)
     }
 
-    /// Returns the time by which a live borrower has confirmed its grant and all grants of earlier terms have expired.
+    /// Returns the time by which a live node must have confirmed the virtual address that was lent to it at
+    /// `grantedAt`. By then, all leases on the address from earlier terms have expired too.
     private func confirmationDeadline(for loan: AddressLoan, since grantedAt: Instant, _ raft: RaftCoreStatus)
         -> Instant
     {
@@ -180,8 +187,9 @@ package struct AddressSpreader: Sendable {
         loan.isLong ? raft.lending.inheritedLongGrantsEnd : raft.lending.inheritedGrantsEnd
     }
 
-    /// Returns whether the loan belongs to the previous leader, which stops using it when its lease ends. Long loans
-    /// are excluded, because a long grant from before that leadership can outlast the lease.
+    /// Returns whether the virtual address was lent to the previous leader, which stops using it when its leader lease
+    /// ends. Loans with the longer leases for upgrades are excluded, because one given before that leadership can
+    /// outlast the leader lease.
     private func belongsToPreviousLeader(_ loan: AddressLoan, _ raft: RaftCoreStatus) -> Bool {
         loan.node == raft.lending.formerLeader && !loan.isLong
     }
@@ -197,7 +205,8 @@ package struct AddressSpreader: Sendable {
         leaderState.lostAt = now
     }
 
-    /// Returns whether the address's loan has ended and the borrower can no longer be using it.
+    /// Returns whether the leader may take back a lent virtual address, because it has stopped renewing the loan and
+    /// the borrower can no longer be using it.
     private func isReclaimable(_ address: IPAddress, _ conditions: Conditions, _ leaderState: LeaderState) -> Bool {
         guard let loan = leaderState.ended[address], !conditions.raft.isClaimed(address) else { return false }
         return belongsToPreviousLeader(loan, conditions.raft) || conditions.now >= inheritedUntil(loan, conditions.raft)
@@ -219,8 +228,9 @@ package struct AddressSpreader: Sendable {
         }
     }
 
-    /// Switches loans to long grants before the borrower or the leader is upgraded, and back afterwards. A proposal may
-    /// be applied at any later time, so no long grant is given once a switch back has been proposed.
+    /// Switches lent virtual addresses to longer leases before the borrower or the leader is upgraded in place, and
+    /// back afterwards. A proposal may be applied at any later time, so no long lease is given once a switch back has
+    /// been proposed.
     private func updateGrantLengths(_ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision)
     {
         let raft = conditions.raft

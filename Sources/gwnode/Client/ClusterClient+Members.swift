@@ -7,7 +7,8 @@ extension ClusterClient {
     private static var pollIntervalMilliseconds: Int32 { 50 }
     /// The time to wait for a leadership transfer. It includes the time that in-flight requests get to finish first.
     private static let transferTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
-    /// A transfer is retried because another node can win the election, or the target can resign immediately.
+    /// The maximum number of attempts at a leadership transfer. An attempt can fail because another node wins the
+    /// election, or because the target resigns immediately.
     private static let maxTransferAttempts = 3
 
     /// Looks up a cluster member by name, or else by ID.

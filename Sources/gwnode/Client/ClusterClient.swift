@@ -52,8 +52,8 @@ package struct ClusterClient: Sendable {
         throw Self.unreachable(failures)
     }
 
-    /// Returns a copy of this client without the nodes that predate feature levels, because those nodes silently ignore
-    /// unknown parameters.
+    /// Returns a copy of this client without the nodes whose version predates feature levels, because those nodes
+    /// silently ignore unknown request parameters.
     package func excludingOldNodes(for feature: String) throws(CommandError) -> ClusterClient {
         var oldNodes: [String] = []
         let newNodes = addresses.filter { address in

@@ -1,7 +1,8 @@
 import Configuration
 import Model
 
-/// The two kinds of configuration file. A file's kind is detected from top-level keys that only one kind has.
+/// The two kinds of configuration file: a node's own settings, and the cluster-wide gateway configuration. A file's
+/// kind is detected from top-level keys that only one kind has.
 package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {
     case node
     case gateway
@@ -17,8 +18,8 @@ package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {
     private static let nodeKeys: Set<String> = ["cluster", "node", "peers", "dataDirectory", "admin", "gatewayFile"]
     private static let gatewayKeys: Set<String> = ["listeners", "routes", "upstreams", "virtualAddresses", "clients"]
 
-    /// Returns the kinds whose keys occur in the file. The set is empty if the file does not parse; the configuration
-    /// reader reports that error.
+    /// Returns the kinds of configuration file whose distinctive top-level keys occur in `bytes`. The set is empty if
+    /// the file does not parse; the configuration reader reports that error.
     private static func kinds(of bytes: [UInt8]) -> Set<ConfigurationFileKind> {
         guard let value = try? JSON5Parser.parse(bytes), case .object(let members) = value.content else { return [] }
         let keys = members.map(\.key)
@@ -29,7 +30,8 @@ package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {
     /// Guesses the kind of a configuration file. A file without any node file keys counts as a gateway file.
     init(of bytes: [UInt8]) { self = Self.kinds(of: bytes).contains(.node) ? .node : .gateway }
 
-    /// Returns an error message if the file is clearly of the other kind, and nil otherwise.
+    /// Returns an error message if a node file was clearly given where a gateway file is expected, or the reverse.
+    /// Returns nil otherwise.
     func mismatch(in bytes: [UInt8], at path: String) -> String? {
         let kinds = Self.kinds(of: bytes)
         if kinds.isEmpty || kinds.contains(self) { return nil }

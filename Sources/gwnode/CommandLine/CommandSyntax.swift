@@ -118,7 +118,8 @@ extension CommandName {
         8093.
         """
 
-    /// The options for admin APIs with `adminTls`. With `--config`, the node file supplies these files instead.
+    /// The command-line options that name the TLS client files for an admin API that requires TLS. With `--config`, the
+    /// node file supplies these files instead.
     static let certificateOptions: [OptionSyntax] = [
         .value("--ca", "FILE", "Connect with TLS and trust this CA. Needs --certificate and --key."),
         .value("--certificate", "FILE", "Client certificate: an operator's or a node's."),

@@ -117,7 +117,8 @@ enum CertificateCommands {
     }
 
     private static func refuseExisting(_ paths: [String], hint: String) throws(CommandError) {
-        // lstat makes a dangling symbolic link count as existing, because another user may have planted it.
+        // Use lstat so that a dangling symbolic link counts as an existing file and is not written through. Another
+        // user may have planted it.
         var status = stat()
         for path in paths where lstat(path, &status) == 0 {
             throw CommandError(.failure, "\(path) exists; nothing was changed; \(hint)")

@@ -76,7 +76,7 @@ enum DrillCommand {
         return SocketAddress(ip: address, port: listener.port)
     }
 
-    /// Throws if this kind of drill cannot run here, before any fault is injected.
+    /// Throws if this kind of failover drill cannot run on this machine or cluster. Call it before injecting any fault.
     private static func checkPreconditions(_ kind: DrillKind, _ status: StatusDocument) throws(CommandError) {
         guard kind.isFault else { return }
         let voters = status.nodes.filter { $0.member == .voter }
@@ -90,7 +90,7 @@ enum DrillCommand {
             throw CommandError(
                 .failure, "cut needs nodes on different machines; on one machine, use --kind kill or stop")
         }
-        // A round starts only when all nodes are up, so tell the user which ones the drill is waiting for.
+        // The failover drill injects a fault only when all nodes are up, so tell the user which ones it is waiting for.
         for node in status.nodes where !node.alive {
             Terminal.writeNotice("waiting for \(printable(node.name)), which is down")
         }

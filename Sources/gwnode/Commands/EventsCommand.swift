@@ -20,7 +20,8 @@ enum EventsCommand {
         return .success
     }
 
-    /// Prints the events after number `sequence` and returns the number of the last event.
+    /// Prints the cluster events after number `sequence`, and returns the sequence number from which the next call
+    /// continues.
     private static func show(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency,
         after sequence: UInt64

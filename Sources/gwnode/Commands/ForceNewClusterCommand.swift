@@ -37,7 +37,8 @@ enum ForceNewClusterCommand {
         return .success
     }
 
-    /// The commands that remove all other members, with descriptions of the recovered state for the operator.
+    /// The Raft log commands with which `force-new-cluster` removes all other members, and descriptions of the
+    /// recovered state for the operator.
     private struct RecoveryPlan {
         var commands: [[UInt8]]
         var removedNodes: String

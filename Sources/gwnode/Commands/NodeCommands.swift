@@ -8,8 +8,8 @@ enum NodeCommands {
     /// The time to wait for a node to drain. It includes the time that in-flight requests get to finish first.
     private static let drainTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
 
-    /// Drains a node and waits until it is neither the leader nor the holder of a virtual address, or until no other
-    /// node could take over.
+    /// Drains a node and waits until it neither leads nor holds a virtual address, or until no other node could take
+    /// over.
     static func drain(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
         _ = try client.send(.put("/v1/members/\(member.id)/drain", []))

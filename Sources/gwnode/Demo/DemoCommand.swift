@@ -64,7 +64,8 @@ enum DemoCommand {
         }
     }
 
-    /// Waits until all nodes are up and the virtual address has a holder. Returns nil if the user interrupts the start.
+    /// Waits until all demo nodes are up and one of them holds the virtual address. Returns nil if the user interrupts
+    /// the start.
     private static func waitUntilServing(
         _ layout: DemoLayout, _ processes: inout DemoProcesses, _ signals: borrowing SignalDescriptor
     ) throws(DemoError) -> StatusDocument? {

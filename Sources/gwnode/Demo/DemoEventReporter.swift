@@ -5,7 +5,7 @@ struct DemoEventReporter {
     private var last: StatusDocument?
 
     mutating func lines(for status: StatusDocument) -> [String] {
-        // Ignore a status older than the previous one. It can come from a node that has just restarted.
+        // Ignore a cluster status that is older than the previous one. It can come from a node that has just restarted.
         if let last, status.term < last.term || status.revision < last.revision { return [] }
         defer { last = status }
         guard let last else { return [] }

@@ -10,7 +10,7 @@ enum DrillError: Error {
     case failed(String)
 }
 
-/// Receives the signals that interrupt a drill. They are checked whenever the drill waits.
+/// Receives the signals that interrupt a failover drill. They are checked whenever the drill waits.
 final class DrillSignalHandler {
     private let signals: SignalDescriptor
 
@@ -25,17 +25,19 @@ final class DrillSignalHandler {
 /// Runs failover tests on a live cluster. Each round injects a fault into the leader, observes the takeover, and
 /// reverts the fault.
 final class Drill {
-    /// The time to wait for the cluster to become healthy before and after each round.
+    /// The time to wait for the cluster to become healthy before and after each fault that a failover drill injects.
     private static let healthTimeout = Nanoseconds.seconds(60)
     private static let takeoverTimeout = Nanoseconds.seconds(20)
     private static let responseTimeout = Nanoseconds.seconds(10)
 
     private let client: ClusterClient
     private let kind: DrillKind
-    /// The address for test traffic. Its IP address is used only if the leader holds no virtual address.
+    /// The address to which the failover drill sends test requests. If the leader holds a virtual address, that
+    /// replaces the IP address here.
     private let service: SocketAddress
     private let signalHandler: DrillSignalHandler
-    /// The node processes that the drill has restarted. They are retained so that they can be reaped.
+    /// The node processes that the failover drill has killed and restarted. They are retained so that they can be
+    /// reaped.
     private var restartedNodes: [ChildProcess] = []
 
     init(_ client: ClusterClient, _ kind: DrillKind, service: SocketAddress, _ signalHandler: DrillSignalHandler) {
@@ -45,7 +47,8 @@ final class Drill {
         self.signalHandler = signalHandler
     }
 
-    /// The fault that a round will inject, its target, and the cluster status before the fault.
+    /// The plan for one round of a failover drill: the fault to inject, the leader that it targets, and the cluster
+    /// status before the fault.
     private struct RoundPlan {
         var status: StatusDocument
         var leader: StatusDocument.Node
@@ -64,7 +67,8 @@ final class Drill {
         case transfer
     }
 
-    /// Runs one round. Returns its measurements, and the names of the leaders before and after it.
+    /// Runs one round of the failover drill: injects a fault, measures the takeover and reverts the fault. Returns the
+    /// measurements, and the names of the leaders before and after.
     func runRound() throws(DrillError) -> (DrillRoundResult, leaders: String) {
         let plan = try prepare()
         let nodes = plan.status.nodes.filter { !kind.isFault || $0.id != plan.leader.id }
@@ -91,7 +95,8 @@ final class Drill {
         revert(plan.fault)
         let after = try waitUntilHealthy { [kind] status in
             let leader = status.nodes.first { $0.id == plan.leader.id }
-            // The other nodes may still show the killed process's last report, so wait for a new pid.
+            // The failover is complete once the term has risen. A killed leader must also have restarted with a new
+            // pid, because other nodes may still show the old process as alive.
             return status.term > plan.status.term && (kind != .kill || leader?.pid != plan.leader.pid)
         }
         let next = after.nodes.first { $0.id == after.leader }
@@ -105,7 +110,8 @@ final class Drill {
         let faultTime = try injectFault(plan)
         var timeline = DrillTimeline(faultTime: faultTime, leader: plan.leader.id, term: plan.status.term)
         while true {
-            // Read the oldest pending request first. Every older request has then completed and is collected below.
+            // Read the start time of the oldest pending test request before collecting the completed ones, so that no
+            // older request can be missed in between.
             let oldestOpen = probe.oldestPendingStart
             for request in probe.takeCompleted() { timeline.record(request) }
             for sample in poller.takeSamples() { timeline.record(sample) }
@@ -118,7 +124,7 @@ final class Drill {
         }
     }
 
-    /// Injects the planned fault and returns the instant from which the round's times are measured.
+    /// Injects the planned fault into the leader and returns the instant from which the failover times are measured.
     private func injectFault(_ plan: RoundPlan) throws(DrillError) -> Instant {
         let faultTime = Instant.now()
         switch plan.fault {
@@ -149,8 +155,8 @@ final class Drill {
 
     // MARK: Before the fault
 
-    /// Waits until the cluster is healthy. If the fault needs a local process, first transfers leadership to a node on
-    /// this machine.
+    /// Waits until the cluster is healthy and plans the drill's next fault. If the fault needs a local process, first
+    /// transfers leadership to a node on this machine.
     private func prepare() throws(DrillError) -> RoundPlan {
         let status = try waitUntilHealthy { _ in true }
         guard let leader = status.nodes.first(where: { $0.id == status.leader }) else {

@@ -2,8 +2,8 @@
 package enum DrillKind: String, CaseIterable, Hashable, Sendable {
     /// Sends SIGKILL to the leader's process.
     case kill
-    /// Suspends the leader's process with SIGSTOP until another node has taken over. Without a guard, the stopped
-    /// process keeps receiving its share of new connections until then.
+    /// Suspends the leader's process with SIGSTOP until another node has taken over. Unless a separate guard process
+    /// removes its virtual addresses, the stopped process keeps receiving some of the new connections until then.
     case stop
     /// Drops the traffic between the leader and the other nodes, on the leader's machine, until another node has taken
     /// over.
@@ -11,7 +11,7 @@ package enum DrillKind: String, CaseIterable, Hashable, Sendable {
     /// Transfers leadership gracefully, as `gwnode leader transfer` does.
     case transfer
 
-    /// Whether this kind of drill can disrupt clients, and therefore needs confirmation.
+    /// Whether this kind of failover drill can disrupt clients, and therefore needs the operator's confirmation.
     var isFault: Bool {
         switch self {
         case .kill, .stop, .cut: true
@@ -19,7 +19,7 @@ package enum DrillKind: String, CaseIterable, Hashable, Sendable {
         }
     }
 
-    /// The description of the fault for the confirmation prompt.
+    /// The description of the fault that the drill will inject, shown when the operator is asked for confirmation.
     var actionDescription: String {
         switch self {
         case .kill: "kill the leader's process"

@@ -1,17 +1,17 @@
 import Posix
 
-/// Formats the results of a drill's rounds for the terminal.
+/// Formats the measurements of a failover drill for the terminal.
 package struct DrillReport: Sendable {
     package private(set) var rounds: [DrillRoundResult] = []
 
     package init() {}
 
-    /// Adds the result of a round. Only successful rounds are recorded.
+    /// Adds the measurements of one successful failover to the drill's summary.
     package mutating func add(_ round: DrillRoundResult) { rounds.append(round) }
 
     private static let headings = ["DETECTION", "ELECTION", "ADDRESS", "FIRST ANSWER", "LOST"]
 
-    /// The table header. Each round prints its own row below it when the round ends.
+    /// The header of the failover drill's results table. Each measured failover is printed as a row below it.
     package static let heading =
         (["ROUND".padded(to: 6)] + headings.map { $0.leftPadded(to: columnWidth) } + ["  LEADER"]).joined()
     private static let columnWidth = 14
@@ -20,8 +20,8 @@ package struct DrillReport: Sendable {
         (["\(number)".padded(to: 6)] + cells(round).map { $0.leftPadded(to: columnWidth) } + ["  \(leaders)"]).joined()
     }
 
-    /// The closing summary: minimum, median and maximum of each measurement, and a histogram of the times to the first
-    /// response.
+    /// The closing summary of a failover drill: minimum, median and maximum of each measurement, and a histogram of the
+    /// times until clients were served again.
     package var summary: [String] {
         let count = counted(rounds.count, "round")
         let lost = rounds.reduce(0) { $0 + $1.lost }
@@ -62,7 +62,7 @@ package struct DrillTimeStats: Sendable {
     package var median: Nanoseconds
     package var maximum: Nanoseconds
 
-    /// Returns nil if `times` is empty.
+    /// Computes the minimum, median and maximum of `times`. Returns nil if it is empty.
     package init?(_ times: [Nanoseconds]) {
         let sorted = times.sorted()
         guard let first = sorted.first, let last = sorted.last else { return nil }

@@ -3,8 +3,8 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Polls each node's local view of the cluster during a drill. There is one thread per node, so that a dead node does
-/// not delay the others.
+/// Polls each node's local view of the cluster during a failover drill. There is one thread per node, so that a dead
+/// node does not delay the others.
 final class DrillStatusPoller: Sendable {
     private static let intervalMilliseconds: Int32 = 2
 
@@ -12,7 +12,8 @@ final class DrillStatusPoller: Sendable {
     private let isStopping = Atomic(false)
     private let threads = Lock<[Thread]>([])
 
-    /// Starts polling. Each client in `nodes` must contact exactly one node.
+    /// Starts polling the cluster status from each node. Each admin API client in `nodes` must contact exactly one
+    /// node.
     init(_ nodes: [ClusterClient]) throws(SystemError) {
         for node in nodes {
             let thread = try Thread(name: "drill-watch") { [self] in

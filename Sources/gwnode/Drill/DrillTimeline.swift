@@ -1,9 +1,9 @@
 import Posix
 
-/// Reconstructs one round of a drill from the test requests and the nodes' status samples. It never reads the clock
-/// itself.
+/// Reconstructs the course of one failover in a drill from the test requests and the nodes' status samples. It never
+/// reads the clock itself.
 package struct DrillTimeline: Sendable {
-    /// The outcome of one test request.
+    /// The outcome of one test request that a failover drill sent through the gateway.
     package struct Request: Sendable {
         package var startTime: Instant
         /// The time at which the response arrived or the request failed.
@@ -22,7 +22,7 @@ package struct DrillTimeline: Sendable {
         package var at: Instant
         package var term: UInt64
         package var leader: UInt64?
-        /// The holder of each virtual address, or nil for an address without a holder.
+        /// The ID of the node that holds each virtual address, or nil for an address that no node holds.
         package var holders: [UInt64?]
 
         package init(at: Instant, term: UInt64, leader: UInt64?, holders: [UInt64?]) {
@@ -33,10 +33,10 @@ package struct DrillTimeline: Sendable {
         }
     }
 
-    /// A round is over only after this much time has passed without a lost request.
+    /// A drill treats a failover as finished only after this much time has passed without a lost test request.
     private static let settlePeriod = Nanoseconds.milliseconds(300)
-    /// How long to wait for the first lost request if no surviving node can be polled. Test requests are then the only
-    /// evidence of the fault, and the first loss may come late.
+    /// How long a failover drill waits for the first lost test request if no surviving node can be polled. Test
+    /// requests are then the only evidence of the fault, and the first loss may come late.
     private static let maxFirstLossDelay = Nanoseconds.seconds(3)
 
     private let faultTime: Instant
@@ -70,7 +70,8 @@ package struct DrillTimeline: Sendable {
         addressesMovedAt = min(addressesMovedAt ?? .distantFuture, sample.at)
     }
 
-    /// Records a completed test request. Requests that ended before the fault are ignored.
+    /// Records a completed test request of the failover drill. Requests that ended before the fault was injected are
+    /// ignored.
     package mutating func record(_ request: Request) {
         guard request.endTime >= faultTime else { return }
         if request.succeeded {
@@ -93,13 +94,14 @@ package struct DrillTimeline: Sendable {
         return hasStatusSamples ? addressesMovedAt != nil : lost > 0 || now > faultTime + Self.maxFirstLossDelay
     }
 
-    /// The earliest completion time among the successful requests that started after the last lost request.
+    /// The time at which service resumed after the failover: the earliest completion among the successful test requests
+    /// that started after the last lost one.
     private var firstResponse: Instant? {
         let bound = lastLossStart.map { $0 + Nanoseconds(1) } ?? .zero
         return successfulRequests.filter { $0.startTime >= bound }.map(\.endTime).min()
     }
 
-    /// The round's measurements so far.
+    /// The measurements of this failover so far.
     package var result: DrillRoundResult {
         DrillRoundResult(
             detection: detectedAt.map { $0 - faultTime }, election: electedAt.map { $0 - faultTime },
@@ -108,15 +110,16 @@ package struct DrillTimeline: Sendable {
     }
 }
 
-/// The measurements of one drill round, as durations since the fault. A value is nil if the event was not observed.
+/// The measurements of one failover in a drill, as durations since the fault was injected. A value is nil if the event
+/// was not observed.
 package struct DrillRoundResult: Equatable, Sendable {
-    /// The time until another node noticed that the leader was gone.
+    /// The time from the injected fault until another node noticed that the leader was gone.
     package var detection: Nanoseconds?
-    /// The time until another node became the leader.
+    /// The time from the injected fault until another node became the leader.
     package var election: Nanoseconds?
-    /// The time until other nodes held all virtual addresses.
+    /// The time from the injected fault until other nodes held all virtual addresses.
     package var address: Nanoseconds?
-    /// The time until the first response after which no more requests were lost.
+    /// The time from the injected fault until the first response after which no more test requests were lost.
     package var firstResponse: Nanoseconds?
     /// The number of test requests that failed or timed out.
     package var lost: Int

@@ -5,8 +5,8 @@ import HTTP
 import Posix
 import Synchronization
 
-/// Generates a drill's test traffic. Every few milliseconds it opens a connection and requests `/`, without waiting for
-/// earlier responses.
+/// Generates the test traffic of a failover drill. Every few milliseconds it opens a connection and requests `/`,
+/// without waiting for earlier responses.
 final class DrillTrafficGenerator: Sendable {
     private static let interval = Nanoseconds.milliseconds(5)
     /// The time after which a request counts as lost. TCP retransmits a lost SYN after one second, and no client should

@@ -16,14 +16,15 @@ final class LocalNodeProcess {
     private let arguments: [String]
     private let directory: String
     private let environment: [String]
-    /// Whether systemd restarts the process when it exits. The drill must not restart it in that case.
+    /// Whether systemd restarts the node's process when it exits. A failover drill that kills the process must then not
+    /// restart it too.
     private let isManagedBySystemd: Bool
-    /// The killed process's standard output, which the restarted process inherits.
+    /// The standard output of the node process that the drill killed. The restarted process inherits it.
     private var output: FileDescriptor?
 
     private static let exitTimeoutMilliseconds: Int32 = 30_000
 
-    /// The reason why a drill cannot use a node's process.
+    /// The reason why a failover drill cannot inject a fault into a node's process.
     struct UnusableProcessError: Error {
         let reason: String
     }
@@ -36,8 +37,8 @@ final class LocalNodeProcess {
         guard raw >= 0 else { throw UnusableProcessError(reason: "does not run on this machine") }
         pidfd = FileDescriptor(owning: raw)
         var argv = Self.readNullSeparated("/proc/\(pid)/cmdline")
-        // A process started by an upgrade cannot be restarted with the same arguments, because the old process is gone.
-        // Restart it with `run` instead.
+        // Detect a process that an in-place upgrade started. Its arguments work only while its predecessor runs, so it
+        // must be restarted with `gwnode run` instead.
         let hasTakenOver = argv.count == 3 && argv[1] == NewProcess.command
         if hasTakenOver { argv[1...] = ["run", "--config", argv[2]] }
         guard let program = Self.readLink("/proc/\(pid)/exe"), let directory = Self.readLink("/proc/\(pid)/cwd") else {
@@ -77,8 +78,8 @@ final class LocalNodeProcess {
     }
 
     func kill() {
-        // Open the process's standard output before killing it. It may be a pipe or a terminal, which cannot be
-        // reopened by name later.
+        // Open the process's standard output before killing it, so that the restarted process can inherit it. It may be
+        // a pipe or a terminal, which cannot be reopened by name later.
         let raw = open("/proc/\(pid)/fd/1", O_WRONLY | O_APPEND | O_CLOEXEC)
         if raw >= 0 { output = FileDescriptor(owning: raw) }
         signal(SIGKILL)

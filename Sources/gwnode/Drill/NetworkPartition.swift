@@ -19,12 +19,12 @@ struct NetworkPartition {
             throw PartitionError(reason: "cut needs the program nft (package nftables)")
         }
         self.program = program
-        // Listing tables needs the same privileges as changing them, so this checks the privileges without side
-        // effects.
+        // Listing nftables tables needs the same privileges as changing them, so this checks the privileges without
+        // side effects.
         try run("list tables")
     }
 
-    /// Starts dropping traffic.
+    /// Starts dropping the traffic between this machine and the other nodes, to simulate a network partition.
     ///
     /// - Parameter ports: The TCP and UDP ports on which the nodes communicate.
     func start(_ ports: Set<UInt16>) throws(PartitionError) {
@@ -36,7 +36,7 @@ struct NetworkPartition {
         try run("table inet \(Self.table) { \(set) \(chains.joined(separator: " ")) }")
     }
 
-    /// Removes the nftables rules. Does nothing if there are none.
+    /// Ends the simulated network partition by removing its nftables rules. Does nothing if there are none.
     func heal() { try? run("delete table inet \(Self.table)") }
 
     private func run(_ command: String) throws(PartitionError) {

@@ -18,7 +18,7 @@ package enum ProblemReport {
             }
             let effectLines = HelpText.wrappedLines(
                 of: printable("\(problem.effect); since \(formatTime(problem.since))"), width: width - indent.count)
-            // The command is never wrapped, so that it can be copied and pasted.
+            // The suggested shell command is never word-wrapped, so that it can be copied and pasted.
             let command = problem.command.map { ["$ \(printable($0))"] } ?? []
             return summaryLines + (effectLines + command).map { indent + $0 }
         }

@@ -62,8 +62,8 @@ package enum StatusReport {
         return table
     }
 
-    /// Formats the backend table for 80 columns. A reason that does not fit into its row is printed in full below the
-    /// row.
+    /// Formats the backend table for 80 columns. A health reason that does not fit into its row is printed in full
+    /// below the row.
     private static func compactBackends(_ upstreams: [StatusDocument.Upstream], coloured: Bool) -> [String] {
         let backends = upstreams.flatMap { upstream in
             upstream.backends.enumerated().map { (name: $0 == 0 ? upstream.name : "", backend: $1) }
@@ -82,7 +82,8 @@ package enum StatusReport {
         var lines = [rows[0] + "  " + styled("REASON", .heading)]
         for (row, (_, backend)) in zip(rows.dropFirst(), backends) {
             let reason = printable(reason(of: backend))
-            // The HEALTH column is as wide as its heading, but the table does not pad its last column.
+            // Pad the health text to the width of the HEALTH heading by hand, because the table does not pad its last
+            // column.
             let gap = String(repeating: " ", count: "HEALTH".count - health(of: backend).text.count + 2)
             if widest + 2 + reason.count <= width {
                 lines.append(row + gap + styled(reason, .faint))
@@ -217,8 +218,8 @@ package enum StatusReport {
         .init(node.role.rawValue, !node.alive ? .bad : node.role == .leader ? .good : .plain)
     }
 
-    /// Returns a line for each node whose guard process runs a different version, which happens because an upgrade
-    /// keeps the guard.
+    /// Returns a line for each node whose guard process, which manages its virtual addresses, runs a different version
+    /// than the node. An in-place upgrade does not replace that process.
     private static func outdatedGuards(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let guardProcess = node.guard, let version = node.version, guardProcess.version != version else {
@@ -229,7 +230,7 @@ package enum StatusReport {
         }
     }
 
-    /// Returns a line for each node that has handed over or taken over open connections.
+    /// Returns a status line for each node that has migrated open client connections to or from another node.
     private static func movedConnections(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let moved = node.movedConnections, moved.hasMoved else { return nil }
@@ -238,7 +239,7 @@ package enum StatusReport {
         }
     }
 
-    /// Returns a line for each node that has rebuilt the connections of a dead node.
+    /// Returns a status line for each node that has rebuilt the client TCP connections of a dead node.
     private static func rebuiltConnections(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let rebuilt = node.rebuiltConnections, rebuilt.hasRebuilt else { return nil }

@@ -70,7 +70,8 @@ enum ProxyCommand {
         }
         ignoreBrokenPipes()
         let (configuration, seed) = try RunCommand.prepare(path)
-        // A node's startup and shutdown messages are meant for operators and would only be noise here.
+        // Log only errors, because a node's startup and shutdown messages are meant for cluster operators and would be
+        // noise in `gwnode proxy`.
         Log.setLevel(.error)
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: nil)
         defer {
@@ -92,7 +93,8 @@ enum ProxyCommand {
         }
         while !signals.waitForSignal(withinMilliseconds: 1000) {
             if let reason = node.failureReason { throw StartupError("\(reason)") }
-            // The initial health checks are over by now, so further log messages report real changes.
+            // Restore the configured log level. The initial health checks are over by now, so further messages report
+            // real changes.
             Log.setLevel(configuration.logLevel)
         }
     }

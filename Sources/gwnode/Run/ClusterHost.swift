@@ -8,11 +8,11 @@ import Synchronization
 import VirtualIP
 
 /// The application that runs on Raft in this process: the replicated state machine and the virtual addresses. Confined
-/// to the consensus thread; other threads read the `ClusterView` that each turn publishes.
+/// to the consensus thread; other threads read the `ClusterView` that each iteration of its event loop publishes.
 final class ClusterHost: ConsensusHost {
     private(set) var log = ReplicatedStateMachine()
-    /// The state after applying the entire log, including entries that may be uncommitted. Set only while the commit
-    /// index is unknown after a restart.
+    /// The replicated state after applying the entire Raft log, including entries that may be uncommitted. Set only
+    /// while the commit index is unknown after a restart, when stale reads use it.
     private(set) var presumed: ReplicatedStateMachine?
     private var served = ServedState<ClusterState>()
     private var staleness: StaleStateDetector
@@ -20,36 +20,39 @@ final class ClusterHost: ConsensusHost {
     private let noticeKey: NoticeSigningKey
     private let view: SharedClusterView
     private var lastReports: [NodeID: StatusSources.LastReport] = [:]
-    /// The latest report extension received from each other node.
+    /// The latest additional status, such as problems and capabilities, received from each other node.
     private var reportExtensions: [NodeID: ReportExtension] = [:]
     private var clusterHasChanged = true
     private var isShuttingDown = false
-    /// The term of a surrendered lease whose addresses are not yet confirmed to be off this machine.
+    /// The Raft term of a leader lease that this node has given up, while its virtual addresses are not yet confirmed
+    /// to be off this machine.
     private var surrendered: Term?
-    /// A leadership transfer request that was applied in this turn, with the term of its log entry.
+    /// A leadership transfer request that was applied from the Raft log but not yet executed, with the term of its log
+    /// entry.
     private var pendingMove: (move: LeadershipTransferRequest, term: Term)?
     private var spreading = AddressSpreader()
-    /// The share of the virtual addresses that the lease covers, as of the last turn.
+    /// The subset of the virtual addresses that this node may hold under its current lease.
     private var share = AddressShare.all
-    /// False once it is known that this node has no virtual address to hold.
+    /// False once it is known that this node has no virtual address to hold, and therefore needs no lease from Raft.
     private var needsLease = true
-    /// After failing to hold an address, this node takes no loans until this time.
+    /// After failing to hold a virtual address, this node does not borrow any from the leader until this time.
     private var holdBackoffEnd = Instant.zero
     private var isLeaving = false
-    /// Whether this process is about to pause for an upgrade.
+    /// Whether this process is about to suspend consensus for an in-place upgrade.
     private var isPausing = false
-    /// The drained and unfit nodes. They neither lead nor borrow addresses as long as another node can.
+    /// The nodes that are drained or serve clients worse than others. They neither lead nor borrow virtual addresses as
+    /// long as another node can.
     private var avoided: Set<NodeID> { state.cluster.drained.union(unfit) }
     private var unfit: Set<NodeID> = []
     var eligibility = LeaderEligibility()
     /// The nodes that should lead only as a last resort, as last passed to Raft.
     private var lastResorts: Set<NodeID> = []
     private let reportExtension: LocalReportExtension
-    /// The problems that Raft reported in the last turn.
+    /// The problems that Raft reported last, kept so that the cluster status is updated only when they change.
     private var raftProblems: [ConsensusProblem] = []
     private let node: RaftNode<ClusterHost>
     private let mover: AddressMover
-    /// The connection migration service. Nil if migration is disabled or unsupported.
+    /// The service that migrates open client connections between nodes. Nil if migration is disabled or unsupported.
     private let migration: ConnectionMigration?
     private let limits: RateLimitController
     private let encryptionKeys: EncryptionKeyInbox
@@ -99,8 +102,8 @@ final class ClusterHost: ConsensusHost {
 
     func assumeCommitted(_ entries: [LogEntry]) {
         var fullLog = log
-        // The error can be ignored here: an entry from a newer version stops the node as soon as it is known to be
-        // committed.
+        // A failure to decode these possibly uncommitted log entries can be ignored here: an entry from a newer version
+        // stops the node as soon as it is known to be committed.
         try? fullLog.apply(entries)
         presumed = fullLog
         served.serveProvisionally(fullLog.state.cluster)
@@ -134,7 +137,8 @@ final class ClusterHost: ConsensusHost {
         confirmSurrender()
         moveLeadership(turn.raft)
         updateLastResorts(turn.raft)
-        // Update the migration before publishing the held addresses, because other threads may act on them.
+        // Tell the connection migration service which virtual addresses this node holds before publishing them, because
+        // other threads may act on them immediately.
         migration?.turn(turn, held: virtualIP.held)
         view.publish(
             ClusterView(
@@ -150,7 +154,8 @@ final class ClusterHost: ConsensusHost {
         return HostTurnResult(
             deadline: min(deadline, plan.deadline), lent: plan.lent, longGrantees: plan.longGrantees,
             borrowerRequest: plan.request,
-            // If no address is or can be lent, only this node's own lease changes from turn to turn.
+            // If no virtual address is or can be lent, Raft may skip calling this host in event loop iterations that
+            // only extend this node's own lease.
             isIdle: surrendered == nil && plan.request == nil && plan.lease == turn.raft.lease,
             needsLease: needsLease)
     }
@@ -229,13 +234,14 @@ final class ClusterHost: ConsensusHost {
         node.deprioritize(nodes)
     }
 
-    /// Sets the nodes that serve clients worse than others, and so should not lead or borrow addresses.
+    /// Sets the nodes that serve clients worse than others, and so should not lead or borrow virtual addresses.
     func avoid(_ nodes: Set<NodeID>) { unfit = nodes }
 
-    /// Stops using borrowed addresses permanently, because the node is about to shut down.
+    /// Permanently stops using virtual addresses borrowed from the leader, because the node is about to shut down.
     func stopBorrowing() { isLeaving = true }
 
-    /// Sets whether loans to and from this node must outlast the pause of an upgrade.
+    /// Sets whether an in-place upgrade is imminent. The leases on virtual addresses lent to or by this node must then
+    /// outlast the upgrade's pause in consensus.
     func prepareToPause(_ isPausing: Bool) { self.isPausing = isPausing }
 
     /// Executes a pending leadership transfer request, but only on the leader of the request's term. A request that is
@@ -244,7 +250,8 @@ final class ClusterHost: ConsensusHost {
         guard let (move, term) = pendingMove else { return }
         pendingMove = nil
         guard raft.role == .leader, raft.term == term, move.target != raft.id else { return }
-        // Nodes of the first release accept a request for any target, so the target is checked again here.
+        // Check the target of the leadership transfer again, because a node that runs the first gwnode release accepts
+        // requests for ineligible targets.
         if let target = move.target, eligibility.ineligible.contains(target), !eligibility.outdated.contains(raft.id) {
             return Log.warning("members: not moving leadership to node \(target), which is a witness or too old")
         }
@@ -257,8 +264,8 @@ final class ClusterHost: ConsensusHost {
         confirmSurrender()
     }
 
-    /// Confirms a surrendered lease to Raft once no address is left on this machine. Only then may other nodes be told
-    /// of the release.
+    /// Tells Raft that the leader lease that this node gave up is no longer in use, once no virtual address is left on
+    /// this machine. Only then may other nodes be told that they can claim the addresses.
     private func confirmSurrender() {
         guard let term = surrendered, virtualIP.isClear else { return }
         surrendered = nil

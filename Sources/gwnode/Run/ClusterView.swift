@@ -6,11 +6,11 @@ import State
 import Synchronization
 import VirtualIP
 
-/// A snapshot of the cluster as this node's consensus thread saw it at the end of its latest turn.
+/// A snapshot of the cluster as this node's consensus thread saw it at the end of its latest event loop iteration.
 struct ClusterView: Sendable {
     var state: ClusterState
-    /// The state that clients are served from. It trails `state` by one disk write, and is nil until the log is
-    /// replayed.
+    /// The replicated state that clients are served from. It trails the applied `state` until the commit index is on
+    /// disk, and is nil until the Raft log is replayed.
     var served: ClusterState?
     /// Whether committed changes have failed to take effect on this node for too long.
     var isStale: Bool
@@ -20,11 +20,13 @@ struct ClusterView: Sendable {
     /// The number of peer connections opened so far. A change means that a peer may have missed messages.
     var openedConnections: UInt64
     var heldAddresses: [IPAddress]
-    /// The kind of incoming packets that are currently held back for the virtual addresses.
+    /// The kind of incoming packets for the virtual addresses that are currently held back while the addresses move to
+    /// another node.
     var onHold: IngressBlock
     var fence: AddressFence
     var guardIdentity: GuardIdentity?
-    /// The key with which this node's guard signs its release notices.
+    /// The key with which this node's guard process signs the notices that tell peers that its virtual addresses were
+    /// released.
     var noticeKey: NoticeSigningKey
     /// The counts of client connections migrated to and from this node.
     var moved: MovedConnectionCounts
@@ -32,8 +34,8 @@ struct ClusterView: Sendable {
     var rebuilt: RebuiltConnectionCounts
     var lastReports: [NodeID: StatusSources.LastReport]
 
-    /// The state to show to operators. While the commit index is unknown, this is the result of the entire log, which
-    /// is also what clients are served from.
+    /// The replicated state to show to operators. While the commit index is unknown after a restart, this is the result
+    /// of the entire Raft log, which is also what clients are served from.
     var displayed: (state: ClusterState, applied: LogIndex) {
         guard raft.isReplaying, let served else { return (state, raft.applied) }
         return (served, raft.last.index)
@@ -47,10 +49,11 @@ final class SharedClusterView: Sendable {
 
     init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
 
-    /// The latest view, or nil until the consensus thread has completed its first turn.
+    /// The latest snapshot of the cluster, or nil until the consensus thread has published its first.
     var current: ClusterView? { latest.withLock { $0 } }
 
-    /// Updates only the lease in the latest view, without waking the control thread.
+    /// Updates only the lease on the virtual addresses in the latest cluster snapshot, without waking the control
+    /// thread.
     func extend(_ lease: Lease) { latest.withLock { $0?.raft.lease = lease } }
 
     func publish(_ view: ClusterView, stateHasChanged: Bool) {
@@ -68,7 +71,7 @@ final class SharedClusterView: Sendable {
 }
 
 extension NodeReport {
-    /// Builds the report that this node sends to its peers about itself.
+    /// Builds the status report that this node sends to its peers about itself.
     init(of view: ClusterView?, dataPlane: DataPlaneState, renewals: [UInt64] = [], sample: TrafficSample? = nil) {
         self.init(
             pid: getpid(), version: gwnodeVersion, role: view.map { NodeRole($0.raft.role) } ?? .follower,

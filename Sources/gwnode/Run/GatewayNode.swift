@@ -31,13 +31,15 @@ final class GatewayNode: Sendable {
     private let control: Posix.Thread
     private let failure = Lock<RaftNodeError?>(nil)
     let configPath: String
-    /// The path of the executable when this process started. An upgrade runs the file that is at this path by then.
+    /// The path of the executable when this process started. An in-place upgrade runs whichever file is at this path by
+    /// then.
     let programPath: String
-    /// Returns the state and descriptors with which a new process takes over the guard. Nil if there is no guard.
+    /// Returns the state and descriptors with which the new process of an in-place upgrade takes over the guard
+    /// process, which holds the virtual addresses. Nil if there is no guard process.
     let passGuard: (@Sendable () -> GuardHandoff?)?
-    /// The state of the upgrade that replaces this process.
+    /// The progress of an in-place upgrade that replaces this process.
     let upgradeState = Lock(UpgradeState.none)
-    /// False while the old process of an upgrade may still roll the upgrade back.
+    /// False while this process was started by an in-place upgrade that the old process may still roll back.
     private let isProvenFlag: Atomic<Bool>
 
     /// Starts all components, taking over from `oldProcess` if this is an upgrade. Errors are thrown with a one-line
@@ -72,8 +74,8 @@ final class GatewayNode: Sendable {
         let raft = try Self.makeRaft(configuration, inheriting: inherited?.raft)
         workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
         let addressProblems = AddressProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
-        // The address controller is created here so that its errors fail the startup. Only the consensus thread uses it
-        // afterwards.
+        // The virtual address controller is created on this thread so that its errors fail the startup. Only the
+        // consensus thread uses it afterwards.
         nonisolated(unsafe) let virtualIP = try VirtualAddressSetup.makeController(
             configuration, workers, migrationSetup.descriptorStore, inheriting: inherited?.guard,
             onChange: { raft.perform { _ in } }, reportProblems: addressProblems.report)
@@ -197,8 +199,8 @@ final class GatewayNode: Sendable {
         }
     }
 
-    /// Loads the node certificate for the admin API. Raft loads its own instance, because each is confined to one
-    /// thread.
+    /// Loads this node's TLS certificate for the admin API. Raft loads its own instance, because each is confined to
+    /// one thread.
     private static func adminCertificate(
         _ node: NodeConfiguration
     ) throws(StartupError) -> sending NodeCertificate? {

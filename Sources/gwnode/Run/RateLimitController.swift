@@ -10,7 +10,8 @@ final class RateLimitController: Sendable {
     let limiter: RateLimiter
     private let events: Mailbox<RateLimiter.Event>
     private let thread = Lock<Posix.Thread?>(nil)
-    /// The cluster state that was last sent to the agent. Only the control thread uses it.
+    /// The role and connectivity that were last sent to the rate limit thread, kept so that only changes are sent. Only
+    /// the control thread uses it.
     private let lastClusterState = Lock<RateLimitCoordinator.ClusterSnapshot?>(nil)
 
     init() throws(SystemError) {
@@ -18,7 +19,8 @@ final class RateLimitController: Sendable {
         limiter = RateLimiter(events: events)
     }
 
-    /// Starts the thread, which exchanges counts with other nodes and decides on suspended requests.
+    /// Starts the rate limit thread, which exchanges request counts with other nodes and admits or rejects the requests
+    /// that wait for its decision.
     func start(
         _ workers: WorkerPool, send: @escaping @Sendable (_ message: [UInt8], _ node: NodeID) -> Void
     ) throws(SystemError) {
@@ -26,7 +28,8 @@ final class RateLimitController: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// Passes changes of role and connectivity to the agent. Call on the control thread after every cluster event.
+    /// Passes changes of Raft role and connectivity to the rate limit thread. Call on the control thread after every
+    /// cluster event.
     func update(_ view: ClusterView?) {
         guard let view else { return }
         let current = RateLimitCoordinator.ClusterSnapshot(view)
@@ -40,8 +43,8 @@ final class RateLimitController: Sendable {
     /// Queues a rate limit message from another node. Called on the consensus thread.
     func received(_ message: [UInt8], from node: NodeID) { events.post(.message(message, node)) }
 
-    /// Sends the unreported counts to the other nodes and stops the thread. Later requests are decided from local state
-    /// alone.
+    /// Sends the unreported request counts to the other nodes and stops the rate limit thread. Later requests are
+    /// admitted or rejected from local state alone.
     func stop() {
         events.post(blocking: .stop)
         thread.withLock { $0.take() }?.join()
@@ -74,7 +77,8 @@ final class RateLimitController: Sendable {
                 case .stop:
                     limiter.shutDown()
                     perform(agent.shutDown(at: now))
-                    // Decide the requests that were queued while the agent was stopping.
+                    // Admit or reject the requests that were queued while the rate limit thread was stopping, so that
+                    // none waits forever.
                     for case .check(let limitRequest) in events.drain() { agent.check(limitRequest, at: now) }
                     return perform(agent.turn(at: now))
                 }

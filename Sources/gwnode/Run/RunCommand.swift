@@ -74,7 +74,8 @@ enum RunCommand {
         return .removed
     }
 
-    /// Reads the node file and the seed configuration, and sets up logging, the allocator and resource limits.
+    /// Reads the node file and the gateway file that seeds a new cluster, and sets up logging, the allocator and
+    /// resource limits.
     static func prepare(_ path: String) throws(StartupError) -> (NodeConfiguration, SeedConfiguration?) {
         // Fix the mmap threshold. Otherwise glibc raises it after the first large block is freed, and then retains the
         // memory of a load peak.
@@ -109,8 +110,8 @@ enum RunCommand {
                 case SIGUSR2: node.upgrade { _ in }
                 default:
                     if node.isBeingReplaced {
-                        // Never interrupt an upgrade halfway. Only the connections that remain in this process are
-                        // drained.
+                        // A stop signal never interrupts an in-place upgrade halfway. Only the connections that did not
+                        // move to the new process are drained.
                         Log.info("stopping on signal \(signal): closing the connections that the upgrade left here")
                         node.drainRemainingConnections()
                         continue
@@ -153,8 +154,8 @@ enum RunCommand {
         throw StartupError("scalingHook.path: \(error); \(error.hint)")
     }
 
-    /// Loads the seed configuration. An unusable gateway file is fatal for a new node, but only a warning for a node
-    /// that has served before and no longer needs the seed.
+    /// Loads the gateway file that seeds the cluster's first configuration. An unusable file is fatal for a new node,
+    /// but only a warning for a node that has served before and no longer needs it.
     private static func seed(of configuration: NodeConfiguration) throws(StartupError) -> SeedConfiguration? {
         guard let path = configuration.gatewayFile else { return nil }
         do throws(SeedConfiguration.LoadError) {

@@ -41,7 +41,8 @@ struct SeedConfiguration: Sendable {
         }
     }
 
-    /// The command that installs the seed. It has an effect only if the cluster has no configuration yet.
+    /// The Raft command that installs this gateway file as the first configuration. It has no effect if the cluster
+    /// already has one.
     var command: ClusterCommand { .applyConfiguration(Self.change(source, configuration, author: path)) }
 
     private static func change(

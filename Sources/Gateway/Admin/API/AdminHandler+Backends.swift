@@ -6,8 +6,8 @@ import State
 /// Handles changes to individual backends. A request for an unknown upstream or backend gets a 404 that suggests a
 /// similar name.
 extension AdminHandler {
-    /// The maximum number of attempts at an edit that keeps conflicting with configuration changes from another node or
-    /// from a file.
+    /// The maximum number of attempts at an admin API edit of the configuration that keeps conflicting with concurrent
+    /// changes from another node or from a file.
     private static let maxEditAttempts = 50
 
     func setMode(
@@ -32,8 +32,8 @@ extension AdminHandler {
         }
     }
 
-    /// Edits the source text of the active configuration. If `expected` is nil, the edit is retried after a revision
-    /// conflict instead of failing.
+    /// Edits the source text of the active configuration. `expected` lists the revisions that the client allows to be
+    /// active. If it is nil, the edit is retried after a revision conflict instead of failing.
     func edit(
         _ edit: ConfigurationEdit, expected: [Revision]?, author: String, attemptsLeft: Int = maxEditAttempts,
         _ respond: @escaping @Sendable (AdminResponse) -> Void

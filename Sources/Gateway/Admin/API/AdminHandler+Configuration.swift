@@ -33,8 +33,8 @@ extension AdminHandler {
                 if let source = state.configuration?.source, source.utf8.elementsEqual(upload.source.utf8) {
                     return respond(.json(RevisionDocument(revision: state.revision.number, unchanged: true)))
                 }
-            // The state could not be read. Continue anyway, so that `services.apply` reports the problem with the text
-            // or with the cluster.
+            // The cluster state could not be read. Submit the configuration anyway, so that `services.apply` reports
+            // what is wrong with its text or with the cluster.
             case .failure: upload.expectedRevision = expected?.last
             }
             services.apply(upload) { result in
@@ -43,8 +43,8 @@ extension AdminHandler {
         }
     }
 
-    /// Applies the text of an earlier revision as a new revision. The rollback fails if another revision is applied
-    /// concurrently, or if the active revision is not among `expected`.
+    /// Rolls the configuration back by applying the text of an earlier revision as a new revision. This fails if
+    /// another revision is applied concurrently, or if `expected` is set and does not contain the active revision.
     func rollBack(
         to revision: Revision?, expected: [Revision]?, author: String,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
@@ -79,8 +79,8 @@ extension AdminHandler {
         }
     }
 
-    /// Returns a 412 response if the active revision is not among `expected`. Returns nil if it is, or if `expected` is
-    /// nil.
+    /// Returns a 412 response if the active configuration revision is not among `expected`, the revisions in
+    /// `If-Match`. Returns nil if it is, or if `expected` is nil.
     static func conflictResponse(_ expected: [Revision]?, in state: ClusterState) -> AdminResponse? {
         guard let expected, let last = expected.last, !expected.contains(state.revision) else { return nil }
         return response(.refused(.revisionConflict(expected: last, current: state.revision)))
@@ -103,12 +103,12 @@ extension AdminHandler {
 extension ConfigurationRecord {
     private static let restoring = ", back to "
 
-    /// Returns the author string under which the history records a rollback to `revision`.
+    /// Returns the author string under which the configuration history records a rollback to `revision`.
     static func author(_ author: String, restoring revision: Revision) -> String {
         "\(author)\(restoring)\(revision)"
     }
 
-    /// The revision that this record rolled back to, or nil if the record is not a rollback.
+    /// The earlier configuration revision whose text this revision restored, or nil if this revision is not a rollback.
     private var restoredRevision: Revision? {
         guard let end = author.ranges(of: Self.restoring).last?.upperBound,
             let restoredRevision = Revision(parsing: author[end...])
@@ -116,15 +116,16 @@ extension ConfigurationRecord {
         return restoredRevision < revision ? restoredRevision : nil
     }
 
-    /// Returns the default target of a rollback: the revision before the one that first introduced the active text. A
-    /// second rollback therefore goes further back instead of undoing the first.
+    /// Returns the default target of a configuration rollback: the revision before the one that first introduced the
+    /// active text. A second rollback therefore goes further back instead of undoing the first.
     package static func rollbackTarget(_ state: ClusterState) -> Revision? {
         var origin = state.configuration
         while let restoredRevision = origin?.restoredRevision, let record = state.configuration(at: restoredRevision) {
             origin = record
         }
         guard let origin else { return nil }
-        // The restored revision may have been evicted from the history, in which case all older revisions are gone too.
+        // Search below the revision that introduced the active configuration text. If that revision has been evicted
+        // from the history, so have all older ones, and there is nothing to roll back to.
         let limit = origin.restoredRevision ?? origin.revision
         return state.history.last { $0.revision < limit && $0.source != origin.source }?.revision
     }

@@ -19,7 +19,8 @@ package struct AdminHandler: Sendable {
 
     var requiresToken: Bool { token != nil }
 
-    /// Decides from the request head alone whether the request is admitted, before its body is read.
+    /// Decides from the head alone whether an admin API request is admitted, so that the body of a rejected request
+    /// need not be read.
     package func checkAdmission(_ head: AdminRequest) -> AdminRequestReader.Admission {
         do throws(AdminAction.Rejection) {
             let admitted = try AdminAction.admit(head, allowedHosts: allowedHosts, token: token)
@@ -29,7 +30,7 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    /// Handles a request and calls `respond` exactly once, either synchronously or later on another thread.
+    /// Handles an admin API request and calls `respond` exactly once, either synchronously or later on another thread.
     package func handle(_ request: AdminRequest, respond: @escaping @Sendable (AdminResponse) -> Void) {
         let respond = { @Sendable (response: AdminResponse) in
             respond(response.withInstance(request.path).applyingIfNoneMatch(request))
@@ -43,7 +44,8 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    /// Starts the work that `handle` has batched. Call this once after handling all requests that have arrived.
+    /// Submits the key-value changes that `handle` has batched to Raft. Call this once after handling all requests that
+    /// have arrived.
     package func flush() { services.flush() }
 
     private func serve(
@@ -151,7 +153,8 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    /// Sets or deletes a key, trying each of `conditions` in turn until one is met.
+    /// Sets a key in the key-value store, or deletes it if `value` is nil. The preconditions in `conditions` are tried
+    /// in turn until one is met.
     private func change(
         _ key: KeyName, to value: [UInt8]?, _ conditions: ArraySlice<KeyChange.Condition>,
         _ respond: @escaping @Sendable (AdminResponse) -> Void

@@ -10,7 +10,8 @@ package struct AdminRequest: Sendable {
     package var query: [String: String]
     package var fields: Fields
     package var body: [UInt8]
-    /// Identifies the client in the history and the journal: an IP address or a local user.
+    /// Identifies the client, by IP address or local user, as the author of its changes in the configuration history
+    /// and the event journal.
     package var author: String
 
     /// The header fields that the admin API uses.

@@ -17,11 +17,12 @@ package struct AdminServices: Sendable {
     /// Validates the text of a configuration and returns one line per problem. The result is empty if the text is
     /// valid.
     package var validate: @Sendable (_ source: String, _ name: String) -> [String]
-    /// Describes how the workers would handle a request.
+    /// Describes how the proxy would route and handle a hypothetical request, for `gwnode explain`.
     package var explain: Explain
     package var apply: @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void
     package var setMode: @Sendable (BackendKey, BackendMode, _ author: String, @escaping Completion<Void>) -> Void
-    /// Proposes a member change. Completes when the request is committed, not when the leader has carried it out.
+    /// Proposes a change of cluster membership. Completes when the request is committed, not when the leader has
+    /// carried it out.
     package var changeMember: @Sendable (MemberChange, @escaping Completion<Void>) -> Void
     package var transferLeadership: @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void
     /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
@@ -33,12 +34,13 @@ package struct AdminServices: Sendable {
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
     /// Takes a backup of the complete replicated state.
     package var snapshot: @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void
-    /// Starts the operations that were queued for batching. Called after all requests that had arrived have been
-    /// submitted.
+    /// Submits the key-value changes that were queued for batching. Called once all admin requests that had arrived
+    /// have been handled.
     package var flush: @Sendable () -> Void
 
     package struct RegistrationServices: Sendable {
-        /// Adds or renews a registration. Completes with true if it already existed and was only renewed.
+        /// Adds or renews a backend's self-registration. Completes with true if it already existed and was only
+        /// renewed.
         package var put: @Sendable (RegistrationKey, Registration, @escaping Completion<Bool>) -> Void
         package var remove: @Sendable (RegistrationKey, @escaping Completion<Void>) -> Void
 
@@ -129,13 +131,13 @@ package struct ConfigurationUpload: Sendable {
     package var source: String
     /// The file name to show in validation messages.
     package var name: String
-    /// The revision that this upload must replace, or nil to replace any revision.
+    /// The configuration revision that must be active for this upload to be applied, or nil to replace any revision.
     package var expectedRevision: Revision?
     package var author: String
     /// The operator's description of the change.
     package var message: String
-    /// False if the text was active before, as in a rollback. Problems that the text already had then do not block this
-    /// change.
+    /// False if this configuration text was active before, as in a rollback. Validation problems that the text already
+    /// had then do not block this change.
     package var isNew: Bool
 
     package init(

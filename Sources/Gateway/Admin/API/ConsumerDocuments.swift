@@ -4,7 +4,7 @@ import Posix
 /// The response body of `GET /v1/consumers`, sorted by consumer name.
 package struct ConsumersDocument: Codable, Sendable {
     package struct Key: Codable, Sendable {
-        /// The first characters of the API key. The rest of the key is never stored.
+        /// The first characters of the API key, which identify it. The rest of the key is never stored in plaintext.
         package var id: String
         /// The time at which the key was created, in RFC 3339 format.
         package var createdAt: String

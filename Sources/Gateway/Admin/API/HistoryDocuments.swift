@@ -29,7 +29,8 @@ package struct HistoryDocument: Codable, Sendable {
 
 /// The body of `POST /v1/config/rollback`.
 package struct RollbackDocument: Codable, Sendable {
-    /// The revision to restore. The default is the revision before the active one.
+    /// The configuration revision to restore. The default is the revision before the one that introduced the active
+    /// text.
     package var revision: UInt64?
 
     package init(revision: UInt64?) { self.revision = revision }
@@ -37,9 +38,9 @@ package struct RollbackDocument: Codable, Sendable {
 
 /// The response body of `POST /v1/config/rollback`.
 package struct RestoredDocument: Codable, Sendable {
-    /// The new revision, which is now active.
+    /// The configuration revision that is active after the rollback.
     package var revision: UInt64
-    /// The earlier revision whose text was restored.
+    /// The earlier configuration revision whose text the rollback restored.
     package var restored: UInt64
     /// True if the restored text was already active, so that no revision was created. Absent otherwise.
     package var unchanged: Bool?
@@ -57,7 +58,8 @@ package struct EventsDocument: Codable, Sendable {
     }
 
     package var events: [Event]
-    /// The latest sequence number. A client passes it as `after` in its next request.
+    /// The sequence number of the latest cluster event. A client passes it as `after` in its next request to get only
+    /// newer events.
     package var last: UInt64
 
     package init(_ journal: EventJournal, after: UInt64) {

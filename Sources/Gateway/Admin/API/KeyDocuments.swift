@@ -12,7 +12,7 @@ package struct KeysDocument: Codable, Sendable {
         package var key: String
         /// The revision of the last change to this key.
         package var revision: UInt64
-        /// The size of the value.
+        /// The size of the key's value in bytes.
         package var bytes: Int
         /// The time of the last change in RFC 3339 format, by the clock of the node that received the request.
         package var changedAt: String
@@ -41,7 +41,7 @@ extension AdminResponse {
     /// delete.
     static func changed(_ key: KeyName, _ revision: KeyRevision?, isDeletion: Bool) -> AdminResponse {
         guard let revision else { return .problem(404, "there is no key \(key)") }
-        // Build the JSON by hand, because `JSONEncoder` would take longer than all other work for the change.
+        // Build the JSON by hand, because `JSONEncoder` would take longer than all the other work of writing a key.
         let body = Array("{\"revision\": \(revision)}\n".utf8)
         var response = AdminResponse(contentType: "application/json", body: body)
         if !isDeletion { response.entityTag = "\"\(revision)\"" }

@@ -9,7 +9,8 @@ package struct LineDiff: Sendable {
         case added(Substring)
     }
 
-    /// Bounds the search, whose time and memory grow with the square of the number of edits.
+    /// The maximum number of edits that the diff algorithm searches for. Its time and memory grow with the square of
+    /// this number.
     package static let maximumEdits = 1000
 
     package private(set) var lines: [Line]
@@ -65,8 +66,9 @@ package struct LineDiff: Sendable {
         return nil
     }
 
-    /// Returns the last edit on the furthest-reaching path to `diagonal`, given the row for one edit fewer. An
-    /// insertion comes from the diagonal above, and a deletion from the diagonal below.
+    /// Returns the last edit on the furthest-reaching path to `diagonal` in Myers' diff algorithm. `row` holds the
+    /// furthest positions with one edit fewer. An insertion comes from the diagonal above, and a deletion from the
+    /// diagonal below.
     private static func step(onto diagonal: Int, _ row: [Int]) -> (x: Int, isAddition: Bool) {
         let edits = row.count / 2
         func x(_ diagonal: Int) -> Int? { abs(diagonal) <= edits ? row[diagonal + edits] : nil }
@@ -110,7 +112,7 @@ extension LineDiff {
         var text = "--- \(oldName)\n+++ \(newName)\n"
         var (oldLine, newLine, next) = (1, 1, 0)
         for hunk in hunks() {
-            // All lines between two hunks are unchanged.
+            // The lines between two diff hunks are unchanged, so they advance the old and the new line number equally.
             oldLine += hunk.lowerBound - next
             newLine += hunk.lowerBound - next
             next = hunk.upperBound

@@ -24,12 +24,14 @@ package struct UpgradeDocument: Codable, Sendable {
     /// The version that runs after the upgrade.
     package var to: String
     package var pid: Int32
-    /// The time from when the old process stopped taking part in consensus until the new process took part and served
-    /// clients.
+    /// The pause that an in-place upgrade caused: the time from when the old process stopped taking part in consensus
+    /// until the new process took part and served clients.
     package var pauseMilliseconds: Double
-    /// The number of client connections that were or became idle and moved to the new process.
+    /// The number of client connections that were or became idle during an in-place upgrade and moved to the new
+    /// process.
     package var connectionsHandedOver: Int
-    /// The number of connections that the old process keeps serving until they close.
+    /// The number of client connections that the old process was still serving when the new process of an in-place
+    /// upgrade had taken over.
     package var connectionsLeft: Int
 
     package init(

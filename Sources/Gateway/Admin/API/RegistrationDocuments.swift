@@ -5,7 +5,7 @@ import State
 /// The body of `PUT /v1/upstreams/{upstream}/registrations/{name}`.
 package struct RegistrationDocument: Codable, Sendable, SchemaAnnotated {
     package var address: String
-    /// How long the registration lasts unless it is renewed.
+    /// How long a backend's self-registration lasts unless the backend renews it.
     package var ttlSeconds: Int
     /// The backend's load-balancing weight. The default is 1.
     package var weight: Int?
@@ -42,7 +42,7 @@ package struct RegisteredDocument: Codable, Sendable {
     package var address: String
     package var ttlSeconds: Int
     package var weight: Int
-    /// Whether the registration already existed, so that only its expiry was extended.
+    /// Whether the backend was already registered, so that only the expiry of its registration was extended.
     package var renewed: Bool
 
     init(_ id: String, _ registration: Registration, renewed: Bool) {

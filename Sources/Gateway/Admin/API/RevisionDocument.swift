@@ -4,7 +4,7 @@ import Model
 package struct RevisionDocument: Codable, Sendable {
     /// The revision that is now active, or null if the configuration was only validated.
     @NullIfAbsent package var revision: UInt64?
-    /// True if the same text was already active, so that no revision was created. Absent otherwise.
+    /// True if the same configuration text was already active, so that no revision was created. Absent otherwise.
     package var unchanged: Bool?
     /// Warnings about settings that are allowed but probably unintended, and about problems that existed before this
     /// change. Absent if there are none.

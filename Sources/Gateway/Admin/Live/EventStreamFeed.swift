@@ -31,12 +31,12 @@ package struct EventStreamSubscription: Equatable, Sendable {
         case hello
         /// The cluster's rates over the last few minutes. Sent once, at the start of the stream.
         case history
-        /// The cluster status, including leader, address holders and health. Sent whenever it changes, and with every
-        /// sample.
+        /// The cluster status, including the leader, the nodes that hold the virtual addresses, and health. Sent
+        /// whenever it changes, and with every traffic sample.
         case status
         /// The current rates and latencies. Sent once per second.
         case sample
-        /// A journal entry. Its sequence number is the `id` of the server-sent event.
+        /// An entry in the journal of cluster events. Its sequence number is the `id` of the server-sent event.
         case event
     }
 
@@ -62,7 +62,8 @@ package struct EventStreamFeed {
 
     package init() {}
 
-    /// Returns the messages that bring existing subscribers up to date with `view`.
+    /// Returns the server-sent events that bring existing subscribers up to date with `view`, and records `view` as
+    /// published.
     package mutating func messages(on view: LiveClusterView) -> [Message] {
         var messages: [Message] = []
         let hasNewSample = sampledAt != view.live.at
@@ -77,7 +78,8 @@ package struct EventStreamFeed {
         return messages
     }
 
-    /// Returns the first messages for a new subscriber. Later updates from `messages` must continue from the same view.
+    /// Returns the first server-sent events for a new subscriber. Later updates from `takeMessages` must continue from
+    /// the same `view`, or the subscriber would miss or repeat events.
     package static func initialMessages(_ subscription: EventStreamSubscription, _ view: LiveClusterView) -> [UInt8] {
         var messages = [
             message(.hello, view.node), message(.history, view.history), message(.status, view.status),

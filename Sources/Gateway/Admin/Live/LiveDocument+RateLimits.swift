@@ -7,7 +7,7 @@ extension LiveDocument {
     /// A rate limit key that is close to its limit or has exceeded it.
     package struct LimitedKey: Codable, Sendable {
         package var limit: String
-        /// The value by which requests are counted: a client address, a route or a header value.
+        /// The value by which the rate limit counts requests: a client address, a route or a header value.
         package var subject: String
         package var requestsPerMinute: Int
         /// The requests per minute that got 429, or would have if the limit were not a dry run.
@@ -52,8 +52,8 @@ extension StatusSources {
 extension BusyRateLimitKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let limit = try reader.readString("limit", limit: BusyRateLimitKey.Limit.textBytes)
-        // Each invalid UTF-8 byte in the key has become a three-byte replacement character, so allow three times the
-        // length.
+        // Each invalid UTF-8 byte in the rate limit key has become a three-byte replacement character, so allow three
+        // times the length.
         let subject = try reader.readString("limited key", limit: 3 * BusyRateLimitKey.Limit.textBytes)
         self.init(limit: limit, subject: subject, requests: try reader.read(), refused: try reader.read())
     }

@@ -26,7 +26,7 @@ package struct LiveDocument: Codable, Sendable {
     package struct Node: Codable, Sendable {
         package var id: UInt64
         package var name: String
-        /// False if there is no recent sample from the node, because it is unreachable or has just started.
+        /// False if there is no recent traffic sample from the node, because it is unreachable or has just started.
         package var known: Bool
         package var rates: Rates
         package var activeRequests: Int
@@ -43,7 +43,7 @@ package struct LiveDocument: Codable, Sendable {
         package var rates: Rates
     }
 
-    /// The time of the document in RFC 3339 format.
+    /// The time at which these traffic statistics were taken, in RFC 3339 format.
     package var at: String
     package var total: Rates
     package var nodes: [Node]
@@ -99,11 +99,12 @@ extension LiveDocument.Node {
 }
 
 extension LiveDocument.Rates {
-    /// Sums the rates of whole nodes.
+    /// Computes the combined traffic rates from one sample per node.
     fileprivate init(_ samples: [TrafficSample]) {
         let upstreams = samples.flatMap { sample in sample.upstreams.map { (sample.span, $0) } }
         self.init(upstreams)
-        // Use the per-node totals, which also include requests that matched no route.
+        // Sum each node's total rather than its per-upstream counts, because the total also includes requests that
+        // matched no route.
         requestsPerSecond = samples.reduce(0) { $0 + Double($1.requests) / $1.span.seconds }
         errorsPerSecond = samples.reduce(0) { $0 + Double($1.errors) / $1.span.seconds }
     }

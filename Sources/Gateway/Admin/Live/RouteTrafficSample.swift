@@ -49,8 +49,8 @@ package struct RouteTrafficSampler: Sendable {
 
     package init() {}
 
-    /// Returns a new sample, or nil if the previous one is still current. The `stats` closure is called only if there
-    /// was traffic.
+    /// Returns the traffic of the busiest routes since the previous sample, or nil if it is too early for a new one.
+    /// The expensive `stats` closure is skipped while the node is idle.
     package mutating func sample(
         _ proxy: ProxyStatistics, _ stats: () -> [(label: String, stats: RouteStats)], at now: Instant
     ) -> RouteTrafficSample? {
@@ -77,7 +77,8 @@ package struct RouteTrafficSampler: Sendable {
 }
 
 extension RouteTrafficSample.Route {
-    /// Returns nil if the route had no requests since `previous`.
+    /// Computes a route's traffic from the difference between two readings of its counters. Returns nil if no request
+    /// has completed since `previous`.
     fileprivate init?(_ label: String, _ stats: RouteStats, since previous: RouteStats) {
         // The counters of a route restart at zero if it was removed and added again.
         let baseline = previous.requestCount <= stats.requestCount ? previous : RouteStats()

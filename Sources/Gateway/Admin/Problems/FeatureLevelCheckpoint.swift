@@ -1,10 +1,11 @@
 import Posix
 import Raft
 
-/// A node's statement that the cluster's feature level was `level` once the log was applied through `index`.
+/// A node's statement that the cluster's feature level was `level` once the Raft log was applied through `index`. Other
+/// nodes use it to detect that they have skipped log entries.
 ///
-/// The first release skips entries that it cannot read and then writes snapshots without them. An upgrade does not repair
-/// such a state, and only a comparison with other nodes reveals it.
+/// The first gwnode release skips entries that it cannot read and then writes snapshots without them. An upgrade does
+/// not repair such a state, and only a comparison with other nodes reveals it.
 package struct FeatureLevelCheckpoint: Equatable, Sendable {
     package var level: UInt8
     package var index: LogIndex

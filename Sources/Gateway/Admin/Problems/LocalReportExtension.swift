@@ -2,7 +2,8 @@ import Model
 import Posix
 import Synchronization
 
-/// The report extension that this node sends to its peers. Any thread can update it.
+/// Holds the additional status, such as current problems, that this node sends to its peers alongside its regular
+/// status report. Any thread can update it.
 package final class LocalReportExtension: Sendable {
     private let storage: Lock<ReportExtension>
 
@@ -12,7 +13,8 @@ package final class LocalReportExtension: Sendable {
 
     package func update(_ body: (inout ReportExtension) -> Void) { storage.withLock { body(&$0) } }
 
-    /// Records a problem that starts now. If the subject already has a problem, its original start time is kept.
+    /// Records a problem for the cluster status, starting now. `subject` identifies the problem; if one with that
+    /// subject already exists, its original start time is kept.
     package func recordProblem(
         _ subject: String, _ severity: Problem.Severity, summary: String, effect: String, command: String? = nil
     ) {

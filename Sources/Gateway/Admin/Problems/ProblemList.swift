@@ -1,7 +1,8 @@
 import Model
 import Posix
 
-/// A list of problems with at most one per subject, sorted by descending severity and then by start time.
+/// A list of problems to show to the operator, sorted by descending severity and then by start time. Each has a unique
+/// subject that identifies it.
 package struct ProblemList: Equatable, Sendable {
     package private(set) var all: [Problem] = []
 
@@ -12,7 +13,8 @@ package struct ProblemList: Equatable, Sendable {
         package static let problems = 32
     }
 
-    /// Adds a problem, or replaces the one with the same subject while keeping the earlier start time.
+    /// Adds a problem to the list, or replaces the one with the same identifying subject while keeping the earlier
+    /// start time.
     package mutating func record(_ problem: Problem) {
         var problem = problem
         if let existing = all.firstIndex(where: { $0.subject == problem.subject }) {
@@ -23,7 +25,8 @@ package struct ProblemList: Equatable, Sendable {
 
     package mutating func resolve(_ subject: String) { all.removeAll { $0.subject == subject } }
 
-    /// Records `problems` and removes every other problem whose subject starts with `prefix`.
+    /// Replaces one category of problems: records `problems` and removes every other problem whose identifying subject
+    /// starts with `prefix`.
     package mutating func replace(_ prefix: String, with problems: [Problem]) {
         let remaining = Set(problems.map(\.subject))
         all.removeAll { $0.subject.hasPrefix(prefix) && !remaining.contains($0.subject) }

@@ -10,7 +10,8 @@ import VirtualIP
 /// Each attribute has a tag and a length, so a node skips those that it does not know. A version that predates
 /// extensions ignores the whole message. New attributes get a new tag, and the meaning of a tag never changes.
 package struct ReportExtension: Equatable, Sendable {
-    /// The ID of the sending process. The extension becomes invalid once the node runs another process.
+    /// The ID of the process that sent this status. Peers disregard the status once the node's reports come from
+    /// another process.
     package var pid: Int32
     /// The highest feature level that the sender supports. It is a raw value because it may be higher than any level
     /// that this version knows.
@@ -23,7 +24,8 @@ package struct ReportExtension: Equatable, Sendable {
     /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
     package var canHoldAddresses: Bool?
     package var levelCheckpoint: FeatureLevelCheckpoint?
-    /// Whether the node has skipped log entries, as revealed by another node's `levelCheckpoint`.
+    /// Whether an older version on this node skipped Raft log entries that it could not read, as revealed by a
+    /// comparison with another node's `levelCheckpoint`.
     package var hasSkippedChanges = false
     /// The resolution status of the backend DNS names that the node resolves.
     package var dnsReports: [DNSNameReport] = []
@@ -32,7 +34,8 @@ package struct ReportExtension: Equatable, Sendable {
     package var busyKeys: [BusyRateLimitKey] = []
     /// The ID of the key with which the node decrypts secrets, or 0 if it has none.
     package var encryptionKeyID: UInt64 = 0
-    /// The `ACMEChallenge.mark` of the challenge that the node's workers serve to the CA, or 0 if there is none.
+    /// The `ACMEChallenge.fingerprint` of the challenge that this node serves to the CA, or 0 if there is none. The
+    /// leader waits for all nodes to report it before it requests validation.
     package var acmeChallengeMark: UInt64 = 0
     /// The secret with which peers authenticate to fetch from the node's cache, or nil if the node does not serve peer
     /// fetches.
@@ -95,7 +98,8 @@ package struct ReportExtension: Equatable, Sendable {
         self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
         while reader.offset < bytes.count {
             let tag = try reader.read(UInt16.self)
-            // Newer versions may append to an attribute, so trailing bytes are not an error.
+            // Decode each tagged attribute from its own bytes. Newer versions may append fields to an attribute, so
+            // leftover bytes are not an error.
             var attribute = BinaryReader(try reader.readBytes("attribute \(tag)", limit: Self.maxAttributeBytes))
             switch Tag(rawValue: tag) {
             case .pid: pid = try attribute.read()

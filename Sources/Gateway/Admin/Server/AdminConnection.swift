@@ -52,7 +52,7 @@ package final class AdminConnection {
     private var peerHasClosed = false
     /// The time at which the connection was accepted or finished its last response.
     private var idleSince: Instant
-    /// The time at which `expire` must be called.
+    /// The time at which this connection times out or needs an event stream heartbeat, and `expire` must be called.
     package private(set) var deadline: Instant
 
     package init(
@@ -67,7 +67,7 @@ package final class AdminConnection {
         deadline = now + AdminLimits.headTimeout
     }
 
-    /// The properties that decide whether this connection is evicted when the server is full.
+    /// The properties that decide whether this connection is closed to make room when the admin server is full.
     package var evictionCandidate: AdminConnectionEviction.Candidate {
         let isIdle =
             switch phase {
@@ -157,7 +157,8 @@ package final class AdminConnection {
         if hadBacklog { deadline = now + AdminLimits.streamHeartbeatInterval }
     }
 
-    /// Handles an expired deadline by sending a timeout response or a stream heartbeat, or by closing the connection.
+    /// Handles the connection's expired deadline by sending a timeout response or an event stream heartbeat, or by
+    /// closing the connection.
     package func expire(at now: Instant) {
         switch phase {
         case .reading where reader.isInsideRequest:
@@ -174,7 +175,8 @@ package final class AdminConnection {
         }
     }
 
-    /// Parses buffered input and reads more if necessary. Returns nil if `advance` can continue without waiting.
+    /// Parses buffered request bytes and reads more from the socket if necessary. Returns the result for `advance` to
+    /// return, or nil if `advance` should keep looping.
     private func read(_ fields: borrowing FieldTable, at now: Instant) -> Step? {
         switch reader.next(fields) {
         case .request(let request, let isPersistent):

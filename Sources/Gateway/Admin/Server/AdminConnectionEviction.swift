@@ -3,7 +3,7 @@ import Posix
 /// Chooses the connections to close when the admin server is full, so that clients that merely hold connections open
 /// cannot lock others out.
 package enum AdminConnectionEviction {
-    /// An open connection that is considered for eviction.
+    /// An open admin API connection that may be closed to make room for a new one.
     package struct Candidate: Sendable {
         /// The key by which connections are grouped per client: an IPv4 address, an IPv6 /64, or nil for local users.
         package var clientPrefix: IPAddress?
@@ -18,8 +18,8 @@ package enum AdminConnectionEviction {
         }
     }
 
-    /// The maximum number of unauthenticated connections to evict at once. They are evicted in batches because a scan
-    /// takes longer than an accept.
+    /// The maximum number of unauthenticated admin connections to evict at once. They are evicted in batches because
+    /// scanning all connections for victims takes longer than an accept.
     private static let maxVictimsPerScan = 32
 
     /// Returns the connections to close to make room for new ones. The result is empty if there is room, or if all

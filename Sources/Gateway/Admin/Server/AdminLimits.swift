@@ -26,12 +26,13 @@ package enum AdminLimits {
     /// How long to stop accepting after an error, such as running out of file descriptors.
     package static let acceptBackoff = Nanoseconds.milliseconds(100)
     package static let maxStreams = 32
-    /// The maximum unsent output for one subscriber, beyond which it is disconnected. The initial messages of a stream
-    /// fit within this limit.
+    /// The maximum unsent output for one event stream subscriber, beyond which it is disconnected. The initial messages
+    /// of a stream fit within this limit.
     package static let maxStreamBacklogBytes = 4 << 20
     /// An event stream sends a heartbeat after this long without a message.
     package static let streamHeartbeatInterval = Nanoseconds.seconds(10)
-    /// The minimum time between two batches of stream messages. A change after a quiet period is sent immediately.
+    /// The minimum time between two batches of messages on the admin event stream. A change after a quiet period is
+    /// sent immediately.
     package static let minStreamInterval = Nanoseconds.milliseconds(100)
     package static let receiveBufferBytes = 16 << 10
 }

@@ -57,8 +57,9 @@ final class AdminListener: Sendable {
         }
     }
 
-    /// Drops this process's reference to the listening socket after another process has received a copy. This process
-    /// may still be draining connections when the node restarts, and must not keep the address bound.
+    /// Drops this process's reference to the listening socket once the new process of an in-place upgrade has a
+    /// duplicate. This process may still be draining connections when the node restarts, and must not keep the address
+    /// bound.
     func releaseSocket() {
         let devNull = FileDescriptor(owning: open("/dev/null", O_RDONLY | O_CLOEXEC))
         _ = dup2(devNull.raw, socket.raw)

@@ -10,13 +10,14 @@ final class AdminLoop: @unchecked Sendable {
         case response(connection: UInt64, AdminResponse)
         /// There may be changes to publish to event stream subscribers.
         case changesAvailable
-        /// The new process of an upgrade accepts connections from now on.
+        /// Tells the admin server to stop accepting connections, because the new process of an in-place upgrade accepts
+        /// them from now on.
         case releaseListener
         case stop
     }
 
-    /// The mailbox must hold one response per connection, the stop event, and late responses for connections that have
-    /// closed.
+    /// The capacity of the admin thread's event queue. It must hold one response per connection, the stop event, and
+    /// late responses for connections that have closed.
     static let mailboxCapacity = 2 * AdminLimits.maxConnections
 
     private enum Token {
@@ -157,7 +158,8 @@ final class AdminLoop: @unchecked Sendable {
         while true {
             switch connection.advance(fields, at: now) {
             case .wait:
-                // The connection may be idle again and thus evictable, which makes room for a new one.
+                // If accepting was paused because the server was full, try again: this connection may now be idle, so
+                // it can be evicted to make room.
                 if acceptPausedUntil == .distantFuture { resumeAccepting() }
                 return
             case .close:
@@ -190,8 +192,8 @@ final class AdminLoop: @unchecked Sendable {
         connection.startStream(response, at: now)
         guard connection.isStreaming else { return }
         let view = handler.services.live()
-        // Publish pending changes first, so that existing subscribers do not miss anything that the new one gets in its
-        // initial messages.
+        // Publish pending changes to the existing event stream subscribers first, so that they and the new subscriber
+        // continue from the same view of the cluster.
         send(streams.feed.messages(on: view), at: now)
         connection.stream(EventStreamFeed.initialMessages(subscription, view), at: now)
         streams.subscribers[token] = subscription

@@ -31,7 +31,8 @@ package struct AdminRequestReader {
 
     package typealias AdmissionCheck = (AdminRequest) -> Admission
 
-    /// The client identity to assign to subsequent requests.
+    /// The client identity that subsequent requests on this connection carry, and under which their changes are
+    /// recorded.
     var author: String
     /// Whether any request on this connection has been authenticated.
     package private(set) var isAuthenticated = false
@@ -51,13 +52,15 @@ package struct AdminRequestReader {
 
     package mutating func append(_ bytes: some Sequence<UInt8>) { input.append(contentsOf: bytes) }
 
-    /// Parses the buffered input and returns the next result. Do not call this again after `invalid`.
+    /// Parses the buffered input and returns the next request, an error response, or the need for more input. Do not
+    /// call this again after it has returned `invalid`.
     package mutating func next(_ fields: borrowing FieldTable) -> Result {
         if pending == nil, let result = readHead(fields) { return result }
         return readBody()
     }
 
-    /// Parses a request head from the buffered input. Returns nil once the head is complete and accepted.
+    /// Parses a request head from the buffered input. Returns nil once the head is complete and accepted, and otherwise
+    /// `needsMore` or `invalid`.
     private mutating func readHead(_ fields: borrowing FieldTable) -> Result? {
         switch input.withUnsafeMutableBytes({ RequestParser.parse($0, fields: fields, progress: &progress) }) {
         case .incomplete:
@@ -94,8 +97,8 @@ package struct AdminRequestReader {
         switch checkAdmission(request) {
         case .authenticated: isAuthenticated = true
         case .publicEndpoint: break
-        // A rejected request without a body is passed on, so that the connection can stay open. The handler produces
-        // the same error response.
+        // Fail here only if the rejected request has a body, which must not be read. Without a body, the request
+        // handler produces the same error response and the connection can stay open.
         case .refused(let refusal): if bodyBytes > 0 { return refusal.withInstance(path) }
         }
         pending = PendingRequest(

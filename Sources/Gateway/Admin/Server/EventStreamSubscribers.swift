@@ -3,16 +3,18 @@ import Synchronization
 
 /// Tracks the event stream subscribers of the admin server and limits how often changes are published to them.
 struct EventStreamSubscribers {
-    /// The subscriptions, keyed by connection token.
+    /// The subscription of each event stream client, keyed by the ID of its connection.
     var subscribers: [UInt64: EventStreamSubscription] = [:]
     var feed = EventStreamFeed()
     var hasChanges = false
     private var earliestPublish = Instant.zero
 
-    /// The time at which pending changes are due to be published, or the distant future if there is nothing to publish.
+    /// The time at which pending cluster changes are due to be sent to event stream subscribers, or the distant future
+    /// if there is nothing to send.
     var nextPublish: Instant { hasChanges && !subscribers.isEmpty ? earliestPublish : .distantFuture }
 
-    /// Returns whether changes are due to be published, and if so starts the next rate-limiting interval.
+    /// Returns whether cluster changes are due to be sent to event stream subscribers. If so, marks them as sent and
+    /// starts the minimum interval until the next batch.
     mutating func shouldPublish(at now: Instant) -> Bool {
         guard now >= nextPublish else { return false }
         hasChanges = false
@@ -21,7 +23,7 @@ struct EventStreamSubscribers {
     }
 }
 
-/// An atomic flag that coalesces change notifications, so that at most one waits in a mailbox.
+/// An atomic flag that coalesces change notifications, so that at most one waits in the receiving thread's event queue.
 final class CoalescingFlag: Sendable {
     private let isSet = Atomic(false)
 

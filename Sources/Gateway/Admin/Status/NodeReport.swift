@@ -18,7 +18,8 @@ package struct NodeReport: Equatable, Sendable {
     package var guardIdentity: GuardIdentity?
     /// The I/O engine that the node's workers use. Never `auto`.
     package var engine: EngineKind
-    /// The key with which the node's guard signs its notices.
+    /// The key with which the node's guard process signs the notices that tell peers that its virtual addresses were
+    /// released. Peers use the key to verify those notices.
     package var noticeKey: NoticeSigningKey
     /// The number of in-flight requests per backend. Backends with none are omitted.
     package var activeRequests: [BackendKey: Int]
@@ -28,11 +29,12 @@ package struct NodeReport: Equatable, Sendable {
     package var ejected: [BackendKey]
     /// The queues of the upstreams at which requests are waiting.
     package var queues: [UpstreamQueueStatus]
-    /// The serial numbers of the registrations that were recently renewed at this node.
+    /// The serial numbers of the backend self-registrations that were recently renewed at this node, so that the leader
+    /// does not expire them.
     package var renewals: [UInt64]
     /// Human-readable problems with the node's certificate and key files.
     package var problems: [String]
-    /// The latest traffic sample. It is included only in the first report after it was taken.
+    /// The node's latest traffic sample. It is included only in the first status report after it was taken.
     package var sample: TrafficSample?
 
     package init(
@@ -83,7 +85,8 @@ package struct NodeReport: Equatable, Sendable {
     /// Returns the wire format of the report, which is at most 64 KiB.
     package func encoded() -> [UInt8] {
         let full = encoded(busiestBackends: Limit.backends)
-        // With long upstream names the full backend list can exceed the frame limit, so fall back to half of it.
+        // With long upstream names, the report can exceed the size limit of a peer message. Report only half as many
+        // backends in that case.
         return full.count <= PeerFrameBody.maxInfoBytes ? full : encoded(busiestBackends: Limit.backends / 2)
     }
 

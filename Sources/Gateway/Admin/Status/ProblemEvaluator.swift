@@ -16,7 +16,8 @@ package enum ProblemEvaluator {
         unavailableUpstreams, downBackends,
     ]
 
-    /// A problem without a start time, which cannot be derived from the status.
+    /// A problem that a rule has detected in the cluster status. It has no start time, because the status does not
+    /// reveal one.
     private struct Finding {
         var subject: String
         var severity: Problem.Severity
@@ -216,8 +217,8 @@ extension StatusSources {
             }
         }
         let derived = ProblemEvaluator.problems(of: status, at: .now()).filter { problem in
-            // Skip duplicates. A node lists its certificate problems both in its report extension and, for older
-            // versions, in its report.
+            // Skip problems that a node has already reported in detail. A node sends each certificate problem twice: in
+            // its `ReportExtension` and, for older versions, in its `NodeReport`.
             !reported.contains { $0.summary.contains(problem.summary) }
         }
         var list = ProblemList()

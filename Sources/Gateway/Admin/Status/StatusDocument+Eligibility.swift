@@ -16,7 +16,8 @@ extension StatusDocument {
             hasAddresses: !virtualAddresses.isEmpty)
     }
 
-    /// Returns whether `node` is eligible to lead, which witnesses and outdated nodes are not.
+    /// Returns whether `node` is eligible to lead. Witnesses, which cannot hold virtual addresses, and nodes below the
+    /// cluster's feature level are not.
     package func isEligible(_ node: Node) -> Bool { !eligibility.ineligible.contains(NodeID(node.id)) }
 
     package func isWitness(_ node: Node) -> Bool { eligibility.witnesses.contains(NodeID(node.id)) }

@@ -23,7 +23,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     /// The cluster's feature level, which determines the formats that all members can read. Older versions omit this
     /// key.
     package var featureLevel: Int?
-    /// The members that prevent the feature level from rising, each with the reason. Absent if there are none.
+    /// The members whose versions are too old for the cluster to raise its feature level, each with the reason. Absent
+    /// if there are none.
     package var olderMembers: [String]?
     /// The certificates that the cluster obtains through ACME. Absent if there are none.
     package var certificates: [Certificate]?
@@ -42,7 +43,7 @@ package struct StatusDocument: Codable, Equatable, Sendable {
 
     package struct VirtualAddress: Codable, Equatable, Sendable {
         package var address: String
-        /// The ID of the node that holds the address.
+        /// The ID of the node that currently holds this virtual address, or null if none does.
         @NullIfAbsent package var holder: UInt64?
     }
 
@@ -56,18 +57,18 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var drained: Bool
         package var role: NodeRole
         package var alive: Bool
-        /// The node's Raft term. Like the indexes, this is the last value that the responding node received, or null if
-        /// it never received a report.
+        /// The node's Raft term from the last status report that the responding node received from it, or null if it
+        /// never received one.
         @NullIfAbsent package var term: UInt64?
         @NullIfAbsent package var commitIndex: UInt64?
         @NullIfAbsent package var appliedIndex: UInt64?
         /// The number of entries that the cluster has committed and this node has not applied yet.
         @NullIfAbsent package var trailing: UInt64?
-        /// The mechanism that stops the node from using the virtual addresses after its lease expires: `kernel`,
-        /// `guard` or `lease`.
+        /// The mechanism that stops the node from using the virtual addresses after its lease on them expires:
+        /// `kernel`, `guard` (a separate process) or `lease` (the node's own timer).
         @NullIfAbsent package var fence: String?
-        /// The guard process that manages this node's virtual addresses, if any. An upgrade does not replace the guard,
-        /// so its version may be older than the node's.
+        /// The separate guard process that adds and removes this node's virtual addresses, if any. An in-place upgrade
+        /// does not replace that process, so its version may be older than the node's.
         package var `guard`: GuardIdentity?
         /// The node's I/O engine: `io_uring` or `epoll`.
         @NullIfAbsent package var engine: String?
@@ -103,7 +104,7 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     /// The resolution status of a DNS name that is configured as a backend of an upstream.
     package struct Name: Codable, Equatable, Sendable {
         package var name: String
-        /// The addresses of the backends that the name resolves to.
+        /// The backend addresses that this DNS name resolves to.
         package var addresses: [String]
         /// The time since the last successful DNS response, or null before the first.
         @NullIfAbsent package var ageSeconds: Int?
@@ -124,10 +125,11 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var maximum: Int
         /// The desired number of backends that the cluster has agreed on, or null before the first decision.
         @NullIfAbsent package var desired: Int?
-        /// The sequence number of the scaling decision. All upstreams share one sequence.
+        /// The sequence number of this upstream's latest autoscaling decision. All upstreams share one sequence.
         @NullIfAbsent package var decision: UInt64?
         @NullIfAbsent package var decidedAt: String?
-        /// The result of the scaling hook for this decision, or null until the hook has run.
+        /// The result of the operator's scaling hook for the latest autoscaling decision, or null until the hook has
+        /// run.
         @NullIfAbsent package var hook: String?
     }
 
@@ -151,6 +153,6 @@ package enum NodeRole: String, Codable, Hashable, Sendable, CaseIterable {
     case leader
     case follower
     case candidate
-    /// No report has arrived from the node within `StatusSources.reportTimeout`.
+    /// No status report has arrived from the node within `StatusSources.reportTimeout`.
     case unreachable
 }

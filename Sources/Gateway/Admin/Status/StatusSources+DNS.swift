@@ -3,8 +3,8 @@ import Model
 import Posix
 
 extension StatusSources {
-    /// The DNS reports of the leader, which resolves names for the cluster, or this node's own if the leader has sent
-    /// none.
+    /// The resolution status of the backends' DNS names, as reported by the leader, which resolves them for the
+    /// cluster. Falls back to this node's own results if the leader has sent none.
     private var dnsReports: [DNSNameReport] {
         let leaderReports = aliveExtensions.first { $0.node == leader }?.report.dnsReports ?? []
         return leaderReports.isEmpty ? localExtension.dnsReports : leaderReports

@@ -2,13 +2,13 @@ import Model
 import Posix
 
 extension StatusSources {
-    /// The most recent report from a peer and the time at which it arrived.
+    /// The most recent status report from a peer and the time at which it arrived.
     package struct LastReport: Sendable {
-        /// A process that sends reports without an extension for this long is assumed not to support extensions.
-        /// Versions that do support them send one immediately and then every 2 s.
+        /// A peer that sends status reports but no `ReportExtension` for this long is assumed to run a version without
+        /// that message. Newer versions send one immediately and then every 2 s.
         package static let firstExtensionTimeout = Nanoseconds.milliseconds(2500)
-        /// A report extension expires if it is not repeated within this time. The PID alone cannot reveal a restart,
-        /// because in a container the next process gets the same PID.
+        /// The capabilities that a peer announced in its `ReportExtension` expire unless it repeats that message within
+        /// this time. The PID alone cannot reveal a restart, because in a container the next process gets the same PID.
         package static let extensionLifetime = Nanoseconds.seconds(10)
 
         package var report: NodeReport
@@ -16,12 +16,15 @@ extension StatusSources {
         /// The peer's latest traffic sample, which may come from an earlier report.
         package var sample: TrafficSample?
         package var sampledAt: Instant
-        /// The report extension from the process that sent `report`. It has default values if that process sends none,
-        /// as is the case for the first release.
+        /// The additional status from the peer process that sent `report`. It has default values if that process sends
+        /// none, as is the case for the first gwnode release.
         package var reportExtension: ReportExtension { didSet { withoutExtensionSince = at } }
         private var withoutExtensionSince: Instant
 
-        /// - Parameter previous: The entry for the same peer before this report arrived.
+        /// Stores a status report from a peer, received at `at`.
+        ///
+        /// - Parameter previous: The entry for the same peer until now. Its traffic sample is kept if `report` has
+        ///   none.
         package init(
             report: NodeReport, at: Instant, after previous: LastReport? = nil, reportExtension: ReportExtension? = nil
         ) {
@@ -39,7 +42,8 @@ extension StatusSources {
             }
         }
 
-        /// The peer's capabilities, or nil while its first report extension may still be in flight.
+        /// The peer's highest feature level and whether it can hold virtual addresses, or nil while the first message
+        /// that announces them may still be in flight.
         package var capabilities: NodeCapabilities? {
             let baseline = NodeCapabilities(newestLevel: Int(FeatureLevel.released.rawValue))
             let waited = at - withoutExtensionSince

@@ -19,7 +19,7 @@ package struct StatusSources: Sendable {
         }
     }
 
-    /// A node is shown as unreachable if no report has arrived from it for this long.
+    /// A node is shown as unreachable if no status report has arrived from it for this long.
     package static let reportTimeout = Nanoseconds.seconds(1)
 
     package var cluster: String
@@ -102,7 +102,7 @@ package struct StatusSources: Sendable {
         directory.members.compactMap { member in aliveReport(of: member.id).map { (member.id, $0) } }
     }
 
-    /// The latest report extension of each live node.
+    /// The latest additional status, such as problems and capabilities, that each live node has reported.
     package var aliveExtensions: [(node: NodeID, report: ReportExtension)] {
         aliveReports.compactMap { id, _ in
             id == node ? (id, localExtension) : lastReports[id].map { (id, $0.reportExtension) }
@@ -118,8 +118,8 @@ package struct StatusSources: Sendable {
         return lastReport.report
     }
 
-    /// Returns the node that holds `address`. After a failover, the former holder's last report may still list the
-    /// address, so the report with the highest term wins.
+    /// Returns the node that holds the virtual address `address`. After a failover, the previous node's last status
+    /// report may still list the address, so the report with the highest Raft term wins.
     private func holder(of address: IPAddress) -> NodeID? {
         aliveReports.filter { $0.report.heldAddresses.contains(address) }.max { $0.report.term < $1.report.term }?.node
     }
@@ -172,8 +172,8 @@ package struct StatusSources: Sendable {
             waiting: queues.reduce(0) { $0 + $1.1.waiting }, reason: descriptions.joined(separator: "; "))
     }
 
-    /// Returns a suffix for the health reason that names the other nodes that have ejected the backend. Each node
-    /// decides on ejections independently.
+    /// Returns text to append to a backend's health description, naming the other nodes whose outlier detection has
+    /// ejected the backend. Each node decides on ejections independently.
     private func remoteEjections(ejected key: BackendKey, _ reports: [(node: NodeID, report: NodeReport)]) -> String {
         let others = reports.filter { $0.node != node && $0.report.ejected.contains(key) }
         if others.isEmpty { return "" }

@@ -75,7 +75,7 @@ extension HeaderEdits {
         }
     }
 
-    /// The lowercase names of all headers that the edits mention.
+    /// The lowercase names of the headers that these header edits mention.
     fileprivate var names: [String] {
         (set + add).map { $0.name.lowercased() } + (remove + keep).map { $0.lowercased() }
     }
@@ -101,7 +101,7 @@ extension Schema where Value == String {
     }
 }
 
-/// Throws unless `name` is a valid header name that may be used here.
+/// Throws unless `name` is a valid header name that `isAllowed` accepts.
 ///
 /// - Parameter isAllowed: Returns false for headers that the gateway reserves for itself.
 func checkHeaderName(_ name: String, isAllowed: (String) -> Bool) throws(SchemaValueError) {

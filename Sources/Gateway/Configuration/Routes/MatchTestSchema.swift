@@ -73,7 +73,7 @@ extension Schema where Value == String {
 
 extension SchemaReader {
     /// Returns the first character in a string literal that looks like a regex escape but has only one backslash, as in
-    /// `\d`. JSON5 does not preserve such a backslash.
+    /// `\d`. JSON5 does not preserve such a backslash, which would silently change the regex.
     fileprivate func droppedEscape(in node: JSON5Value) -> String? {
         var literal = literal(of: node)
         while let start = literal.firstIndex(of: .backslash), let next = literal[(start + 1)...].first {

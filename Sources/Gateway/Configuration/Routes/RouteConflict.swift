@@ -8,7 +8,8 @@ struct RouteConflict: Equatable {
         /// The two routes have the same host, path, conditions and listeners.
         case duplicate(key: String)
         case ambiguous
-        /// One host and path has too many routes to compare each request with all of them.
+        /// So many routes share one host and path that testing each request against all of their conditions would be
+        /// too slow.
         case tooMany(key: String)
     }
 

@@ -9,7 +9,8 @@ struct RouteInheritance {
     private var policies: [String: JSON5Value] = [:]
     private var defaults: [JSON5Member] = []
 
-    /// Returns the file with the inherited settings merged into each route.
+    /// Returns the gateway file with the settings of `routeDefaults` and of the named `policies` merged into each route
+    /// that inherits them.
     static func resolve(_ file: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
         guard case .object(var members) = file.content, let routes = members.firstIndex(where: { $0.key == "routes" }),
             case .array(let elements) = members[routes].value.content
@@ -24,8 +25,8 @@ struct RouteInheritance {
         return JSON5Value(content: .object(members), offset: file.offset, end: file.end)
     }
 
-    /// Collects the valid policies and defaults. Invalid ones are skipped, so that they are reported once at their
-    /// definition rather than for each route.
+    /// Collects the gateway file's valid `policies` and `routeDefaults`. Invalid ones are skipped, so that they are
+    /// reported once at their definition rather than for each route.
     private init(_ file: JSON5Value, _ reader: SchemaReader) {
         if case .array(let elements)? = file.member("policies")?.value.content {
             for policy in elements {
@@ -133,7 +134,7 @@ struct RouteInheritance {
         return result
     }
 
-    /// Returns the lowercase header names in a `set`, `add`, `remove` or `keep` value.
+    /// Returns the lowercase header names in the value of a header edit's `set`, `add`, `remove` or `keep` key.
     private static func headerNames(in value: JSON5Value) -> [String] {
         switch value.content {
         case .object(let lines): lines.map { $0.key.lowercased() }

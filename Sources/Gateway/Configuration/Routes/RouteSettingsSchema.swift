@@ -33,10 +33,10 @@ struct RouteSettings: Sendable {
 
     static let defaultsSchema = Schema.object(of: group)
 
-    /// The maximum number of policies that one route can list.
+    /// The maximum number of policies (named sets of shared route settings) that one route can list.
     static let maximumPolicies = 16
 
-    /// The comma-separated keys that a policy can set, for the configuration reference.
+    /// The route keys that a shared policy can set, as a comma-separated list for the configuration reference.
     static let keyList = group.fields.map(\.key).joined(separator: ", ")
 
     static let none = RouteSettings(policy: .none, behavior: .none)

@@ -23,8 +23,8 @@ package struct RouteWeightEdit: Equatable, Sendable {
         case unreadable
     }
 
-    /// Returns the edited source text, or nil if the text already has this weight. The caller must validate the result
-    /// as a gateway file.
+    /// Returns the gateway file's text with the upstream's weight in the traffic split changed, or nil if it already
+    /// has this weight. The caller must validate the result.
     package func applied(to source: String) throws(EditError) -> String? {
         let bytes = Array(source.utf8)
         guard let root = try? JSON5Parser.parse(bytes), let routes = root["routes"]?.elements else { throw .unreadable }
@@ -49,7 +49,7 @@ package struct RouteWeightEdit: Equatable, Sendable {
             route[key].map { $0.elements?.compactMap(\.string) ?? [$0.string].compactMap(\.self) } ?? []
         }
         let (hosts, paths) = (strings("host"), strings("path"))
-        // These labels have the form that metrics, logs and `gwnode top` use.
+        // Also accept the `host path` labels under which metrics, logs and `gwnode top` show a route.
         let labels = (hosts.isEmpty ? ["*"] : hosts).flatMap { host in paths.map { "\(host) \($0)" } }
         return strings("name") + hosts.flatMap { host in paths.map { host + $0 } } + paths + labels
     }

@@ -57,7 +57,8 @@ extension Schema where Value == Template {
 
 extension Template {
     fileprivate var isRedirectTarget: Bool {
-        // Expand the template with sample values. `@` marks the variables that must not be part of a host.
+        // Expand the redirect template with sample values to see where its host ends. `@` marks the variables that must
+        // not be part of the host.
         let sample = parts.map { part in
             switch part {
             case .text(let text): text
@@ -68,7 +69,7 @@ extension Template {
             case .variable(.client), .variable(.requestId), .variable(.consumer), .variable(.url): "@"
             }
         }.joined()
-        // A leading `//` would start a host, as in a scheme-relative URL.
+        // A redirect path must not start with `//`, which browsers read as a scheme-relative URL with another host.
         if sample.hasPrefix("/") { return parts.first.map { !$0.starts(with: "//") } ?? false }
         guard let scheme = ["https://", "http://"].first(where: sample.hasPrefix) else { return false }
         let host = sample.dropFirst(scheme.count).prefix { $0 != "/" && $0 != "?" }

@@ -53,8 +53,8 @@ package enum JSONSchema {
         return describe(field.shape).with(members)
     }
 
-    /// Returns one JSON Schema for each group of tag values with the same keys. The tag key is optional in the group
-    /// that contains its default.
+    /// Returns the JSON Schemas of a tagged union, an object in which the value of `key` selects the other keys.
+    /// Alternatives with the same keys share one schema. `key` is optional in the schema that contains its default.
     private static func describe(_ alternatives: [String: [SchemaFieldShape]], by key: String) -> [JSONValue] {
         let groups = Dictionary(grouping: alternatives.keys.sorted()) { alternatives[$0] ?? [] }
         return groups.sorted { $0.value[0] < $1.value[0] }.map { fields, keywords in
@@ -69,7 +69,8 @@ package enum JSONSchema {
         }
     }
 
-    /// Converts a default from JSON5 text to JSON. Returns nil unless the default is a scalar or an array.
+    /// Converts a configuration key's default value from JSON5 text to JSON. Returns nil unless the default is a scalar
+    /// or an array.
     private static func value(_ text: String) -> JSONValue? {
         guard let value = try? JSON5Parser.parse(Array(text.utf8)) else { return nil }
         return convert(value)

@@ -1,7 +1,7 @@
 import Model
 import Posix
 
-/// A validated configuration file, with its warnings and the feature level that it requires.
+/// A validated configuration file, with its warnings and the feature level that nodes must support to read it.
 package struct LoadedConfiguration<Value: Sendable>: Sendable {
     /// Whether a configuration is newly submitted or already stored, which decides how strictly it is validated.
     package enum Origin: Sendable {

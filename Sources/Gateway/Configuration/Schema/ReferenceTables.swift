@@ -20,7 +20,8 @@ struct ReferenceTables {
         /// The key path of the object, such as `upstreams[].health`. It is empty for the top level of the file.
         var path: String
         var tagKey: String?
-        /// The object's keys, each with the sorted values of the innermost tag under which it exists.
+        /// The table rows for a configuration object's keys. If a tag such as `type` selects the keys, each row has the
+        /// sorted tag values for which its key exists.
         var rows: [(row: Row, tagValues: [String])] = []
     }
 
@@ -77,7 +78,8 @@ struct ReferenceTables {
         }
     }
 
-    /// Groups an object's keys by the tag values that have them, starting with the keys that most alternatives share.
+    /// Splits a configuration object's keys into documentation sections by the values of its tag, such as `type`, for
+    /// which they exist. The keys that most values share come first.
     private static func sections(of object: Object) -> [Section] {
         let allValues = Set(object.rows.flatMap(\.tagValues))
         let groups = Dictionary(grouping: object.rows, by: \.tagValues).sorted {
@@ -126,7 +128,8 @@ struct ReferenceTables {
         return "`\(text)`"
     }
 
-    /// Describes the values that `shape` accepts. The page's introduction defines durations, sizes, names and paths.
+    /// Describes the values that `shape` accepts, for the configuration reference, whose introduction defines
+    /// durations, sizes, names and paths.
     ///
     /// - Parameter path: The key path whose section documents the nested keys, or nil if there is no such section.
     private static func describe(_ shape: SchemaShape, at path: String?) -> String {

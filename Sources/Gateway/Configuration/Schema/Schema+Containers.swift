@@ -67,8 +67,8 @@ extension Schema {
         }
     }
 
-    /// Returns a schema that also accepts a shorthand, which `convert` turns into a value. Using the shorthand requires
-    /// the feature level.
+    /// Returns a schema that also accepts a shorthand form, which `convert` turns into a value. A configuration that
+    /// uses the shorthand needs all nodes to support feature level `level`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShorthand<Shorthand: Sendable>(
         _ shorthand: Schema<Shorthand>, since level: FeatureLevel = .second,
@@ -81,8 +81,8 @@ extension Schema {
         }
     }
 
-    /// Returns a schema that also accepts a shorthand, which `members` expands into an object. Using the shorthand
-    /// requires the feature level.
+    /// Returns a schema that also accepts a shorthand form, which `members` expands into an object. A configuration
+    /// that uses the shorthand needs all nodes to support feature level `level`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShorthand(
         _ shorthand: SchemaShape, since level: FeatureLevel = .second,
@@ -95,8 +95,8 @@ extension Schema {
         }
     }
 
-    /// Returns a schema that accepts a single value or an array of distinct values. The array form requires feature
-    /// level 2.
+    /// Returns a schema that accepts a single value or an array of distinct values. Older gwnode versions cannot read
+    /// the array form, so it requires feature level 2.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func oneOrMore<Element: Sendable & CustomStringConvertible>(
         _ element: Schema<Element>, upTo maximumCount: Int

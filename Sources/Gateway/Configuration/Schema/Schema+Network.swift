@@ -93,7 +93,8 @@ extension Schema where Value == String {
         }
         return Schema(path.shape, write: path.write) { node, reader in
             let path = path.read(node, &reader)
-            // Older versions reject a trailing slash. Only exact paths preserve it.
+            // Older gwnode versions reject a route path with a trailing slash, so it requires feature level 2. Only
+            // routes with exact paths preserve the slash.
             if let path, path != "/", path.hasSuffix("/") { reader.requireLevel(.second) }
             return path
         }

@@ -3,7 +3,8 @@ import Model
 /// A group of related configuration keys that are read into one value and can be embedded in any object schema.
 struct SchemaFieldGroup<Value: Sendable>: Sendable {
     let fields: [SchemaFieldShape]
-    /// Reads the group's value from an object's members, which are indexed by key.
+    /// Builds the value of this group of configuration keys from an object's members, indexed by key. Returns nil if
+    /// they are invalid.
     let read: @Sendable ([String: JSON5Value], inout SchemaReader) -> Value?
 
     init(
@@ -21,14 +22,15 @@ struct SchemaFieldGroup<Value: Sendable>: Sendable {
         repeat fields.append((each typed).erased)
         self.init(fields.map(\.shape)) { [fields] members, reader in
             guard var values = reader.values(of: fields, among: members)?.makeIterator() else { return nil }
-            // The cast is safe, because each field produced one value of its own type, in this order.
+            // The forced cast is safe, because `values` holds exactly one value for each field, in order and of that
+            // field's type.
             return make(repeat values.next()! as! each Part)
         }
     }
 }
 
 extension Schema {
-    /// Returns the schema of an object with exactly these keys.
+    /// Returns the schema of a configuration object that has the given keys and rejects all others.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         _ fields: repeat SchemaField<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
@@ -36,7 +38,8 @@ extension Schema {
         object(of: SchemaFieldGroup(repeat each fields, make: make))
     }
 
-    /// Returns the schema of an object with exactly the keys of these groups.
+    /// Returns the schema of a configuration object that has the keys of the given `SchemaFieldGroup`s and rejects all
+    /// others.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         of groups: repeat SchemaFieldGroup<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
@@ -53,7 +56,7 @@ extension Schema {
         return object(of: all)
     }
 
-    /// Returns the schema of an object with exactly the keys of this group.
+    /// Returns the schema of a configuration object that has the keys of one `SchemaFieldGroup` and rejects all others.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object(of group: SchemaFieldGroup<Value>) -> Schema {
         let known = group.fields.map(\.key)

@@ -28,7 +28,8 @@ package struct Schema<Value: Sendable>: Sendable {
         try load(bytes, file: file, as: .new).value
     }
 
-    /// Parses and validates a file, and also returns its warnings and the feature level that it requires.
+    /// Parses and validates a configuration file, and also returns its warnings and the feature level that nodes must
+    /// support to read it.
     package func load(
         _ bytes: [UInt8], file: String, as origin: LoadedConfiguration<Value>.Origin
     ) throws(ConfigurationProblems) -> LoadedConfiguration<Value> {
@@ -64,11 +65,11 @@ package struct Schema<Value: Sendable>: Sendable {
         Schema(shape, write: write) { node, reader in read(transform(node, &reader), &reader) }
     }
 
-    /// Returns a schema that also checks a rule about the whole value. A violation is reported at the value of `key`,
-    /// if given.
+    /// Returns a schema that also checks a validation rule about the whole value. A violation is reported at the value
+    /// of `key`, if given.
     ///
-    /// A rule introduced at a later feature level does not reject a stored configuration, which an earlier version
-    /// accepted and which must still be served.
+    /// A rule that a later gwnode version introduced (see `level`) rejects only new configurations. A stored one was
+    /// accepted by an earlier version and must still be served.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func rule(
         since level: FeatureLevel = .released, at key: String? = nil,
@@ -95,7 +96,8 @@ package struct Schema<Value: Sendable>: Sendable {
         }
     }
 
-    /// Returns a schema whose value must match a `distinct` value at the key path `target`, such as `upstreams[].name`.
+    /// Returns a schema for a reference to a name that the configuration must define at the key path `target`, such as
+    /// `upstreams[].name`. The schema at `target` must be `distinct`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func reference(to target: String, _ targetKind: String) -> Schema {
         Schema(shape, write: write) { node, reader in
@@ -107,7 +109,8 @@ package struct Schema<Value: Sendable>: Sendable {
 }
 
 extension Schema where Value == Int {
-    /// Returns a schema in which numbers above `limit` require the feature level.
+    /// Returns a schema in which numbers above `limit` can only be applied once all nodes support feature level
+    /// `level`.
     func requiring(_ level: FeatureLevel, above limit: Int) -> Schema {
         Schema(shape, write: write) { node, reader in
             let number = self.read(node, &reader)

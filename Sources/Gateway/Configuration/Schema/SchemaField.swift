@@ -40,8 +40,8 @@ struct SchemaField<Value: Sendable>: Sendable {
     /// nodes support that level.
     func optional(since level: FeatureLevel) -> SchemaField { modified { $0.optionalSince = level } }
 
-    /// Marks an optional array whose elements define names that other keys refer to. If the array is omitted,
-    /// references to it are still checked and fail.
+    /// Marks an optional array whose elements define names that other configuration keys refer to. If the array is
+    /// omitted, references to such names are still reported as undefined.
     var definingNames: SchemaField { modified { $0.definesNames = true } }
 
     /// Omits the nested keys of this field from the configuration reference, which documents them elsewhere.

@@ -19,7 +19,8 @@ struct SchemaReader {
     }
 
     private struct PendingProblem {
-        /// The feature level that introduced the violated rule.
+        /// The feature level that introduced the violated validation rule. Rules newer than `released` do not reject a
+        /// configuration that is already stored.
         var level = FeatureLevel.released
         let offset: Int
         let path: String
@@ -28,9 +29,9 @@ struct SchemaReader {
         let hint: () -> String
     }
 
-    /// The maximum number of problems to show. A longer list would not help the user.
+    /// The maximum number of configuration problems to show. A longer list would not help the user.
     private static let maximumProblems = 100
-    /// The maximum number of problems to store. Further problems are only counted.
+    /// The maximum number of configuration problems to store. Further problems are only counted.
     private static let maximumCollected = 10_000
 
     private let source: SourceText
@@ -38,10 +39,12 @@ struct SchemaReader {
     private var pendingProblems: [PendingProblem] = []
     private var uncollectedCount = 0
     private var references: [Reference] = []
-    /// The source offset of each `distinct` value, indexed by its uniqueness scope and then by its text.
+    /// The source offset of each value that must be unique, such as an upstream's name. It is indexed by key path, such
+    /// as `upstreams[].name`, and then by the value's text.
     private var definitions: [String: [String: Int]] = [:]
     private var arrays: Set<String> = []
-    /// The highest feature level that the file requires so far, and the key that requires it.
+    /// The highest feature level that nodes must support for the configuration read so far, and the key that requires
+    /// it.
     private(set) var levelRequirement: FeatureLevelRequirement?
 
     init(source: SourceText) { self.source = source }
@@ -58,7 +61,8 @@ struct SchemaReader {
         return body(&self)
     }
 
-    /// Records the array at the current path as a target for references. Only top-level arrays can be targets.
+    /// Records that the array at the current key path, such as `upstreams`, exists, so that references to the names in
+    /// it get checked. Only top-level arrays are recorded.
     mutating func enterArray() {
         if path.count == 1 { arrays.insert(text(of: path)) }
     }
@@ -99,7 +103,7 @@ struct SchemaReader {
         collect(PendingProblem(level: level, offset: offset, path: displayPath(of: path), message: message, hint: hint))
     }
 
-    /// Records that the value at the current key path requires the feature level.
+    /// Records that the value at the current key path can only be applied once all nodes support feature level `level`.
     mutating func requireLevel(_ level: FeatureLevel) {
         if levelRequirement.map({ $0.level < level }) ?? true {
             levelRequirement = FeatureLevelRequirement(level: level, feature: displayPath(of: path))
@@ -163,8 +167,8 @@ struct SchemaReader {
         return "use one of \(known.map(quoted).joined(separator: ", "))"
     }
 
-    /// Returns all problems in file order, split into those that every version rejects and those that violate rules of
-    /// later feature levels.
+    /// Returns the configuration's problems in file order. `refusals` are errors in every gwnode version.
+    /// `laterRefusals` violate rules that newer versions added, and are only warnings for a stored configuration.
     consuming func finish() -> (refusals: [ConfigurationProblem], laterRefusals: [ConfigurationProblem]) {
         resolveReferences()
         return (problems { $0.level == .released }, problems { $0.level > .released })

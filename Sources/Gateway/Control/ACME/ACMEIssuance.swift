@@ -45,12 +45,12 @@ package struct ACMEIssuance {
     }
 
     package enum Step {
-        /// Send this HTTP request and pass the result to `receive`. After every other step except `issued` and
-        /// `failed`, call `proceed`.
+        /// The caller must send this HTTP request to the ACME server and pass the result to `receive`. After every
+        /// other step except `issued` and `failed`, it calls `proceed`.
         case send(HTTPClientRequest)
-        /// Persist this account URL, which the next leader needs.
+        /// The caller must persist this ACME account URL, so that the next leader can use the same account.
         case storeAccount(String)
-        /// Persist this order URL, so that the next leader can resume the order.
+        /// The caller must persist this ACME order URL, so that the next leader can resume the order.
         case storeOrder(String)
         /// Make every node serve this challenge before the ACME server validates it.
         case publishChallenge(ACMEChallenge)
@@ -80,7 +80,7 @@ package struct ACMEIssuance {
     private var orderURL: String?
     private var directory: ACMEMessages.Directory?
     private var request = RequestKind.directory
-    /// The request to send once a nonce has arrived or the polling interval has passed.
+    /// The ACME request to send once a fresh nonce has arrived or the polling interval has passed.
     private var pendingRequest = RequestKind.directory
     private var nonce: String?
     private var badNonceCount = 0
@@ -114,7 +114,8 @@ package struct ACMEIssuance {
         }
     }
 
-    /// Fails the issuance. The caller uses this if the issued certificate turns out to be unusable.
+    /// Ends the certificate issuance with `failure`. The caller uses this if the issued certificate turns out to be
+    /// unusable.
     package mutating func abandon(_ failure: ACMEError) { step = .failed(failure) }
 
     /// Handles the result of the HTTP request of a `.send` step.
@@ -146,7 +147,8 @@ package struct ACMEIssuance {
             (accountURL, orderURL) = (nil, nil)
             return send(.account)
         }
-        // Another node has already asked the ACME server to validate this challenge.
+        // A "malformed" error for a challenge is taken to mean that another node has already requested its validation,
+        // so poll for the result.
         if request == .challenge, problem.kind == .malformed {
             isValidationRequested = true
             return wait(for: .authorization, response, at: now)
@@ -210,7 +212,7 @@ package struct ACMEIssuance {
         case .processing: wait(for: .orderStatus, response, at: now)
         case .valid: send(.certificate)
         case .invalid, .deactivated, .expired, .revoked:
-            // A resumed order may simply have expired, so create a new one.
+            // An ACME order that was resumed from an earlier attempt may simply have expired, so create a new one.
             guard isValidationRequested || orderState.error != nil else {
                 (orderURL, self.orderState) = (nil, nil)
                 return send(.order)
@@ -310,7 +312,7 @@ package struct ACMEIssuance {
         let message = try FlattenedJWS(
             payload, to: text, nonce: nonce ?? "", key: parameters.accountKey,
             account: request == .account ? nil : accountURL)
-        // A nonce is valid for only one request.
+        // An ACME replay nonce is valid for only one request.
         nonce = nil
         step = .send(
             HTTPClientRequest(

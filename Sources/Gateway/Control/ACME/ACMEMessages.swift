@@ -67,7 +67,7 @@ enum ACMEMessages {
     }
 
     static func encode(_ message: some Encodable) -> [UInt8] {
-        // The messages contain only strings, numbers and arrays, so encoding cannot fail.
+        // ACME messages contain only strings, numbers and arrays, so encoding cannot fail.
         (try? JSONEncoder().encode(message)).map { [UInt8]($0) } ?? []
     }
 }

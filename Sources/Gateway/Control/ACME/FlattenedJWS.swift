@@ -48,7 +48,7 @@ struct FlattenedJWS: Encodable {
 
 /// A P-256 public key as a JSON Web Key (RFC 7517).
 struct PublicJWK: Encodable {
-    // The members are in the lexicographic order that a JWK thumbprint uses.
+    // The JSON Web Key's members are declared in the lexicographic order that its thumbprint (RFC 7638) requires.
     var crv = "P-256"
     var kty = "EC"
     var x: String

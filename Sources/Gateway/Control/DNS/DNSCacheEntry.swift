@@ -6,11 +6,11 @@ import Posix
 package struct DNSCacheEntry: Sendable {
     /// The endpoints of the name, sorted by address.
     package private(set) var endpoints: [DNSEndpoint]
-    /// The time of the last successful lookup, or nil if there has been none.
+    /// The time of the last successful DNS lookup of this name, or nil if there has been none.
     package private(set) var answeredAt: Instant?
-    /// The reason why the last lookup failed, or nil if it succeeded.
+    /// The reason why the last DNS lookup of this name failed, or nil if it succeeded.
     package private(set) var problem: String?
-    /// The endpoints that are still in use although the latest answers omitted them.
+    /// The endpoints that are still in use although the latest DNS answers omitted them.
     private var missing: [SocketAddress: Absence] = [:]
 
     private struct Absence: Equatable, Sendable {

@@ -60,7 +60,7 @@ final class DNSEventLoop {
         try poller.add(timer.raw, .read, token: Self.timerToken)
     }
 
-    /// Makes `wait` also return when this descriptor becomes readable.
+    /// Adds a wake-up descriptor to the DNS event loop, so that `wait` also returns when it becomes readable.
     func watch(_ descriptor: Int32) throws(SystemError) {
         try poller.add(descriptor, .read, token: Self.wakeToken)
     }
@@ -69,7 +69,8 @@ final class DNSEventLoop {
 
     func expedite(_ names: Set<DNSName>) { resolver.expedite(names) }
 
-    /// Reloads resolv.conf and the hosts file if they have changed, and sends the queries that are due.
+    /// Reloads resolv.conf and the hosts file if a periodic check finds them changed, and sends the DNS queries that
+    /// are due.
     func sendDueQueries() {
         let now = Instant.now()
         if now >= nextFileCheck { refreshFiles(at: now) }

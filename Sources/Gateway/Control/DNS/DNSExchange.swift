@@ -37,10 +37,10 @@ struct DNSExchange: ~Copyable {
 
     var descriptor: Int32 { socket.raw }
 
-    /// The socket readiness that `advance` needs in order to make progress.
+    /// The socket readiness to poll for: writable while part of the DNS query is unsent, and readable afterwards.
     var interest: Readiness { unsent.isEmpty ? .read : .write }
 
-    /// Sends the query or reads the response as far as possible without blocking.
+    /// Sends the DNS query or reads its response, as far as possible without blocking.
     mutating func advance() -> Progress {
         if !unsent.isEmpty {
             let code = Socket.pendingError(socket.raw)

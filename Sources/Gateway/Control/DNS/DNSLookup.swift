@@ -20,7 +20,7 @@ package struct DNSLookup: Equatable, Sendable {
     }
 
     package enum Completeness: Sendable {
-        /// Some queries of the lookup failed, so endpoints may be missing.
+        /// Some DNS queries of the lookup failed, so the list of endpoints may be incomplete.
         case partial
         case complete
         /// The addresses come from this machine's hosts file, so the list is known to be exhaustive.
@@ -40,7 +40,7 @@ package struct DNSLookup: Equatable, Sendable {
     private var searches: [HostAddressLookup] = []
     private var ttl = UInt32.max
     private var failure: String?
-    /// The questions that are ready to be sent. The caller removes them with `takeQuestions`.
+    /// The DNS questions that are ready to be sent. The caller removes them with `takeQuestions`.
     private(set) var questions: [DNSQuestion] = []
 
     init(_ name: DNSName, search: [String], hosts: HostsFile) {
@@ -69,7 +69,7 @@ package struct DNSLookup: Equatable, Sendable {
         return questions
     }
 
-    /// Handles the result of a question that `takeQuestions` returned.
+    /// Advances the DNS lookup with the answer to, or the failure of, a question that `takeQuestions` returned.
     mutating func handle(_ result: QueryResult, of question: DNSQuestion) {
         if question.recordType == .service { return handleSRVResult(result) }
         for index in searches.indices where searches[index].question == question {
@@ -106,7 +106,7 @@ package struct DNSLookup: Equatable, Sendable {
         }
     }
 
-    /// The outcome of the lookup, or nil while questions are unanswered.
+    /// The outcome of the DNS lookup, or nil while some of its questions are unanswered.
     var outcome: Outcome? {
         guard !isAwaitingSRV, searches.allSatisfy({ $0.question == nil }) else { return nil }
         switch name {
@@ -148,12 +148,13 @@ package struct DNSLookup: Equatable, Sendable {
 /// dual-stack machine count as two backends.
 private struct HostAddressLookup: Equatable, Sendable {
     let name: String
-    /// The question that awaits an answer, or nil once the host lookup has finished.
+    /// The DNS question that awaits an answer, or nil once the lookup of this host has finished.
     private(set) var question: DNSQuestion?
     private(set) var addresses: [IPAddress] = []
     private(set) var ttl = UInt32.max
     private(set) var failure: String?
-    /// Whether the addresses came from the hosts file or from additional records, so that no query was needed.
+    /// Whether the host's addresses came from the hosts file or from the additional records of an SRV response, so that
+    /// no DNS query was needed.
     private(set) var isKnownWithoutQuery = false
     private var exists = false
     private var candidates: [String]

@@ -5,9 +5,9 @@ import State
 /// The resolution status of one DNS name, as reported by the node that resolves it.
 package struct DNSNameReport: Equatable, Sendable {
     package var name: String
-    /// The time of the last successful lookup, or nil if there has been none.
+    /// The time of the last successful DNS lookup of this name, or nil if there has been none.
     package var answeredAt: WallTime?
-    /// The reason why the last lookup failed, or nil if it succeeded.
+    /// The reason why the last DNS lookup of this name failed, or nil if it succeeded.
     package var problem: String?
     package var hasAddresses: Bool
 
@@ -21,7 +21,8 @@ package struct DNSNameReport: Equatable, Sendable {
     }
 
     package enum Limit {
-        /// The maximum number of names reported to other nodes. Names without a problem are dropped first.
+        /// The maximum number of DNS names whose status is reported to other nodes. Names that resolve without a
+        /// problem are left out first.
         package static let maxReportedNames = 128
         static let problemBytes = 160
     }
@@ -63,7 +64,7 @@ extension DNSNameReport: BinaryCodable {
         writer.write(UInt8(hasAddresses ? 1 : 0))
     }
 
-    /// Returns the reports to send to other nodes, with failing names first and truncated to the limit.
+    /// Returns at most `maxReportedNames` DNS name reports to send to other nodes, with failing names first.
     package static func reported(from all: [DNSNameReport]) -> ArraySlice<DNSNameReport> {
         (all.filter { $0.problem != nil } + all.filter { $0.problem == nil }).prefix(Limit.maxReportedNames)
     }

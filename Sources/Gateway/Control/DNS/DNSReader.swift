@@ -52,7 +52,8 @@ struct DNSReader {
         var name: [UInt8] = []
         var position = offset
         var end: Int?
-        // Each compression pointer must point before the run of labels that it ends, which rules out loops.
+        // To rule out loops, a DNS compression pointer must point before the start of the sequence of labels that it
+        // ends.
         var runStart = offset
         while true {
             guard position < bytes.count else { throw MalformedError() }

@@ -20,14 +20,14 @@ package struct DNSResolver: Sendable {
 
     /// The maximum number of DNS queries in flight. Further queries are queued.
     package static let maximumQueries = 64
-    /// The bounds, in seconds, to which record TTLs are clamped. Container name servers give a TTL of ten minutes to
-    /// addresses that disappear within one.
+    /// The bounds, in seconds, to which DNS record TTLs are clamped. The upper bound is low because container name
+    /// servers give a TTL of ten minutes to addresses that disappear within a minute.
     private static let ttlBounds = (shortest: UInt32(1), longest: UInt32(10))
     /// The delay before retrying a failed lookup: `later` if the name has known endpoints, and `first` if it has none,
     /// because its backends may just be starting.
     private static let retryDelays = (later: Nanoseconds.seconds(2), first: Nanoseconds.seconds(1))
-    /// The query timeout for each round through the name servers. A server is retried after all the others, by which
-    /// time it may have the answer.
+    /// The DNS query timeouts for the first and the second pass through the list of name servers. A server is retried
+    /// after all the others, by which time it may have the answer.
     private static let queryTimeouts: [Nanoseconds] = [.seconds(1), .seconds(3)]
 
     private struct Entry: Sendable {
@@ -40,7 +40,7 @@ package struct DNSResolver: Sendable {
     private struct Attempt: Sendable {
         var name: DNSName
         var question: DNSQuestion
-        /// The number of earlier attempts at this question that failed.
+        /// The number of failed attempts at this DNS question, which selects the next name server and the timeout.
         var failures = 0
         var usesTCP = false
         var deadline = Instant.distantFuture
@@ -54,7 +54,8 @@ package struct DNSResolver: Sendable {
     private var queued: [Attempt] = []
     private var running: [UInt64: Attempt] = [:]
     private var lastID: UInt64 = 0
-    /// A counter that increases whenever the endpoints or the problem of any name change.
+    /// A counter that increases whenever the endpoints or the lookup error of a DNS name change, so that callers can
+    /// detect new results.
     package private(set) var revision: UInt64 = 0
 
     package init(servers: ResolvConf, hosts: HostsFile = HostsFile()) {
@@ -64,7 +65,7 @@ package struct DNSResolver: Sendable {
 
     package var records: [DNSName: DNSCacheEntry] { entries.mapValues(\.record) }
 
-    /// The time at which `turn` should be called next.
+    /// The time at which `turn` must next be called to send a DNS query or to time one out.
     package var nextDeadline: Instant {
         if !queued.isEmpty, running.count < Self.maximumQueries { return .zero }
         let starts = entries.values.lazy.filter { $0.lookup == nil }.map(\.nextLookup)
@@ -85,7 +86,8 @@ package struct DNSResolver: Sendable {
         return obsolete.map { .abandon($0) }
     }
 
-    /// Sets the names that have failing backends. These names are resolved again at the minimum TTL.
+    /// Sets the DNS names that have failing backends. These are resolved again at the minimum TTL, so that a changed
+    /// address is noticed sooner.
     package mutating func expedite(_ names: Set<DNSName>) {
         expedited = names
         for name in names {
@@ -95,8 +97,8 @@ package struct DNSResolver: Sendable {
         }
     }
 
-    /// Switches to a changed resolv.conf and hosts file, and makes every name due. Lookups in progress keep the search
-    /// domains and hosts that they started with.
+    /// Switches to a changed resolv.conf and hosts file, and schedules an immediate lookup of every name. Lookups in
+    /// progress keep the search domains and hosts that they started with.
     package mutating func replaceFiles(_ servers: ResolvConf, _ hosts: HostsFile) {
         (self.servers, self.hosts) = (servers, hosts)
         for name in entries.keys { entries[name]?.nextLookup = .zero }
@@ -146,7 +148,8 @@ package struct DNSResolver: Sendable {
         }
     }
 
-    /// Records that the query could not be sent or that its connection failed.
+    /// Records that the DNS query `id` could not be sent or that its connection failed. Its question is retried until
+    /// the attempts run out.
     package mutating func fail(_ id: UInt64, _ reason: String, at now: Instant) {
         if let attempt = running.removeValue(forKey: id) { fail(attempt, reason, at: now) }
     }
@@ -168,7 +171,7 @@ package struct DNSResolver: Sendable {
         finishLookupIfDone(attempt.name, at: now)
     }
 
-    /// Stores the outcome of a lookup that has no open questions, and schedules the name's next lookup.
+    /// If all queries for the DNS name have finished, stores the outcome and schedules the name's next lookup.
     private mutating func finishLookupIfDone(_ name: DNSName, at now: Instant) {
         guard var entry = entries[name], let outcome = entry.lookup?.outcome else { return }
         let previous = entry.record

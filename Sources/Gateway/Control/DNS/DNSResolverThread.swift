@@ -5,7 +5,8 @@ import Synchronization
 /// Keeps the DNS names of backends resolved on a dedicated thread, which sleeps while no query is due.
 package final class DNSResolverThread: Sendable {
     package struct Snapshot: Sendable {
-        /// A counter that increases whenever the endpoints or the problem of any name change.
+        /// A counter that increases whenever the endpoints or the lookup error of a DNS name change, so that callers
+        /// can detect new results.
         package var revision: UInt64 = 0
         package var records: [DNSName: DNSCacheEntry] = [:]
     }
@@ -21,7 +22,7 @@ package final class DNSResolverThread: Sendable {
     private let snapshot = Lock(Snapshot())
     private let thread = Lock<Thread?>(nil)
 
-    /// Starts the resolver thread. `onChange` is called on that thread whenever the snapshot has a new revision.
+    /// Starts the DNS resolver thread. `onChange` is called on that thread whenever it publishes changed results.
     package init(_ sources: DNSSources, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
         wake = try WakeEvent()
         // The loop is created here so that its errors reach the caller. Only the new thread uses it afterwards.
@@ -31,7 +32,7 @@ package final class DNSResolverThread: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// The latest published results for the names being resolved.
+    /// The latest DNS results that the resolver thread has published.
     package var current: Snapshot { snapshot.withLock { $0 } }
 
     /// Replaces the set of names to resolve. A new name starts with the given endpoints, and a name that is already
@@ -55,8 +56,8 @@ package final class DNSResolverThread: Sendable {
         wake.signal()
     }
 
-    /// The minimum interval between snapshots when no endpoint or problem has changed. With many names, answers arrive
-    /// constantly.
+    /// The minimum interval at which the resolver thread publishes DNS results in which no endpoint or error has
+    /// changed. With many names, answers arrive constantly.
     private static let publishInterval = Nanoseconds.seconds(1)
 
     private func run(_ loop: DNSEventLoop, _ onChange: @Sendable () -> Void) {

@@ -28,8 +28,8 @@ package struct DNSRoleTracker: Equatable, Sendable {
         role = isLeader ? .leader : hasRecentLeader ? .follower : .standalone
     }
 
-    /// Merges the DNS answers to serve. The cluster's answers take precedence unless this node has no leader, and the
-    /// other side fills any gaps.
+    /// Merges the replicated DNS answers (`agreed`) with this node's own (`local`). For a name that is in both, the
+    /// replicated answer wins unless this node has no leader.
     package func choose(agreed: ResolvedBackends, local: ResolvedBackends) -> ResolvedBackends {
         switch role {
         case .leader, .follower: ResolvedBackends(local.entries.merging(agreed.entries) { $1 })

@@ -3,7 +3,8 @@ import Posix
 import Raft
 
 extension DNSSources {
-    /// A blocking lookup function. It falls back to the system resolver, which may know names that no name server has.
+    /// A blocking function that resolves a host name with these DNS sources. It falls back to the system resolver,
+    /// which may know names that no name server has.
     package var lookUp: HostResolver.LookUp {
         { host in
             let found = addresses(of: host)

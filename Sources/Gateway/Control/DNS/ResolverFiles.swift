@@ -8,7 +8,7 @@ package struct ResolvConf: Sendable {
     package var search: [String] = []
 
     package enum Limit {
-        /// The maximum number of name servers, which is the same as in the C library.
+        /// The maximum number of name servers that are read from resolv.conf, which is the same as in the C library.
         static let servers = 3
         static let search = 6
         package static let bytes = 64 << 10
@@ -25,7 +25,7 @@ package struct ResolvConf: Sendable {
                     let address = line.tokens.dropFirst().first.flatMap({ IPAddress($0) })
                 else { continue }
                 servers.append(SocketAddress(ip: address, port: DNSName.serverPort))
-            // The last `search` or `domain` line wins.
+            // The last `search` or `domain` line in resolv.conf determines the search domains.
             case "search", "domain":
                 search = line.tokens.dropFirst().prefix(Limit.search).map { token in
                     let name = token.lowercased()

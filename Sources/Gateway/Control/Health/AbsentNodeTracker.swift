@@ -11,13 +11,14 @@ package struct AbsentNodeTracker: Sendable {
 
     package init() {}
 
-    /// Records which of `nodes` are present. A node that has never been present counts as absent from the first call
-    /// that lists it.
+    /// Records which cluster members in `nodes` are present, to measure how long the others have been absent. A node
+    /// that has never been present counts as absent from the first call that lists it.
     package mutating func update(for nodes: [NodeID], present: [NodeID], now: Instant) {
         for node in nodes where present.contains(node) || lastPresent[node] == nil { lastPresent[node] = now }
     }
 
-    /// Returns the absent nodes that still have health reports in `state`.
+    /// Returns the nodes that have been absent for too long but still have backend health reports in `state`, which
+    /// must be withdrawn.
     package func absentNodesWithReports(in state: ClusterState, now: Instant) -> [NodeID] {
         let absent = lastPresent.filter { now - $0.value > Self.absenceTimeout }.keys.sorted()
         return absent.filter { node in state.backends.values.contains { $0.verdict(of: node) != nil } }

@@ -9,7 +9,8 @@ package struct BackendAvailability: Equatable, Sendable {
         /// This node's own health checks found the backend down. The node avoids the backend regardless of what other
         /// nodes report.
         case localVerdict(HealthVerdict)
-        /// The cluster's verdict is that the backend is down, as reported by `nodes` of the nodes that check it.
+        /// The cluster's combined health verdict is that the backend is down. `nodes` is the number of nodes that say
+        /// so, and `of` the number that report on it.
         case clusterVerdict(HealthVerdict, nodes: Int, of: Int)
 
         package var description: String {
@@ -33,7 +34,7 @@ package struct BackendAvailability: Equatable, Sendable {
     package private(set) var usable: Set<BackendKey> = []
     private var avoidanceReasons: [BackendKey: AvoidanceReason] = [:]
 
-    /// Creates an empty value, for use before there is a configuration.
+    /// Creates a value with no usable backends, for use before there is a configuration.
     package init() {}
 
     /// Computes the usable backends of a configuration.

@@ -99,7 +99,7 @@ struct HTTP2Probe {
         return output
     }
 
-    /// Processes received bytes and returns the probe's result as soon as there is one.
+    /// Processes bytes from the backend. Returns the result of the health check, or nil if more bytes are needed.
     mutating func receive(_ bytes: [UInt8]) -> ProbeResult? {
         input += bytes
         while result == nil, input.count >= HTTP2FrameHeader.byteCount {
@@ -185,7 +185,8 @@ struct HTTP2Probe {
             guard isEnded else { return nil }
             guard status == 200 else { return .status(status, isExpected: false) }
             if let grpcStatus, grpcStatus != 0 { return .grpcFailed(grpcStatus) }
-            // `HealthCheckResponse` has a single field, in which 1 means SERVING.
+            // The gRPC `HealthCheckResponse` follows the 5-byte message prefix. It has a single field, in which 1 means
+            // SERVING.
             return .grpcHealth(isServing: responseBody.dropFirst(5).elementsEqual([0x08, 1]))
         }
     }

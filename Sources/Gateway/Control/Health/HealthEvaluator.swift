@@ -10,8 +10,8 @@ package struct HealthEvaluator: Sendable {
     private let fall: Int
     /// The number of consecutive probe results that contradict the current verdict.
     private var opposingStreak = 0
-    /// The latest failure of a down backend, if it differs from the verdict's reason. `candidateStreak` counts its
-    /// consecutive occurrences.
+    /// The latest failure of a down backend, if it differs from the reason in the health verdict. It replaces that
+    /// reason after `fall` consecutive occurrences, which `candidateStreak` counts.
     private var candidateReason: ProbeResult?
     private var candidateStreak = 0
 

@@ -12,8 +12,8 @@ package struct HealthReporter: Sendable {
     package static let batchingDelay = Nanoseconds.milliseconds(20)
     /// The time after which a change is proposed again if the replicated state does not reflect it yet.
     package static let retryInterval = Nanoseconds.seconds(1)
-    /// The minimum interval between full comparisons with the replicated state. They are needed because other nodes
-    /// change the state too.
+    /// The minimum interval between full comparisons of this node's health verdicts with the replicated state. They are
+    /// needed because other nodes change that state too.
     package static let sweepInterval = Nanoseconds.seconds(2)
     /// The maximum number of verdict changes in one command. The rest go into the next command.
     package static let maximumChanges = 1_000
@@ -26,14 +26,16 @@ package struct HealthReporter: Sendable {
     /// The time at which to recheck each backend whose verdict may differ from the replicated state.
     private var pending: [BackendKey: Instant] = [:]
     private var nextSweep = Instant.zero
-    /// The caller sets this flag when the replicated state may have changed since the last call to `report`.
+    /// Requests a full comparison of this node's health verdicts with the replicated state. The caller sets it when
+    /// that state may have changed since the last call to `report`.
     package var stateHasChanged = true
     /// False while there is no leader with a quorum that could accept a health report.
     package var canPropose = true
 
     package init(node: NodeID) { self.node = node }
 
-    /// The time at which `report` should be called next.
+    /// The time at which `report` must next be called to propose pending health verdicts or to compare them with the
+    /// replicated state.
     package var nextDeadline: Instant {
         guard canPropose else { return .distantFuture }
         return pending.values.reduce(stateHasChanged ? nextSweep : .distantFuture) { min($0, $1) }
@@ -59,7 +61,8 @@ package struct HealthReporter: Sendable {
         pending[backend] = now + HealthReporter.batchingDelay
     }
 
-    /// Returns the verdict changes to propose now, or nil if there are none.
+    /// Returns the backend health verdicts that differ from the replicated `state` and are due to be proposed, or nil
+    /// if there are none.
     package mutating func report(
         comparedWith state: ClusterState, at now: Instant, stamp: WallTime
     ) -> HealthReportChange? {
@@ -91,7 +94,8 @@ package struct HealthReporter: Sendable {
 }
 
 extension HealthVerdict {
-    /// Returns true if the two verdicts need no new report. The reason only matters if the backend is down.
+    /// Returns true if the two health verdicts are so alike that a change between them need not be reported to the
+    /// cluster. The reason only matters if the backend is down.
     fileprivate func isEquivalent(to other: HealthVerdict) -> Bool {
         status == other.status && (status != .down || reason == other.reason)
     }

@@ -38,8 +38,8 @@ struct Probe: ~Copyable {
 
     var descriptor: Int32 { socket.descriptor }
 
-    /// Makes as much progress as possible without blocking, and returns the result once there is one. Call this
-    /// whenever the socket is ready.
+    /// Advances the health check as far as possible without blocking, and returns its result once there is one. Call
+    /// this whenever the socket is ready.
     mutating func advance(fields: borrowing FieldTable) -> ProbeResult? {
         do throws(HTTPClientError) {
             if !hasSentRequest {
@@ -54,12 +54,12 @@ struct Probe: ~Copyable {
             } while try socket.receive()
             return nil
         } catch {
-            // A status that arrived before the connection failed still counts as the result.
+            // An HTTP status that arrived before the connection failed still decides the health check.
             return (hasSentRequest ? try? parseResult(fields) : nil) ?? ProbeResult(error)
         }
     }
 
-    /// Builds the request to send after the handshake, or returns nil for a TCP check.
+    /// Builds the health check's HTTP request, or returns nil if the check only tests the TCP connection.
     private mutating func request() -> [UInt8]? {
         let host: String
         switch kind {

@@ -43,7 +43,7 @@ package struct ProbeSchedule: Sendable {
     private struct TargetState: Sendable {
         let target: ProbeTarget
         var backends: [BackendKey] = []
-        /// The backends that share this probe but have not been notified of its verdict yet.
+        /// The backends that share this health check with others but have not been given its verdict yet.
         var unnotifiedBackends: [BackendKey] = []
         var evaluator: HealthEvaluator
         var running: ProbeID?
@@ -62,7 +62,7 @@ package struct ProbeSchedule: Sendable {
 
     package init(seed: UInt64) { random = RandomSource(seed: seed) }
 
-    /// The time at which `turn` should be called next.
+    /// The time at which `turn` must next be called to start a health check or to time one out.
     package var nextDeadline: Instant {
         running.count < ProbeSchedule.maximumRunning
             ? min(starts.nextDeadline, timeouts.nextDeadline) : timeouts.nextDeadline

@@ -21,7 +21,8 @@ extension ResponseParser {
     private static func leadingStatus(of input: [UInt8], _ fields: borrowing FieldTable) throws(HTTPError) -> Int? {
         var prefix = Array(input.prefix(statusPrefixLength))
         if prefix.count == statusPrefixLength {
-            // A prefix that ends in a digit may have cut a longer number down to three digits.
+            // Only a prefix of the status line is parsed. If it ends in a letter or digit, the status code may be
+            // longer than three digits, so reject it.
             if let last = prefix.last, last.isASCIILetterOrDigit { throw .invalidStatusCode }
             prefix += [.lineFeed, .lineFeed]
         }

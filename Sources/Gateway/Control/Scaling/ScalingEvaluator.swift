@@ -38,7 +38,7 @@ package struct ScalingEvaluator: Sendable {
         lowestDemand = SlidingWindowExtremum(window: policy.scaleUpWindow, isMoreExtreme: <)
         highestDemand = SlidingWindowExtremum(window: policy.scaleDownWindow, isMoreExtreme: >)
         startedAt = now
-        // The previous leader may have decided a moment ago, so start with a cooldown.
+        // The previous leader may have changed the backend count a moment ago, so start with a scaling cooldown.
         lastChange = desired == nil ? .zero : now
         lastDesired = desired
     }
@@ -107,6 +107,6 @@ struct SlidingWindowExtremum: Sendable {
         entries.append(Entry(at: now, value: value))
     }
 
-    /// The minimum or maximum in the window. `add` must have been called at least once.
+    /// The minimum or maximum of the values in the sliding time window. `add` must have been called at least once.
     var extremum: Int { entries[0].value }
 }

@@ -4,7 +4,7 @@ import VirtualIP
 
 /// A message between the old and the new process during a binary upgrade. Each message is one datagram.
 package enum UpgradeMessage: Equatable, Sendable {
-    // The new process sends these messages.
+    // During an in-place upgrade, the new process sends the following messages to the old one.
     case hello(pid: Int32)
     case prepared(version: String)
     case refused(String)
@@ -12,12 +12,14 @@ package enum UpgradeMessage: Equatable, Sendable {
     case serving
     case stable
 
-    // The old process sends these messages.
+    // During an in-place upgrade, the old process sends the following messages to the new one.
     case offer(UpgradeOffer)
-    /// Passes the sockets that listen on this address as attached descriptors, at most one per worker.
+    /// Passes the sockets that listen on this address to the new process of an upgrade, as attached descriptors, at
+    /// most one per worker.
     case listeners(SocketAddress)
-    /// Passes the state to resume from. The attached descriptors are, in order: the data directory lock, the Raft and
-    /// admin sockets, the socket for guard notices if there is one, and those of `GuardHandoff` if there is a guard.
+    /// Passes the state from which the new process of an upgrade resumes. The attached descriptors are, in order: the
+    /// data directory lock, the Raft and admin sockets, the UDP socket for notices from other nodes' guard processes if
+    /// there is one, and those of `GuardHandoff` if this node has a guard process.
     case state(UpgradeResumeState)
     /// Passes client connections as attached descriptors, with the bytes that were received on each but not processed
     /// yet.
@@ -29,8 +31,8 @@ package enum UpgradeMessage: Equatable, Sendable {
 
     package enum Limit {
         static let text = 4096
-        /// The limit on the total unprocessed bytes in one `connections` message. The last connection in a message may
-        /// exceed it.
+        /// The limit on the client bytes, read but not yet processed, that one `connections` message carries to the new
+        /// process of an upgrade. The last connection in a message may exceed it.
         package static let unread = 32 << 10
     }
 

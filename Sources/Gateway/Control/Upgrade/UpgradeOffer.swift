@@ -9,7 +9,8 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     /// The settings that an upgrade cannot change, each with its key in the node file.
     package var fixedSettings: [Setting]
     package var workers: UInt32
-    /// The `GuardCommand.version` of the guard that the new process inherits, or 0 if there is no guard.
+    /// The protocol version (`GuardCommand.version`) of the running guard process, which manages the virtual addresses
+    /// and survives the upgrade, or 0 if there is none. The new process must speak the same version.
     package var guardVersion: UInt8
 
     package struct Setting: Equatable, Sendable {
@@ -29,8 +30,8 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
         self.guardVersion = guardVersion
     }
 
-    /// Returns the reason why a process with the settings `newOffer` cannot take over from the sender of this offer, or
-    /// nil if it can.
+    /// Returns the reason why a new process with the settings `newOffer` cannot replace the process with these settings
+    /// in an in-place upgrade, or nil if it can.
     package func incompatibility(for newOffer: UpgradeOffer) -> String? {
         for setting in fixedSettings where !newOffer.fixedSettings.contains(setting) {
             return "\(setting.name) in the node file differs from the running node (\(setting.value)), which needs a "
@@ -69,7 +70,8 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
 }
 
 extension VirtualAddressProvider {
-    /// The provider as released versions spell it in an offer. Both processes compare this text, so it must not change.
+    /// The virtual address provider as released versions spell it in an `UpgradeOffer`. The old and the new process of
+    /// an upgrade compare this text, so it must not change.
     fileprivate var upgradeOfferText: String {
         switch self {
         case .loopback: "loopback"

@@ -19,11 +19,13 @@ package struct UpgradeStateMachine: Sendable {
         /// The new process has read its configuration and is ready to take over.
         case prepared(version: String)
         case refused(String)
-        /// The cluster has agreed to wait while this node pauses for the switch, or does not need to wait.
+        /// The other nodes have agreed to wait while this node pauses Raft to switch to the new process, or no such
+        /// agreement is needed.
         case pauseGranted
         case pauseDenied(String)
         case suspended
-        /// Consensus or the new process could not be stopped, and the node is about to exit.
+        /// The upgrade failed because the consensus thread or the new process could not be stopped, and the node is
+        /// about to exit.
         case unrecoverable(String)
         /// The new process runs consensus from now on.
         case consensusStarted
@@ -31,7 +33,7 @@ package struct UpgradeStateMachine: Sendable {
         /// The new process has served clients long enough to be considered stable.
         case stable
         case exited
-        /// The `deadline` of the current stage has passed.
+        /// The current stage of the upgrade did not finish before its `deadline`.
         case timedOut
     }
 
@@ -39,8 +41,8 @@ package struct UpgradeStateMachine: Sendable {
         case start(Candidate)
         case requestPause
         case suspend
-        /// Sends the state and sockets to the new process. If `continuing` is true, it resumes consensus from where
-        /// this process was suspended.
+        /// Sends the state and sockets to the new process of the upgrade. If `continuing` is true, that process resumes
+        /// consensus from where this one was suspended.
         case sendState(continuing: Bool)
         case handOverClients
         case kill
@@ -76,8 +78,8 @@ package struct UpgradeStateMachine: Sendable {
         package static let preparing = Nanoseconds.seconds(8)
         package static let requestingPause = Nanoseconds.seconds(4)
         package static let switching = Nanoseconds.seconds(5)
-        /// The time allowed for the new process to report that it is stable, which it does after serving for half this
-        /// long.
+        /// The time allowed for the new process of an upgrade to report that it is stable, which it does after serving
+        /// for half this long.
         package static let verifying = Nanoseconds.seconds(4)
     }
 
@@ -86,7 +88,8 @@ package struct UpgradeStateMachine: Sendable {
     private var version = ""
     /// Whether this process has stopped running consensus.
     private var isSuspended = false
-    /// Whether another process has run consensus since this one was suspended.
+    /// Whether another process has run consensus since this one was suspended for the upgrade. If so, the process that
+    /// is started for a rollback must not continue this one's lease.
     private var hasConsensusResumed = false
     private var rollbackReason = ""
     /// The time at which the caller must deliver the `timedOut` event.
@@ -101,8 +104,8 @@ package struct UpgradeStateMachine: Sendable {
     package mutating func handle(_ event: Event, at now: Instant) -> [Action] {
         switch (stage, event) {
         case (.finished, _): return []
-        // Installing a package keeps disks busy, so retry. A voter whose promise reached its disk too late grants the
-        // next request immediately.
+        // Retry a denied request to pause for the upgrade: installing a package keeps disks busy, so a voter may have
+        // persisted its promise to wait too late. That voter grants the next request immediately.
         case (.requestingPause, .pauseDenied) where now < deadline: return [.requestPause]
         case (_, .refused(let cause)), (_, .startFailed(let cause)), (_, .pauseDenied(let cause)): return fail(cause)
         case (_, .unrecoverable(let cause)):

@@ -6,7 +6,7 @@ import TLS
 public struct HTTPClientConnection {
     let socket: HTTPClientSocket
     private let deadline: Instant
-    /// The timeout from which the deadline was computed, for error messages.
+    /// The request's total timeout. It is kept only to be quoted in the error message when the deadline passes.
     private let timeout: Nanoseconds
 
     /// Blocks until the socket has connected, or throws if `connectDeadline` passes first.

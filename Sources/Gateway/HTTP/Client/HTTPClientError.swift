@@ -5,7 +5,7 @@ import TLS
 /// operators.
 public enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertible {
     public enum ErrorSource: Sendable {
-        /// This machine or its configuration caused the error.
+        /// The request failed because of this machine or its configuration, rather than the network or the server.
         case local
         /// The network failed, or the server is not reachable.
         case network

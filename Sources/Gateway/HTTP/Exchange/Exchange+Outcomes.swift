@@ -1,4 +1,4 @@
-/// State transitions that several events share.
+/// The state transitions of a request's exchange that several events share, such as retrying, failing and completing.
 extension Exchange {
     /// Retries the request if that is safe, and otherwise responds with the failure.
     ///
@@ -38,7 +38,8 @@ extension Exchange {
         }
     }
 
-    /// Ends the exchange with a local response. The client must not have been sent a final response head yet.
+    /// Ends the exchange with an error response that the gateway generates itself. The client must not have been sent a
+    /// final response head yet.
     mutating func fail(_ failure: LocalResponse) -> ExchangeActions {
         localResponse = failure
         self.failure = failure
@@ -46,8 +47,8 @@ extension Exchange {
         return [.discardBackend, .respond, .end]
     }
 
-    /// Replaces the failure that was just decided with a stale cached response. Nothing has been sent to the client
-    /// yet.
+    /// Cancels the error response that the exchange has just decided on, so that a stale cached response can be served
+    /// instead. Nothing may have been sent to the client yet.
     public mutating func serveCachedInstead() {
         failure = nil
         hasResponseStarted = true

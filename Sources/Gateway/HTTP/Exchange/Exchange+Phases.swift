@@ -71,8 +71,8 @@ extension Exchange {
         }
     }
 
-    /// Handles the client-side events, and the events that concern neither side, that occur before the client gets a
-    /// response head.
+    /// Handles events that do not come from the backend, such as client disconnects and timeouts, while the client has
+    /// not been sent a response head.
     private mutating func handleBeforeResponse(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .invalidRequest(let httpError):

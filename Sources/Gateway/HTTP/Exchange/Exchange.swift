@@ -27,7 +27,7 @@ public struct Exchange: Sendable {
     }
 
     public var phase = Phase.connecting
-    /// The traits of the request, or those of a plain GET if its head could not be parsed.
+    /// The request's method, version and framing, or those of a plain GET if its head could not be parsed.
     public let request: RequestTraits
     /// True once the whole request has been read from the client. This is always true in a tunnel.
     public internal(set) var requestEnded: Bool
@@ -47,7 +47,8 @@ public struct Exchange: Sendable {
     /// True once the backend has sent a FIN. It is tracked only for tunnels.
     var backendEnded = false
 
-    /// The response to send on the `respond` action. Between attempts it holds the failure of the latest one.
+    /// The gateway-generated response to send to the client on the `respond` action. Between retries it holds the error
+    /// of the latest attempt.
     public internal(set) var localResponse = LocalResponse.noBackend
 
     /// The reason why the client gets no complete response from a backend. It is nil until the exchange has finished.
@@ -76,8 +77,8 @@ public struct Exchange: Sendable {
         phase == .awaitingResponse && interimResponses == 0 && isReplayable && resends < Exchange.maxResends
     }
 
-    /// True if a retry is possible and also harmless should a backend have processed the request already, because the
-    /// method is idempotent.
+    /// True if the request can be retried and its method is idempotent, so that a retry is harmless even if a backend
+    /// has already processed it.
     public var canRetrySafely: Bool { canRetry && request.method.isIdempotent }
 
     /// Handles one event and returns the actions to carry out. Traps on an event that is impossible in the current

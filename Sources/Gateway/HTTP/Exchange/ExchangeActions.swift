@@ -19,7 +19,7 @@ public struct ExchangeActions: OptionSet, Sendable {
     public static let forwardResponse = ExchangeActions(rawValue: 1 << 7)
     public static let forwardResponseBody = ExchangeActions(rawValue: 1 << 8)
     public static let endResponse = ExchangeActions(rawValue: 1 << 9)
-    /// Send the complete local response that `Exchange.localResponse` describes.
+    /// Send the client the gateway-generated response that `Exchange.localResponse` describes.
     public static let respond = ExchangeActions(rawValue: 1 << 10)
     /// From now on, relay bytes unchanged between the client and the backend.
     public static let startTunnel = ExchangeActions(rawValue: 1 << 11)

@@ -1,4 +1,4 @@
-/// An event that a worker reports to an exchange.
+/// An event that a worker reports to `Exchange`, the state machine of one request.
 ///
 /// Drain a socket before reporting its EOF or loss, because a backend may send a response and then reset the
 /// connection.

@@ -58,7 +58,8 @@ public struct BodyDecoder: Sendable {
         }
     }
 
-    /// Accounts for body bytes that were spliced and so never decoded. This is valid only for a body of known length.
+    /// Accounts for body bytes that were forwarded with splice(2) and so bypassed the decoder. This is valid only for a
+    /// body of known length.
     public mutating func skip(_ count: UInt64) {
         guard case .fixedLength(let remaining) = mode, count <= remaining else {
             preconditionFailure("skipped \(count) bytes that the body does not have")

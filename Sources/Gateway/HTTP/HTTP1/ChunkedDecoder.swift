@@ -4,7 +4,8 @@
 /// framing is tolerated from backends as long as it is unambiguous.
 public struct ChunkedDecoder: Sendable {
     private static let sizeLimit: UInt64 = 1 << 60
-    /// The number of digits in a chunk size, including leading zeros, that do not count as overhead.
+    /// The number of digits, including leading zeros, that a chunk size may have before further digits count towards
+    /// `maxOverhead`, the limit on useless framing bytes.
     private static let freeSizeDigits: UInt8 = 15
     /// The number of bytes by which chunk extensions, whitespace and extra leading zeros may exceed the body data. The
     /// limit exists because parsing them costs CPU time.
@@ -81,8 +82,8 @@ public struct ChunkedDecoder: Sendable {
         }
     }
 
-    /// Returns whether an unambiguous framing error may be tolerated, which is true only for backends, and records the
-    /// repair.
+    /// Returns true, and marks the body as repaired, if it comes from a backend, whose unambiguous framing errors are
+    /// tolerated. Returns false for a client's body.
     private mutating func tolerateError() -> Bool {
         isRepaired = isRepaired || sender == .backend
         return sender == .backend

@@ -1,13 +1,15 @@
 /// The options in the Connection fields of one head (RFC 9110 section 7.6.1).
 struct ConnectionOptions {
-    /// The limit for all Connection values together. It bounds the cost of searching them for each field of the head.
+    /// The size limit for all Connection header values of a message together. It bounds the cost of searching them for
+    /// each field of the head.
     private static let maximumBytes = 1024
 
     private var byteCount = 0
     private(set) var close = false
     private(set) var keepAlive = false
     private(set) var upgrade = false
-    /// True if an option names a field that would otherwise be forwarded.
+    /// True if the Connection header names a field that would otherwise be forwarded, and which must therefore be
+    /// removed as hop-by-hop.
     private(set) var namesFields = false
 
     mutating func add(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {

@@ -44,16 +44,17 @@ public struct HTTP1Session: Sendable {
         case .none, .length: result.framing = response
         case .chunked, .untilClose: result.framing = request.version == .http10 ? .untilClose : .chunked
         }
-        // After an early response the rest of the request may never arrive, so the start of the next request could not
-        // be found.
+        // If the backend responds before the request has been read completely, the rest may never arrive. The start of
+        // the next request could then not be found, so the client connection must close.
         isPersistent = isPersistent && isRequestRead && result.framing != .untilClose
         result.announcesClose = !staysOpen
         return result
     }
 
-    /// Chooses the framing for a local response.
+    /// Chooses the framing for a response that the gateway generates itself, and whether the client connection stays
+    /// open.
     ///
-    /// Interim responses may still be queued for a slow client, and the worker may then omit the final response.
+    /// Interim (1xx) responses may still be queued for a slow client, and the worker may then omit the final response.
     /// Nothing may follow a missing response, so the connection always closes if there were interim responses.
     public mutating func respondLocally(isRequestRead: Bool, hasInterim: Bool) -> ResponseFraming {
         isPersistent = isPersistent && isRequestRead && !hasInterim
@@ -67,10 +68,10 @@ public struct HTTP1Session: Sendable {
         return ResponseFraming()
     }
 
-    /// Decides what happens to the connection after an exchange.
+    /// Decides whether the client connection stays open, closes or is reset after a request.
     ///
     /// - Parameters:
-    ///   - actions: The actions with which the exchange ended.
+    ///   - actions: The actions with which the request's exchange ended.
     ///   - framing: The framing of the response.
     public func disposition(after actions: ExchangeActions, _ framing: BodyFraming) -> ConnectionDisposition {
         if actions.contains(.end) { return staysOpen ? .keepAlive : .close }

@@ -135,7 +135,7 @@ struct LenientResponseParser {
         case .connection:
             var position = field.value.start
             while let element = CommaSeparatedList.next(bytes, at: &position, to: field.value.end) {
-                // An element that is not a token cannot name a field, so ignore it.
+                // An element of the Connection header that is not a token cannot name a field, so ignore it.
                 try? connection.add(bytes, element)
             }
         case .contentLength: framing.addLengths(bytes, field.value)

@@ -9,8 +9,8 @@ public struct ParseProgress: Sendable {
 
     public init() {}
 
-    /// Returns whether parsing again could give a different result, because a new line is complete or a limit is
-    /// reached.
+    /// Scans the newly arrived bytes of an incomplete head. Returns true if parsing it again could give a different
+    /// result, because a new line is complete or a size limit is reached.
     mutating func shouldReparse(_ bytes: RawSpan, _ limits: HeadLimits) -> Bool {
         guard scannedBytes > 0, bytes.byteCount < limits.bytes else { return true }
         guard hasStartLine || bytes.byteCount < limits.requestLineBytes else { return true }
@@ -21,7 +21,8 @@ public struct ParseProgress: Sendable {
         return false
     }
 
-    /// Records that the lines before `lineStart` are valid and that the line starting there is incomplete.
+    /// Records that the first `byteCount` bytes of an incomplete head have been scanned, so that the head is not parsed
+    /// again until another line is complete.
     mutating func recordStop(atLine lineStart: Int, of byteCount: Int, hasStartLine: Bool) {
         scannedBytes = byteCount
         self.hasStartLine = hasStartLine

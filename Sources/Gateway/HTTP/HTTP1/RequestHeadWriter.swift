@@ -13,16 +13,17 @@ public struct ForwardingContext: @unchecked Sendable {
     public var scheme: Scheme
     /// The backend's address, which is used as the Host of HTTP/1.0 requests that have none.
     public var backend: SocketAddress
-    /// The field in which the peer's list of earlier hops is trusted and preserved, or nil if the peer is not a trusted
-    /// proxy.
+    /// The header (X-Forwarded-For or Forwarded) whose list of earlier hops is trusted and preserved, or nil if the
+    /// request did not come from a trusted proxy.
     public var trustedField: ClientAddressField?
     /// The subject of the client's verified certificate, or empty if there is none. The bytes must stay valid while the
     /// context is in use.
     public var certificateSubject: UnsafeRawBufferPointer
-    /// True if the request is a cache fetch from another node, which has already written the forwarding fields.
+    /// True if another cluster node is fetching the response through this node's cache. That node has already written
+    /// X-Forwarded-For and the related fields.
     public var isFromCachePeer = false
-    /// The trusted proxy networks, if they use the Forwarded field. They determine which element of that field holds
-    /// the client's scheme.
+    /// The networks of trusted proxies, set only if they use the Forwarded field. They determine which element of that
+    /// field holds the client's scheme.
     public var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
 
     public init(

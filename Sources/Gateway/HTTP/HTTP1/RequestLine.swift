@@ -58,8 +58,8 @@ struct RequestLine {
         }
     }
 
-    /// Methods are case-sensitive (RFC 9110 section 9.1), but some backends treat `delete` as DELETE, so standard
-    /// methods must be uppercase.
+    /// Returns whether a method name is all uppercase. Methods are case-sensitive (RFC 9110 section 9.1), but some
+    /// backends treat `delete` as DELETE, so standard methods must be uppercase.
     @inline(__always)
     private static func isUppercase(_ bytes: RawSpan, _ letters: ByteSlice) -> Bool {
         for index in letters.range where ByteScanner.byte(bytes, index) & 0x20 != 0 { return false }

@@ -182,8 +182,8 @@ private struct RequestParserState {
         head.host = normalized.host
     }
 
-    /// Sets the head's path and normalizes it if necessary. For the asterisk-form, the path `/` borrows the slash of
-    /// the `HTTP/1.1` that follows.
+    /// Sets the head's path and normalizes it if necessary. `OPTIONS *` gets the path `/`, as a slice that points at
+    /// the slash in `HTTP/1.1`.
     private mutating func resolvePath(
         _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
     ) throws(HeadParseError) {

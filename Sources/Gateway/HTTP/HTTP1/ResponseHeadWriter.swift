@@ -5,7 +5,7 @@ public struct ResponseWriteSettings: @unchecked Sendable {
     public var clientVersion: HTTPVersion
     /// The date to add to a response that has no Date field (RFC 9110 section 6.6.1).
     public var date: HTTPDate
-    /// Field lines that are added to final responses, but not to interim ones.
+    /// Header lines that the gateway adds to final responses, but not to interim (1xx) ones.
     public var edits: HeadEdits
 
     public init(
@@ -71,8 +71,8 @@ public enum ResponseHeadWriter {
         }
     }
 
-    /// Writes a field of a repaired response, replacing line folding and control characters in its value with spaces
-    /// (RFC 9112 section 5.2, RFC 9110 section 5.5).
+    /// Writes a field of a malformed response that was parsed leniently, replacing line folding and control characters
+    /// in its value with spaces (RFC 9112 section 5.2, RFC 9110 section 5.5).
     private static func writeSanitized(
         _ field: HeaderField, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
     ) {

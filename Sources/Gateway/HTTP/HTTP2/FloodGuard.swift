@@ -5,7 +5,7 @@ import Posix
 public enum FloodKind: Int, CaseIterable, Sendable {
     /// Requests that the client cancels with RST_STREAM.
     case resets
-    /// Header blocks that are split into more CONTINUATION frames than necessary.
+    /// A flood of header blocks that are split into excessively many CONTINUATION frames.
     case continuations
     case settings
     case pings
@@ -13,7 +13,7 @@ public enum FloodKind: Int, CaseIterable, Sendable {
     case emptyFrames
     /// Flow-control windows that are opened by only a few bytes at a time.
     case windows
-    /// Requests and frames that violate the protocol.
+    /// A flood of requests and frames that violate the protocol.
     case malformed
 
     /// The label for this kind of flood in logs and metrics.
@@ -42,8 +42,8 @@ public enum FloodKind: Int, CaseIterable, Sendable {
         }
     }
 
-    /// The allowed burst and the sustained rate per second. Legitimate clients that cancel unneeded requests, or that
-    /// ping to measure the path while they receive, stay far below these limits.
+    /// The allowed burst and the sustained rate per second for this kind of HTTP/2 flood. Legitimate clients that
+    /// cancel unneeded requests, or that ping to measure the path while they receive, stay far below these limits.
     fileprivate var limit: (burst: Int32, perSecond: Int32) {
         switch self {
         case .resets: (2000, 500)
@@ -64,7 +64,8 @@ public struct FloodGuard {
 
     public init() {}
 
-    /// Counts one event of the given kind. Returns false if the client has exceeded the limit.
+    /// Counts one HTTP/2 frame or event towards the flood limit of its kind. Returns false if the client has exceeded
+    /// that limit.
     public mutating func record(_ kind: FloodKind, at now: Instant) -> Bool {
         let elapsedSeconds = (now - drainedAt).count / 1_000_000_000
         if elapsedSeconds > 0 { drain(by: Int32(min(elapsedSeconds, 10_000)), at: now) }
@@ -72,7 +73,8 @@ public struct FloodGuard {
         return levels[kind.rawValue] <= kind.limit.burst
     }
 
-    /// The more frequent of the two frame types that require an ACK, SETTINGS and PING.
+    /// Whichever of SETTINGS and PING the client has recently sent more of. It labels the flood when too many unsent
+    /// ACKs pile up.
     public var dominantAckedKind: FloodKind {
         levels[FloodKind.settings.rawValue] > levels[FloodKind.pings.rawValue] ? .settings : .pings
     }

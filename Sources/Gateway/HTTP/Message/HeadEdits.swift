@@ -1,10 +1,10 @@
-/// Complete field lines to add to a head, held as references to blocks that the caller owns.
+/// Complete field lines to add to a message head, held as references to blocks that the caller owns.
 ///
-/// Request steps never rewrite a head themselves. They mark the fields to remove with `FieldTable.drop` and add new
+/// Route policies never rewrite a head themselves. They mark the fields to remove with `FieldTable.drop` and add new
 /// lines here. The head writers apply both in the single pass that they make anyway.
 public struct HeadEdits: @unchecked Sendable {
-    /// The limit for the field lines that a route adds. Together with the largest head that an engine buffers, they fit
-    /// in the headroom before a received body.
+    /// The size limit for the header lines that a route adds to a message. It ensures that the rewritten head still
+    /// fits in the receive buffer's headroom, in front of the body.
     public static let maximumBytes = 32 << 10
     private static let capacity = 4
 
@@ -31,7 +31,8 @@ public struct HeadEdits: @unchecked Sendable {
 /// The changes to make to a client's request head when it is written for the backend.
 public struct RequestEdits: @unchecked Sendable {
     public var lines = HeadEdits()
-    /// The part of the client's path that is forwarded after `pathPrefix`, or nil to forward the path unchanged.
+    /// When a route rewrites the path prefix, the rest of the client's path, which is forwarded after `pathPrefix`. If
+    /// nil, the path is forwarded unchanged.
     public var pathSuffix: ByteSlice?
     public var pathPrefix = UnsafeRawBufferPointer.empty
     /// The Host value to send to the backend, or empty to keep the host that the client requested.

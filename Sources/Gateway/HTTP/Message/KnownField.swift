@@ -12,6 +12,6 @@ public enum KnownField: UInt8, Sendable {
     case proxyAsserted
     /// A name such as X_Forwarded_For, which backends may treat as equal to one of the known fields.
     case lookalike
-    /// A request step has removed or replaced the field, so it is not forwarded.
+    /// A route policy has removed or replaced this header field, so it is not forwarded.
     case dropped
 }

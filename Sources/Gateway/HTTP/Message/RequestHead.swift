@@ -1,13 +1,15 @@
 /// A parsed request head. It holds offsets into the message and the facts derived from it, but owns no bytes.
 public struct RequestHead: Sendable {
-    /// The properties that `Exchange` needs. The rest of the head is for routing and forwarding.
+    /// The properties of the request that determine framing, connection reuse and retries. The rest of the head is for
+    /// routing and forwarding.
     public var traits = RequestTraits()
     /// The method token exactly as the client sent it.
     public var methodName = ByteSlice.empty
     /// The path that is forwarded to backends. It is never empty, and is `/` for the asterisk-form. Routing uses
     /// `normalizedPath` instead.
     public var path = ByteSlice.empty
-    /// The length of the normalized path in the field table, or 0 if `path` is already normalized.
+    /// The length of the normalized path in the `FieldTable` that the head was parsed into, or 0 if `path` is already
+    /// normalized.
     public var normalizedPathLength = 0
     /// The query as the client sent it, without the question mark.
     public var query = ByteSlice.empty
@@ -32,7 +34,8 @@ public struct RequestHead: Sendable {
     /// The Max-Forwards value of an OPTIONS request (RFC 9110 section 7.6.2). At 0 the gateway responds itself. It is
     /// nil for other methods, whose field is forwarded unchanged.
     public var maxForwards: UInt32?
-    /// The number of entries in the field table that belong to this head.
+    /// The number of header fields of this request, which are the first entries of the `FieldTable` that it was parsed
+    /// into.
     public var fieldCount = 0
     /// The length of the head, including the final empty line.
     public var byteCount = 0

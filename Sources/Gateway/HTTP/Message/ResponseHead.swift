@@ -1,6 +1,7 @@
 /// A parsed response head. It holds offsets into the message and owns no bytes.
 public struct ResponseHead: Sendable {
-    /// The properties that `Exchange` needs. The rest of the head is for forwarding.
+    /// The properties of the response that determine framing and connection reuse. The rest of the head is for
+    /// forwarding.
     public var traits = ResponseTraits()
     /// The reason phrase as the backend sent it, which may be empty.
     public var reason = ByteSlice.empty
@@ -11,7 +12,8 @@ public struct ResponseHead: Sendable {
     /// True if the head was malformed and parsed leniently, so that its field lines must be rewritten instead of
     /// copied.
     public var isRepaired = false
-    /// The number of entries in the field table that belong to this head.
+    /// The number of header fields of this response, which are the first entries of the `FieldTable` that it was parsed
+    /// into.
     public var fieldCount = 0
     /// The length of the head, including the final empty line.
     public var byteCount = 0

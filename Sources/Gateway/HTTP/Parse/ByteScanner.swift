@@ -48,7 +48,7 @@ public enum ByteScanner {
         tokenEnd(bytes, after: plainTokenEnd(bytes, from: start))
     }
 
-    /// Returns the end of a token, continuing from an index at which `plainTokenEnd` stopped.
+    /// Returns the index after an HTTP token, resuming the scan where the faster `plainTokenEnd` stopped.
     @inline(__always)
     static func tokenEnd(_ bytes: RawSpan, after plainTokenEnd: Int) -> Int {
         var index = plainTokenEnd

@@ -64,10 +64,11 @@ public enum ClientAddressResolver {
 /// address, the one after it.
 private struct ForwardedHopChain {
     let trusted: UnsafeBufferPointer<IPNetwork>
-    /// The best candidate for the client's address so far. If it is nil, the next hop is taken whether it is trusted or
-    /// not.
+    /// The best candidate for the original client's address among the forwarded hops scanned so far. If it is nil, the
+    /// next hop is taken whether it is trusted or not.
     private(set) var client: IPAddress?
-    /// True if the last untrusted hop used HTTPS, even if that hop hides its address.
+    /// True if the last untrusted hop in the Forwarded chain, which counts as the client, used HTTPS, even if that hop
+    /// hides its address.
     private(set) var isHTTPS = false
     private var isEmpty = true
 

@@ -1,9 +1,10 @@
 /// Parses the elements of a Forwarded field (RFC 7239 section 4).
 struct ForwardedFieldParser {
     enum Element {
-        /// An element with the unquoted value of its `for` parameter, or nil if it has no such parameter.
+        /// An element of a Forwarded field, with the unquoted value of its `for` parameter, or nil if it has no such
+        /// parameter.
         case hop(ByteSlice?)
-        /// An element whose `for` value still contains backslash escapes.
+        /// An element of a Forwarded field whose `for` value still contains backslash escapes.
         case escapedHop(ByteSlice)
         /// An empty list element between two commas (RFC 9110 section 5.6.1.2).
         case empty
@@ -12,7 +13,7 @@ struct ForwardedFieldParser {
 
     private(set) var position: Int
     let end: Int
-    /// True if the most recently parsed element has `proto=https`.
+    /// True if the most recently parsed element of the Forwarded field has `proto=https`.
     private(set) var isHTTPS = false
 
     init(position: Int, end: Int) {
@@ -20,7 +21,7 @@ struct ForwardedFieldParser {
         self.end = end
     }
 
-    /// Parses one element and the comma after it. Empty parameters between semicolons are allowed.
+    /// Parses one element of a Forwarded field and the comma after it. Empty parameters between semicolons are allowed.
     mutating func nextElement(_ bytes: RawSpan) -> Element {
         var element = Element.empty
         isHTTPS = false
@@ -46,8 +47,8 @@ struct ForwardedFieldParser {
 
     private func isSeparator(_ byte: UInt8) -> Bool { byte == .comma || byte == .semicolon }
 
-    /// Parses one `name=value` parameter and returns the hop that it names, if any. Returns nil if the parameter is
-    /// malformed.
+    /// Parses one `name=value` parameter of a Forwarded element and returns the hop that it names, if any. Returns nil
+    /// if the parameter is malformed.
     private mutating func parseParameter(_ bytes: RawSpan) -> Element? {
         let nameEnd = min(ByteScanner.tokenEnd(bytes, from: position), end)
         let name = ByteSlice(from: position, to: nameEnd)

@@ -10,7 +10,7 @@ extension KnownField {
     /// field.
     static func classifyLookalike(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         var text = InlineArray<32, UInt8>(repeating: 0)
-        // Truncating is safe, because longer names can only match by prefix.
+        // Truncating the field name is safe, because longer names can only match a known prefix such as `X-Forwarded-`.
         let count = min(Int(name.count), text.count)
         for index in 0..<count { text[index] = ByteScanner.byte(bytes, name.start + index).cgiNormalized }
         return classifyPlain(text.span.bytes, ByteSlice(offset: 0, count: count)) == .unknown ? .unknown : .lookalike

@@ -65,7 +65,8 @@ public enum PathNormalizer {
         let path: UnsafeMutableRawBufferPointer
         let start: Int
         let normalized: UnsafeMutableRawBufferPointer
-        /// The end of the forwarded path so far. The leading slash at `start` is already in place.
+        /// The end offset of the path for the backend that has been written so far. Its leading slash at `start` is
+        /// already in place.
         private(set) var end: Int
         private(set) var normalizedEnd = 1
         private var segmentStart: Int
@@ -141,8 +142,8 @@ public enum PathNormalizer {
             normalizedEnd = normalizedSegmentStart
         }
 
-        /// Removes the segment before a `..`. An empty segment exists only in the forwarded path, so the normalized
-        /// path is then unchanged.
+        /// Removes the segment before a `..` from both the path for the backend and the normalized path. The normalized
+        /// path has no empty segments, so it is unchanged if the removed segment is empty.
         private mutating func dropPreviousSegment() {
             end -= 1
             guard path[end - 1] != .slash else { return }

@@ -12,7 +12,8 @@ public enum ProxyAssertedField {
     /// The field may identify the client. Unrecognized `X-Forwarded-*` fields fall into this category.
     case identity
 
-    /// Categorizes a field for whose name `matches` returns true.
+    /// Categorizes a header that proxies set, such as X-Forwarded-Port, by what it reports: the URL, a hop or the
+    /// client's identity. `matches` must be true for `name`.
     public init(_ name: ByteSlice, of source: UnsafeRawBufferPointer) {
         if Self.urlNames.contains(where: { source.equalsIgnoringCase(name, $0) }) {
             self = .url

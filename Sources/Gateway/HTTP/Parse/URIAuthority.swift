@@ -28,8 +28,8 @@ struct URIAuthority {
             isNormalized: isNormalized && ByteScanner.byte(bytes, hostEnd &- 1) != .period)
     }
 
-    /// Returns the first address of a comma-separated list, so that no backend sees the list. A gRPC client with the
-    /// target `ipv4:A,B` sends such a list as its authority.
+    /// Parses an authority that is a comma-separated list of IPv4 addresses and returns the first, so that no backend
+    /// sees the list. A gRPC client with the target `ipv4:A,B` sends such an authority.
     @inline(never)
     private static func firstAddress(_ bytes: RawSpan, of list: ByteSlice) throws(HeadParseError) -> URIAuthority {
         var firstComma: Int?

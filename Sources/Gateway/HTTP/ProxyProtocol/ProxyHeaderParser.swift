@@ -42,7 +42,7 @@ public enum ProxyHeaderParser {
         guard ByteScanner.byte(bytes, end + 1) == .lineFeed else { return .invalid(.malformed) }
         var tokens = SpaceSeparatedTokenizer(position: 6, end: end)
         guard let family = tokens.next(bytes) else { return .invalid(.malformed) }
-        // After UNKNOWN, the specification requires the rest of the line to be ignored.
+        // The PROXY protocol specification requires the rest of the line after `UNKNOWN` to be ignored.
         if isEqual(bytes, family, "UNKNOWN") { return .complete(ProxyHeader(byteCount: end + 2, client: nil)) }
         let addressFamily: Int32
         if isEqual(bytes, family, "TCP4") {

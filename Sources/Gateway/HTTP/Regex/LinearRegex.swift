@@ -7,7 +7,7 @@ public struct LinearRegex: Sendable {
 
     struct Position: Sendable {
         var bytes: ByteClass
-        /// The positions that may follow this one.
+        /// The positions in the regular expression (NFA states) that may match the byte after this position's.
         var follow = RegexPositionSet()
     }
 
@@ -59,7 +59,7 @@ public struct LinearRegex: Sendable {
         for copy in 0..<copies {
             let previousCount = positions.count
             var fragment = try add(node)
-            // The operand matches only the empty string, so repeating it changes nothing.
+            // The repeated subexpression matches only the empty string, so repeating it changes nothing.
             if positions.count == previousCount { return fragment }
             if maxCount == nil, copy == copies - 1 { link(fragment.last, to: fragment.first) }
             fragment.isOptional = fragment.isOptional || copy >= minCount
@@ -95,6 +95,8 @@ public struct CompiledRegex {
         matchesEmpty = regex.matchesEmpty
     }
 
+    /// Compiles a regular expression into the arena.
+    ///
     /// - Parameter source: A regular expression that configuration validation has already accepted.
     public init(source: String, in arena: MemoryArena) {
         guard let regex = try? LinearRegex(source) else { preconditionFailure("the regex was validated earlier") }
@@ -115,8 +117,8 @@ public struct CompiledRegex {
 }
 
 extension LinearRegex {
-    /// Whether some position accepts an uppercase letter but not its lowercase form. Only then can ignoring case change
-    /// the result for a lowercase string.
+    /// Whether some part of the regular expression accepts an uppercase letter but not its lowercase form. Only then
+    /// can ignoring case change the result for a lowercase string.
     public var requiresUppercase: Bool {
         positions.contains { position in
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains {
@@ -147,8 +149,8 @@ private struct RegexMatchState {
     /// Whether the input consumed so far is a match.
     var isAccepting: Bool { isMatch }
 
-    /// Consumes one input byte, which may match as either `byte` or `other`. Returns false once no continuation can
-    /// match.
+    /// Advances the regex match by one input byte, which may match as either `byte` or `other`, such as its other
+    /// letter case. Returns false once the input can no longer match.
     mutating func advance(_ byte: UInt8, or other: UInt8) -> Bool {
         var candidates = next
         next = RegexPositionSet()

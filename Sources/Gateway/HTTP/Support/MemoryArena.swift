@@ -10,12 +10,16 @@ public final class MemoryArena {
     private var internedStrings: [String: UnsafeRawBufferPointer] = [:]
     private let blockSize: Int
 
+    /// Creates an empty arena.
+    ///
     /// - Parameter blockSize: The size of each underlying allocation. It wastes least when it is close to the total
     ///   size of the contents.
     public init(blockSize: Int = 4096) { self.blockSize = blockSize }
 
     deinit { for block in blocks { block.deallocate() } }
 
+    /// Copies the elements into the arena.
+    ///
     /// - Parameter elements: Values of a trivial type, because the arena never releases references.
     public func copy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
         precondition(_isPOD(Element.self), "the arena never releases references")

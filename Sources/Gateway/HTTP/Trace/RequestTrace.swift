@@ -91,7 +91,7 @@ public struct RequestTrace {
         }
     }
 
-    /// Returns whether the given client field holds the request ID that is being preserved.
+    /// Returns whether `other` is the header with the client's own request ID and that ID is forwarded to the backend.
     @inline(__always)
     public func preserves(_ other: HeaderField) -> Bool { requestID == .preserved(other.value) }
 

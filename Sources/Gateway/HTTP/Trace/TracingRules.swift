@@ -27,7 +27,7 @@ public struct RequestIDField {
 
     func deallocate() { text.deallocate() }
 
-    /// The field name followed by a colon and a space.
+    /// The name of the request ID header, followed by a colon and a space.
     @inline(__always)
     public var linePrefix: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
 

@@ -40,7 +40,8 @@ public enum ForwardingFieldsWriter {
         for index in all.indices { _ = copyLines(of: all[index], head, source, fields, &output) }
     }
 
-    /// Appends the trusted peer to X-Forwarded-For, and preserves the scheme and host that the peer reported.
+    /// Writes X-Forwarded-For for a request from a trusted proxy, with that proxy's address appended. The scheme and
+    /// host that the proxy reported are preserved.
     private static func appendToXForwardedFor(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ output: inout HeadWriter
@@ -70,8 +71,8 @@ public enum ForwardingFieldsWriter {
         output.write("\r\n")
     }
 
-    /// Writes a Forwarded field with an element for this hop. Earlier elements are preserved if the peer is trusted for
-    /// this field.
+    /// Writes a Forwarded field with an element for this hop. Earlier elements are preserved if the request came from a
+    /// proxy that is trusted for this field.
     private static func writeForwarded(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ output: inout HeadWriter

@@ -1,8 +1,8 @@
 import Glibc
 import Posix
 
-/// A preformatted HTTP date, such as `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110 section 5.6.7). Each worker formats one
-/// per second.
+/// A preformatted HTTP date, such as `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110 section 5.6.7). Each worker caches one
+/// and formats it again at most once per second.
 public struct HTTPDate: Sendable {
     private var text = InlineArray<29, UInt8>(repeating: 0x20)
 

@@ -27,11 +27,12 @@ package struct ACMEChallenge: Equatable, Sendable {
             && text.utf8.allSatisfy { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
     }
 
-    /// A hash of the key authorization. Nodes report the hash to each other to confirm that they serve this challenge.
+    /// A hash of the ACME key authorization. Nodes report the hash to each other to confirm that they serve this
+    /// challenge.
     package var fingerprint: UInt64 { StableHash.hash(keyAuthorization) }
 
-    /// The route that serves the key authorization for http-01. It applies to every host, because a route for a single
-    /// host would stop that host's other requests from reaching the routes for all hosts.
+    /// The route that serves the key authorization for an ACME http-01 challenge. It applies to every host, because a
+    /// route for a single host would stop that host's other requests from reaching the catch-all routes.
     fileprivate var route: Route {
         var route = Route(
             name: "acme-challenge", paths: ["/.well-known/acme-challenge/\(token)"], pathType: .exact, everyHost: true,

@@ -15,7 +15,7 @@ package enum ACMEError: Error, Sendable, CustomStringConvertible {
     /// The response of the ACME server does not conform to RFC 8555.
     case unexpectedResponse(String)
     case tlsError(TLSError)
-    /// The order did not complete in time. A later attempt resumes it.
+    /// The ACME order did not complete in time. A later attempt resumes it.
     case timedOut
 
     package var description: String {
@@ -120,7 +120,7 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
 
     package var description: String {
         let text = detail ?? subproblems?.first?.detail ?? type ?? "HTTP status \(status ?? 0)"
-        // The server's text reaches logs and terminals, so truncate it and replace control characters.
+        // The ACME server's error text reaches logs and terminals, so truncate it and replace control characters.
         return String(
             text.unicodeScalars.prefix(Self.maxDescriptionScalars).map { $0.value < 0x20 ? " " : Character($0) })
     }

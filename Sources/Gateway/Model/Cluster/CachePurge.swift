@@ -9,7 +9,7 @@ package enum CachePurge: Equatable, Sendable {
     package enum Limit {
         package static let pathBytes = 1024
         package static let tagBytes = 256
-        /// The maximum length of a purge's human-readable description in the journal.
+        /// The maximum length of a cache purge's human-readable description in the cluster's journal of changes.
         package static let textBytes = 2 * pathBytes
     }
 

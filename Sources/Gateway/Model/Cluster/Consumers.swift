@@ -16,7 +16,7 @@ package struct Consumers: Equatable, Sendable {
 }
 
 package struct Consumer: Equatable, Sendable {
-    /// The groups that the consumer belongs to, sorted by name.
+    /// The groups that the consumer (an API client) belongs to, sorted by name.
     package var groups: [String]
     /// The consumer's API keys, oldest first. Any one of them authenticates the consumer.
     package var keys: [ConsumerKey] = []
@@ -27,7 +27,7 @@ package struct Consumer: Equatable, Sendable {
 
 /// The stored form of an API key. It holds only a digest, from which the key cannot be recovered.
 package struct ConsumerKey: Equatable, Sendable {
-    /// The first characters of the key, by which users can tell their keys apart.
+    /// The first characters of the API key, by which users can tell their keys apart.
     package var id: String
     package var digest: SecretDigest
     package var createdAt: WallTime
@@ -64,7 +64,7 @@ package struct ConsumerSecret: Sendable {
 
 package struct ConsumerChange: Equatable, Sendable {
     package enum Change: Equatable, Sendable {
-        /// Creates the consumer, or replaces its groups if it exists.
+        /// Creates the consumer (an API client), or replaces its groups if it exists.
         case put(groups: [String])
         case remove
         case addKey(ConsumerKey)

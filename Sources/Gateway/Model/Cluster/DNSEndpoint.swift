@@ -16,7 +16,8 @@ package struct DNSEndpoint: Sendable, Comparable {
     }
 
     package enum Limit {
-        /// The maximum number of endpoints for one name. Endpoints are sorted by address, and the excess is dropped.
+        /// The maximum number of resolved addresses that are kept for one DNS name. They are sorted by address, and the
+        /// excess is dropped.
         package static let endpoints = GatewayConfiguration.Limit.backendsPerUpstream
     }
 

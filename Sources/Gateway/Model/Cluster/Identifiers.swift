@@ -54,7 +54,7 @@ package enum HealthStatus: String, Hashable, Sendable, CaseIterable {
 /// A backend's health status and the reason for it, such as `connect refused` or `status 503`.
 package struct HealthVerdict: Equatable, Sendable {
     package var status: HealthStatus
-    /// The human-readable reason, truncated to `GatewayLimits.reasonBytes`.
+    /// The human-readable reason for the backend's health status, truncated to `GatewayLimits.reasonBytes`.
     package var reason: String
 
     package init(_ status: HealthStatus, reason: String) {

@@ -5,7 +5,8 @@ import Posix
 package struct IssuerKeys: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var keys: JWKS
-        /// The last time at which the issuer is known to have published these keys, according to the replicated state.
+        /// The last time at which the JWT issuer is known to have published these public keys, according to the
+        /// replicated state.
         package var at: WallTime
 
         package init(_ keys: JWKS, at: WallTime) {
@@ -19,18 +20,19 @@ package struct IssuerKeys: Equatable, Sendable {
         package static let urlBytes = 2048
     }
 
-    /// How long keys remain valid after the issuer was last seen to publish them.
+    /// How long a JWT issuer's replicated public keys remain valid after the issuer was last seen to publish them.
     package static let lifetime = Nanoseconds.seconds(86_400)
-    /// The minimum time between two log entries that only confirm an issuer's unchanged keys.
+    /// The minimum time between two Raft log entries that only confirm a JWT issuer's unchanged public keys.
     private static let refreshInterval = Nanoseconds.seconds(3600)
 
     package var entries: [String: Entry] = [:]
 
     package init() {}
 
-    /// Returns the next change that the leader should propose, or nil if the replicated keys are up to date.
+    /// Returns the next change to the replicated JWT verification keys that the Raft leader should propose, or nil if
+    /// they are up to date.
     ///
-    /// - Parameter fetched: The keys that the leader has fetched from the issuers.
+    /// - Parameter fetched: The keys that the leader has fetched from the issuers, by URL.
     package func nextChange(to fetched: [String: Entry], at now: WallTime) -> IssuerKeysChange? {
         for (url, entry) in entries where entry.at + Self.lifetime <= now {
             return IssuerKeysChange(url: url, keys: nil, at: now)
@@ -50,7 +52,7 @@ package struct IssuerKeys: Equatable, Sendable {
     }
 }
 
-/// A command that stores an issuer's keys, or removes its expired keys if `keys` is nil.
+/// A Raft command that stores a JWT issuer's public keys, or removes its expired keys if `keys` is nil.
 package struct IssuerKeysChange: Equatable, Sendable {
     package var url: String
     package var keys: JWKS?

@@ -1,7 +1,8 @@
 /// The capabilities that a node reports, which depend on its version, its node file and its stored state.
 package struct NodeCapabilities: Equatable, Sendable {
     package var newestLevel: Int
-    /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
+    /// False if the node cannot serve virtual addresses, because its provider is `none`. It is nil for older gwnode
+    /// versions, which do not report this.
     package var canHoldAddresses: Bool?
     package var hasSkippedChanges: Bool
 

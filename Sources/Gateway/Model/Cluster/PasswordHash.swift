@@ -12,7 +12,7 @@ package struct PasswordHash: Equatable, Sendable {
     /// The hash in crypt(5) format: method, cost, salt and digest.
     package let text: String
 
-    /// Wraps a hash that was stored earlier.
+    /// Wraps an existing password hash in crypt(5) format.
     package init(text: String) { self.text = text }
 
     /// Hashes `password` with yescrypt, using a random salt and libcrypt's default cost. Returns nil if there is not

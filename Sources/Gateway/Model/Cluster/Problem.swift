@@ -3,11 +3,11 @@ import Posix
 /// A problem with the cluster or a node, described so that an on-call operator can act on it.
 package struct Problem: Equatable, Sendable {
     package enum Severity: UInt8, Hashable, Sendable, Comparable, CaseIterable {
-        /// Clients are not affected yet.
+        /// The problem does not affect clients yet.
         case warning = 1
         /// Some requests fail or are slower, or the next failure will affect clients.
         case degraded = 2
-        /// Clients are not served.
+        /// The problem prevents clients from being served.
         case outage = 3
 
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }

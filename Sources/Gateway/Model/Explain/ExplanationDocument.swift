@@ -1,7 +1,7 @@
 import HTTP
 import Posix
 
-/// The description of a request that a user passes to `gwnode explain`.
+/// A hypothetical request that a user passes to `gwnode explain` to see how the gateway would route and handle it.
 package struct RequestToExplain: Equatable, Sendable {
     package var method: String
     /// The absolute URL, including scheme and host.
@@ -17,14 +17,15 @@ package struct RequestToExplain: Equatable, Sendable {
         self.client = client
     }
 
-    /// The client address that is assumed if the user gives none. It is from a range reserved for documentation (RFC
-    /// 5737).
+    /// The client address that `gwnode explain` assumes if the user gives none. It is from a range reserved for
+    /// documentation (RFC 5737).
     package static let defaultClient = "192.0.2.1"
 }
 
-/// The response body of `GET /v1/explain`.
+/// The response body of `GET /v1/explain`, which describes how the gateway would route and handle a hypothetical
+/// request.
 package struct ExplanationDocument: Codable, Sendable {
-    /// The decision of one step in the processing of the request.
+    /// The decision that one processing step, such as routing, would make about the request that is being explained.
     package struct Step: Codable, Sendable {
         package var step: String
         package var decision: String
@@ -39,7 +40,8 @@ package struct ExplanationDocument: Codable, Sendable {
     package var route: String?
     /// The zero-based index of the matching route in the gateway file.
     package var index: Int?
-    /// The steps in the order in which the request passes through them.
+    /// The gateway's processing steps for the explained request, in the order in which the request would pass through
+    /// them.
     package var steps: [Step] = []
     /// The status with which the gateway would respond itself. It is absent if the request would go to a backend.
     package var status: Int?

@@ -5,7 +5,8 @@ package struct ACMESettings: Equatable, Sendable {
     /// The credentials that a CA issues to a customer for external account binding.
     package struct ExternalAccount: Equatable, Sendable {
         package var id: String
-        /// The path of a file, present on every node, that holds the base64url-encoded HMAC key.
+        /// The path of a file, present on every node, that holds the base64url-encoded HMAC key for ACME external
+        /// account binding.
         package var key: String
 
         package init(id: String, key: String) {

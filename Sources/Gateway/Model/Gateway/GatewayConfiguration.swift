@@ -7,16 +7,17 @@ import VirtualIP
 /// A value returned by `GatewayConfiguration.read` is consistent: names are unique, every route's upstream exists, and
 /// every number is in range.
 package struct GatewayConfiguration: Equatable, Sendable {
-    /// The virtual addresses, at most `Limit.virtualAddresses`. Only the leader holds them, unless `spreadsAddresses`
-    /// is set.
+    /// The virtual IP addresses, at most `Limit.virtualAddresses`. Only the Raft leader serves them, unless
+    /// `spreadsAddresses` is set.
     package var virtualAddresses: [IPAddress]
     /// Whether the virtual addresses are distributed across the nodes. Each address is still held by only one node.
     package var spreadsAddresses: Bool
-    /// There is at least one listener, and listener names and ports are unique.
+    /// The ports that serve clients. There is at least one listener, and listener names and ports are unique.
     package var listeners: [Listener]
     /// The routes in file order. The order does not affect routing; see `Route`.
     package var routes: [Route]
-    /// Upstream names are unique. An upstream that no route uses is allowed, and its backends are still health-checked.
+    /// The named groups of backends. Names are unique. An upstream that no route uses is allowed, and its backends are
+    /// still health-checked.
     package var upstreams: [Upstream]
     /// The client limits, timeouts and trusted proxies, which apply to all listeners.
     package var clients: ClientPolicy

@@ -8,7 +8,8 @@ package struct RateLimit: Equatable, Sendable {
         /// Counts by client address, or by /64 prefix for IPv6.
         case address
         case route
-        /// Counts by consumer. Requests without a consumer are counted by client address.
+        /// Counts requests by authenticated consumer (API client). Requests without a consumer are counted by client
+        /// address.
         case consumer
         /// Counts by the value of this header. Requests without the header are counted by client address.
         case header(String)
@@ -40,7 +41,7 @@ package struct RateLimit: Equatable, Sendable {
     package var name: String
     /// The allowed request rate, or nil if only concurrent requests are limited.
     package var rate: Rate?
-    /// The maximum number of requests in flight on each node, or nil for no limit.
+    /// The maximum number of requests in flight for one rate limit key on each node, or nil for no limit.
     package var concurrent: Int?
     package var keySource: KeySource
     /// Whether the limit only counts the requests that it would reject, without rejecting them.

@@ -15,7 +15,8 @@ enum PublicKeyParameters {
         defer { ERR_clear_error() }
         guard let builder = OSSL_PARAM_BLD_new() else { return nil }
         defer { OSSL_PARAM_BLD_free(builder) }
-        // The builder stores pointers, so every name and value must stay alive until `encodeKey` has returned.
+        // OpenSSL's parameter builder stores pointers, not copies, so every name and value must stay alive until
+        // `encodeKey` has returned.
         switch self {
         case .rsa(let modulus, let exponent):
             let n = BN_bin2bn(modulus, Int32(clamping: modulus.count), nil)
@@ -36,7 +37,7 @@ enum PublicKeyParameters {
         }
     }
 
-    /// Returns a parameter name as a C string that outlives the call, which a bridged `String` does not.
+    /// Returns an OpenSSL parameter name as a C string that outlives the call, which a bridged `String` does not.
     private static func name(_ name: StaticString) -> UnsafePointer<CChar> {
         UnsafeRawPointer(name.utf8Start).assumingMemoryBound(to: CChar.self)
     }

@@ -54,6 +54,8 @@ package final class VerificationKey: @unchecked Sendable {
         self.init(.secret(secret), id: id, algorithm: algorithm, secret)
     }
 
+    /// Creates a JWT verification key from a public key.
+    ///
     /// - Parameter key: A DER-encoded SubjectPublicKeyInfo (RFC 5280 section 4.1.2.7).
     convenience init(publicKey key: [UInt8], id: String?, algorithm: JWTAlgorithm?) throws(VerificationKeyError) {
         let parsed = key.withUnsafeBufferPointer { bytes in
@@ -67,7 +69,7 @@ package final class VerificationKey: @unchecked Sendable {
             EVP_PKEY_free(parsed)
             throw error
         }
-        // Encode the key again, because the same key can arrive in several encodings.
+        // Encode the public key again, so that equal keys compare equal even if they arrived in different encodings.
         self.init(material, id: id, algorithm: algorithm, Self.derEncoding(of: parsed))
     }
 

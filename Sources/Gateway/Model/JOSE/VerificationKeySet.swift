@@ -4,7 +4,7 @@ import HTTP
 /// The parsed keys with which the JWTs of one issuer are verified.
 package struct VerificationKeySet: Sendable {
     static let maxKeys = 64
-    /// The maximum number of keys that are tried on one token.
+    /// The maximum number of keys that are tried when verifying one JWT's signature.
     private static let maxKeysTried = 8
 
     package let all: [VerificationKey]
@@ -27,7 +27,8 @@ package struct VerificationKeySet: Sendable {
         } else {
             let value: JSON5Value
             do throws(JSON5SyntaxError) { value = try JSON5Parser.parse(text) } catch {
-                // The parser's own message quotes the text, which may be a secret.
+                // Do not pass on the JSON parser's message, because it quotes the input, which may contain a secret
+                // key.
                 throw VerificationKeyError("not a JWK set: invalid JSON at byte \(error.offset)")
             }
             let members: [JSON5Value]

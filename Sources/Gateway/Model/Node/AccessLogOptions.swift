@@ -2,7 +2,7 @@ package struct AccessLogOptions: Equatable, Sendable {
     package static let maxLineBytes = 4096
 
     package enum Destination: Equatable, Sendable {
-        /// A file that is opened for appending and can be reopened on request, for log rotation.
+        /// The access log is appended to a file, which can be reopened on request for log rotation.
         case file(path: String)
         case standardOutput
     }

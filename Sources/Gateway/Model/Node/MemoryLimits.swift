@@ -1,7 +1,7 @@
 /// Limits on the memory that one worker's connections may use.
 package struct MemoryLimits: Sendable {
-    /// The amount of buffered unsent and unread data above which each receive is limited to
-    /// `ScratchBuffer.headCapacity`, so that many slow readers use little memory each.
+    /// The amount of data buffered in one worker above which each socket read is limited to
+    /// `ScratchBuffer.headCapacity`, so that many slow clients use little memory each.
     package var softLimitBytes: Int
     /// The maximum number of free buffers that each size class retains for reuse. Any excess is freed.
     package var spareTiny: Int
@@ -36,7 +36,8 @@ package enum ScratchBuffer {
     package static let tailroom = 64
     /// The maximum size of one receive while a message head is expected.
     package static let headCapacity = 16 << 10
-    /// The maximum size of an incomplete message head that an engine buffers. The worker collects longer heads itself.
+    /// The maximum size of an incomplete message head that the I/O engine buffers between reads. The worker collects
+    /// longer heads itself.
     package static let unreadCapacity = 32 << 10
 
     package static let total = headroom + capacity + tailroom

@@ -39,15 +39,16 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var timing: TimingProfile
     /// The time that requests in flight get to finish before a planned move of the virtual addresses.
     package var moveTimeout: Nanoseconds
-    /// The time that the old process gets after an upgrade to finish work that the new process cannot take over.
+    /// The time that the old process gets after an in-place upgrade to finish work that the new process cannot take
+    /// over.
     package var upgradeTimeout: Nanoseconds
-    /// Whether open client connections migrate with the virtual addresses.
+    /// Whether open client connections migrate to the node that takes over the virtual addresses.
     package var movesConnections: Bool
     /// Whether the state of client connections is shared with other nodes, so that the connections can be rebuilt if
     /// this machine dies.
     package var rebuildsConnections: Bool
-    /// The path of the gateway file that seeds revision 1 if the cluster has no configuration yet. It is resolved like
-    /// `dataDirectory`.
+    /// The path of the gateway file that becomes the cluster's first configuration if it has none yet. It is resolved
+    /// like `dataDirectory`.
     package var gatewayFile: String?
     /// The number of worker threads, 1…256, or nil for one per processor.
     package var workers: Int?
@@ -139,9 +140,10 @@ package struct NodeConfiguration: Equatable, Sendable {
     package static let maxMoveTimeout = Nanoseconds.seconds(60)
 
     package struct ScalingHook: Equatable, Sendable {
-        /// The path of the scaling hook's program, resolved like `dataDirectory`.
+        /// The path of the program that is run for each autoscaling decision. A relative path has been resolved against
+        /// the directory of the node file.
         package var path: String
-        /// The time after which the scaling hook is killed.
+        /// The time after which the program that is run for an autoscaling decision is killed.
         package var timeout: Nanoseconds
 
         package init(path: String, timeout: Nanoseconds = .seconds(30)) {
@@ -155,8 +157,8 @@ package struct NodeConfiguration: Equatable, Sendable {
 
 /// The mechanism by which a node claims and releases virtual addresses.
 package enum VirtualAddressProvider: Equatable, Sendable {
-    /// Uses addresses in 127.0.0.0/8, on which only the holder listens. This needs no privileges and suits a cluster on
-    /// one machine.
+    /// Uses virtual addresses in 127.0.0.0/8, on which only the node that currently owns them listens. This needs no
+    /// privileges and suits a cluster on one machine.
     case loopback
     /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN.
     case netlink(interface: String)
@@ -168,14 +170,16 @@ package enum VirtualAddressProvider: Equatable, Sendable {
 
 /// A preset of failure detection timings for a kind of network. The raw value is the keyword in the node file.
 package enum TimingProfile: String, Hashable, Sendable, CaseIterable {
-    /// The timing for nodes on one switch whose hosts allow real-time scheduling.
+    /// The failure detection timing for nodes on one switch whose hosts allow real-time scheduling.
     case fast
-    /// The timing for nodes on one switch or in one rack.
+    /// The failure detection timing for nodes on one switch or in one rack.
     case lan
-    /// Like `lan` with a quarter of the heartbeats, for clusters that are idle most of the time.
+    /// The failure detection timing for clusters that are idle most of the time. It is like `lan` with a quarter of the
+    /// heartbeats.
     case calm
-    /// The timing for machines that are short of CPU time, such as virtual machines with noisy neighbors.
+    /// The failure detection timing for machines that are short of CPU time, such as virtual machines with noisy
+    /// neighbors.
     case cautious
-    /// The timing for nodes at different sites.
+    /// The failure detection timing for nodes at different sites.
     case wan
 }

@@ -1,4 +1,5 @@
-/// The requests and refusals of one rate limit key in roughly the last minute.
+/// The request and rejection counts, over roughly the last minute, of one heavily used rate limit key, such as a client
+/// address.
 package struct BusyRateLimitKey: Equatable, Sendable {
     package enum Limit {
         package static let keys = 16

@@ -15,7 +15,7 @@ final class AccessLog: Sendable {
     private let options: AccessLogOptions
     private let isReopenRequested = Atomic<Bool>(false)
     private let isStopping = Atomic<Bool>(false)
-    /// The number of lines that were dequeued but could not be written to the file.
+    /// The number of access log lines that were dequeued but could not be written to the file.
     private let lostLines = Atomic<UInt64>(0)
     private let thread = Lock<Thread?>(nil)
 
@@ -29,7 +29,7 @@ final class AccessLog: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// The total number of lines that were dropped from a full queue or could not be written.
+    /// The total number of access log lines that were dropped from a full queue or could not be written.
     var droppedLines: UInt64 { queues.reduce(lostLines.load(ordering: .relaxed)) { $0 + $1.dropped } }
 
     /// Reopens the log file by path, for log rotation. Lines that are already queued go to the old file first.

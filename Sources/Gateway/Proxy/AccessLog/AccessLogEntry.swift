@@ -14,7 +14,7 @@ struct AccessLogEntry {
 
     private let base: UnsafeMutableRawPointer
     let startedAt: Instant
-    /// The response status. It stays 499 if the client disconnects before there is a response.
+    /// The response status to log. It stays 499, as in nginx, if the client disconnects before there is a response.
     var status: UInt16 = 499
     /// True if the response is complete and all of it has been handed to the kernel or is queued for sending.
     var isComplete = false
@@ -56,8 +56,8 @@ struct AccessLogEntry {
         UnsafeRawBufferPointer(start: base + range.lowerBound, count: range.count)
     }
 
-    /// Copies the logged parts of a parsed request head into the entry. The logged path is the one that backends
-    /// receive.
+    /// Copies the logged parts of a parsed request head into the access log entry. The logged path is the one that
+    /// backends receive.
     mutating func capture(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ trace: RequestTrace, _ format: AccessLogFormat, _ captures: AccessLogCaptureSet
@@ -72,7 +72,8 @@ struct AccessLogEntry {
         } else {
             let path = head.path.start..<(head.hasQuery ? target : head.path.end)
             if head.hasQuery && head.query.start != head.path.end + 1 {
-                // Removing dot segments left a gap between the path and the query, so copy the two separately.
+                // Removing dot segments left a gap between the path and the query in the request's buffer, so copy the
+                // two into the log entry separately.
                 append(head.path.range, of: source, format, AccessLogEntry.lineLimit / 2)
                 append("?")
                 append(head.query.range, of: source, format, AccessLogEntry.lineLimit / 4)
@@ -120,7 +121,7 @@ struct AccessLogEntry {
         consumer = appendText(0..<name.count, of: name, format, AccessLogEntry.consumerLimit)
     }
 
-    /// Copies the raw first line of a request whose head could not be parsed.
+    /// Copies the raw first line of a request whose head could not be parsed into the access log entry.
     mutating func captureMalformed(_ source: UnsafeRawBufferPointer, _ format: AccessLogFormat) {
         let count = source.firstIndex { $0 == .carriageReturn || $0 == .lineFeed } ?? source.count
         requestLine = appendText(0..<count, of: source, format, AccessLogEntry.lineLimit)

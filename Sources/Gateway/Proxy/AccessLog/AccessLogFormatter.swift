@@ -51,7 +51,8 @@ enum AccessLogFormatter {
         if entry.bodyBytes > 0 { output.write(decimal: entry.bodyBytes) } else { output.write("-") }
     }
 
-    /// Writes one string of the entry, or a hyphen if the string is empty, as web servers do in their logs.
+    /// Writes the string at `range` of an access log entry, or a hyphen if the string is empty, as web servers do in
+    /// their logs.
     private static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter) {
         if range.isEmpty { output.write("-") } else { output.write(entry.text(range)) }
     }
@@ -98,7 +99,8 @@ enum AccessLogFormatter {
         output.write("}")
     }
 
-    /// Writes one string member of the JSON line. `start` holds the key, the colon and the opening quote.
+    /// Writes the string at `range` of an access log entry as a JSON member. `start` holds the key, the colon and the
+    /// opening quote.
     private static func writeJSON(
         _ start: StaticString, _ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter
     ) {

@@ -5,8 +5,8 @@ import Synchronization
 final class AccessLogQueue: @unchecked Sendable {
     private let capacity: Int
     private let base: UnsafeMutableRawPointer
-    /// `head` counts all bytes that the worker has ever enqueued, and `tail` all bytes that the writer has ever
-    /// dequeued.
+    /// The ring buffer's write position: `head` counts all log bytes that the worker has ever enqueued, and `tail` all
+    /// that the writer thread has ever dequeued.
     private let head = Atomic<Int>(0)
     private let tail = Atomic<Int>(0)
     private let droppedLines = Atomic<UInt64>(0)
@@ -31,8 +31,8 @@ final class AccessLogQueue: @unchecked Sendable {
         let first = min(line.count, capacity - offset)
         (base + offset).copyMemory(from: line.baseAddress!, byteCount: first)
         if first < line.count { base.copyMemory(from: line.baseAddress! + first, byteCount: line.count - first) }
-        // Sequential consistency prevents a lost wakeup: either the writer sees this line, or this thread sees that the
-        // writer is asleep.
+        // Sequential consistency prevents a lost wakeup: either the log writer thread sees this log line, or this
+        // thread sees that the writer is asleep.
         head.store(start + line.count, ordering: .sequentiallyConsistent)
         let isHalfFull = used <= capacity / 2 && used + line.count > capacity / 2
         wakeup.notifyLineQueued(isUrgent: isHalfFull)

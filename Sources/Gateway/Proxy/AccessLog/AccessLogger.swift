@@ -7,7 +7,7 @@ import Posix
 struct AccessLogger: ~Copyable {
     private let content: AccessLogContent
     private let captures: AccessLogCaptureSet
-    /// Samples the successful requests that are logged.
+    /// Chooses which successful requests are logged when the access log records only a percentage of them.
     private var random: RandomSource
     /// The queue to the writer thread, or nil if access logging is disabled.
     private let queue: AccessLogQueue?

@@ -1,8 +1,8 @@
 import Model
 import Posix
 
-/// Upstreams with no reachable backend. `OutageProber` decides which requests probe, wait or fail. Healthy traffic
-/// never runs this code.
+/// Scheduling of requests for upstreams that have no reachable backend. `OutageProber` decides which requests try a
+/// backend to see whether it has recovered, and which wait or fail.
 extension AttemptScheduler {
     /// Decides what happens to a request for which the load balancer finds no backend.
     @inline(never)
@@ -11,7 +11,8 @@ extension AttemptScheduler {
     ) -> AttemptDecision {
         switch upstream.pointee.fallback(from: random.next(), tried: attempts.tried) {
         case .suspected(let backend):
-            // While the queue is draining, new requests must line up behind the queued ones.
+            // While the upstream's request queue is draining after an outage, new requests must line up behind the
+            // queued ones.
             if attempts.wait.isWoken || upstream.pointee.gate.pointee.queueLength == 0 { return .connect(backend) }
             return queueForBackend(&attempts, upstream, for: owner, at: now)
         case .full: return queueForCapacity(&attempts, upstream, for: owner, at: now)
@@ -25,7 +26,8 @@ extension AttemptScheduler {
         _ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, since outageStart: Instant,
         for owner: AttemptOwner, at now: Instant
     ) -> AttemptDecision {
-        // A single probe tries all backends in turn, up to a limit.
+        // A request that is probing for the end of an outage tries one backend after another, up to a limit, before it
+        // waits again.
         if attempts.wait.isProbing, attempts.tried.count < TriedBackends.capacity / 2,
             let next = upstream.pointee.backendToProbe(from: random.next(), tried: attempts.tried)
         {
@@ -59,9 +61,9 @@ extension AttemptScheduler {
         return enqueue(&attempts, upstream, for: owner, at: now)
     }
 
-    /// Sets the deadline until which the request waits for a reachable backend, unless it has one. If no backend has
-    /// seen the request, the wait counts from the start of its attempt, so that a slow connect failure does not extend
-    /// it.
+    /// Sets the deadline until which the request waits for a reachable backend, unless it already has such a deadline.
+    /// If no backend has received the request, the wait counts from the start of its last attempt, so that a slow
+    /// connect failure does not extend it.
     func setOutageDeadline(_ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, at now: Instant) {
         if attempts.wait.isForBackend { return }
         attempts.wait.isForBackend = true
@@ -76,13 +78,15 @@ extension AttemptScheduler {
         return upstream.pointee.gate.pointee.withOutage { $0.hasExpired(deadline, of: wait, at: now) }
     }
 
-    /// Records that a new connection is established, which counts as progress if the attempt is an outage probe.
+    /// Records that the attempt has connected to its backend. If the attempt is probing an upstream outage, this is a
+    /// sign of recovery, so queued requests may wait longer.
     @inline(__always)
     func recordConnected(_ attempts: Attempts) {
         if attempts.wait.isProbing { attempts.upstream?.pointee.gate.pointee.withOutage { $0.recordConnected() } }
     }
 
-    /// Handles a response to an outage probe: marks the backend as reachable and wakes queued requests.
+    /// Handles the response to a request that probed an unreachable backend: marks the backend as reachable, and wakes
+    /// requests that were queued during the outage.
     @inline(never)
     func recordProbeResponse(_ attempts: inout Attempts) {
         guard attempts.wait.isProbing, let upstream = attempts.upstream, let backend = attempts.backend else { return }
@@ -90,7 +94,8 @@ extension AttemptScheduler {
         recordConnected(attempts)
         attempts.wait = Attempts.WaitState()
         for _ in 0..<OutageProber.wakeupsPerResponse { wakeNextQueued(attempts) }
-        // The backend stays avoided until the queue is empty, so that new requests line up behind the queued ones.
+        // The load balancer keeps avoiding the recovered backend until the upstream's request queue is empty, so that
+        // new requests line up behind the queued ones.
         if upstream.pointee.gate.pointee.queueLength == 0 { backend.pointee.counters.pointee.stopAvoiding() }
     }
 }

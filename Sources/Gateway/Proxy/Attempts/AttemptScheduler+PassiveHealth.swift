@@ -13,7 +13,8 @@ extension AttemptScheduler {
         recordLatency(attempts, at: now)
     }
 
-    /// Feeds the age of the current attempt into its backend's peak EWMA, if the upstream balances by that.
+    /// Feeds the time since the current attempt started into its backend's latency average, if the upstream balances
+    /// load by latency (peak EWMA).
     @inline(__always)
     func recordLatency(_ attempts: Attempts, at now: Instant) {
         guard attempts.upstream?.pointee.algorithm == .peakEWMA else { return }
@@ -31,11 +32,13 @@ extension AttemptScheduler {
         logFailure(failure, of: attempt, in: attempts, at: now)
         switch failure {
         case .connectRefused, .connectTimedOut, .connectFailed, .closedBeforeResponse, .tlsFailed:
-            // The backend is unreachable, so avoid it immediately, until a health check succeeds or the time is up.
+            // The backend is unreachable, so steer requests away from it immediately, until a health check succeeds or
+            // the `avoidance` period ends.
             table.runtime(upstream: upstreamIndex, backend: attempt.backendIndex)
                 .avoid(until: now + avoidance, because: failure)
-            // A single close may have been caused by that one request. Repeated closes suggest a port forwarder that
-            // accepts connections for a server that is down.
+            // One connection that closes before a response may have been caused by that request. Only repeated closes
+            // mark the backend as unreachable, because they suggest a port forwarder that accepts connections for a
+            // server that is down.
             if failure != .closedBeforeResponse || count > 1 {
                 backend.pointee.counters.pointee.recordUnreachable(at: now)
                 upstream.pointee.gate.pointee.withOutage { $0.recordFailure(at: now) }

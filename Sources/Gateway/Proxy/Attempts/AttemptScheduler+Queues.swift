@@ -17,8 +17,8 @@ extension AttemptScheduler {
         return true
     }
 
-    /// Releases the attempt's share of the upstream's concurrency limit, if it holds one, and wakes the next queued
-    /// request.
+    /// Stops counting the current attempt against the upstream's concurrency limit, if it was counted, and wakes the
+    /// next queued request.
     @inline(__always)
     func releasePermit(_ attempts: inout Attempts) {
         guard attempts.current.holdsPermit, let upstream = attempts.upstream else { return }
@@ -36,7 +36,8 @@ extension AttemptScheduler {
             attempts.wait.deadline = now + upstream.pointee.limits.queueTimeout
         }
         let decision = enqueue(&attempts, upstream, for: owner, at: now)
-        // Check again, because a request that released capacity just before this one was queued did not see it.
+        // Check for capacity again: another request may have finished just before this one was queued, and then found
+        // no request to wake.
         if case .wait = decision, upstream.pointee.gate.pointee.hasCapacity(upstream.pointee.limits),
             upstream.pointee.hasCapacity(attempts.tried)
         {
@@ -105,21 +106,24 @@ extension AttemptScheduler {
         }
     }
 
-    /// Marks a queued request as woken. If it has ended meanwhile, passes the wakeup to the next one and returns false.
+    /// Marks a request in the upstream's queue as woken. If the request has ended since the wakeup was posted, wakes
+    /// the next queued request instead and returns false.
     func acceptWakeup(_ attempts: inout Attempts, as waiter: RequestQueue.Waiter, at upstream: UpstreamRuntime) -> Bool
     {
-        // The slot may now hold another request, which could even have the same ticket at a different upstream.
+        // The wakeup may be stale: the request slot may now hold another request, which could even have the same queue
+        // ticket at a different upstream.
         guard attempts.wait.ticket == waiter.ticket, attempts.upstream?.pointee.gate == upstream.gate else {
             if let next = upstream.gate.pointee.dequeue() { postWakeup(next, upstream) }
             return false
         }
         attempts.wait.isWoken = true
-        // The backends at which the request failed earlier may have recovered.
+        // The request has waited out part of an outage, so let it try again the backends at which it failed earlier.
         if attempts.wait.isForBackend { attempts.tried = TriedBackends() }
         return true
     }
 
-    /// Removes a request from the queue because it ends before it was woken, or before it handled the wakeup.
+    /// Removes a request from its upstream's queue because it ends before it was woken, or before it handled the
+    /// wakeup.
     @inline(__always)
     func cancelWaiting(_ attempts: inout Attempts) {
         if attempts.wait.ticket != 0 { leaveQueue(&attempts) }
@@ -132,8 +136,8 @@ extension AttemptScheduler {
         if !wait.isWoken, wait.ticket != Attempts.WaitState.notQueued {
             attempts.upstream?.pointee.gate.pointee.cancel(wait.ticket)
         }
-        // Wake the next request, because the remaining ones may be waiting only for capacity and would never probe the
-        // backends.
+        // A request that was waiting for a reachable backend is leaving the queue. Wake the next one, because the
+        // remaining requests may be waiting only for capacity and would never probe the backends.
         if wait.isForBackend { wakeNextQueued(attempts) }
     }
 }

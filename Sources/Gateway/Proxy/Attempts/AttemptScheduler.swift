@@ -11,7 +11,7 @@ struct AttemptScheduler {
     /// The handles of all workers, because a queued request may belong to any of them.
     let allWorkers: [WorkerHandle]
     let counters: UnsafeMutablePointer<WorkerCounters>
-    /// How long a backend that could not be reached is avoided.
+    /// How long the load balancer steers requests away from a backend that could not be reached.
     let avoidance: Nanoseconds
     var random: RandomSource
 
@@ -28,8 +28,9 @@ struct AttemptScheduler {
                 preferred: attempts.stickyBackend, clientHash: hash, random: &random, tried: attempts.tried, now: now)
             let decision = picked.map { .connect($0) } ?? fallBack(&attempts, upstream, for: owner, at: now)
             guard case .connect(let backendIndex) = decision else { return decision }
-            // The sticky backend was skipped only temporarily. Treat the substitute as sticky, so that the response
-            // sets no new cookie and the next request returns to the original backend.
+            // The sticky session's backend was skipped only temporarily. Treat the substitute backend as the sticky
+            // one, so that the response sets no new cookie and the client's next request returns to the original
+            // backend.
             if attempts.stickyBackend >= 0, attempts.stickyBackend != backendIndex,
                 upstream.pointee.keepsAffinity(attempts.stickyBackend, now)
             {
@@ -54,14 +55,16 @@ struct AttemptScheduler {
         _ now: Instant
     ) {
         if attempts.wait.ticket != 0 {
-            // The attempt of a request that was waiting out an outage is a probe for the requests that still wait.
+            // This request was waiting for an upstream outage to end, so its attempt serves as a probe that shows the
+            // other queued requests whether a backend has recovered.
             if attempts.wait.isForBackend {
                 attempts.wait.isProbing = true
             } else {
                 attempts.wait = Attempts.WaitState()
             }
         }
-        // During an outage, an attempt counts as a retry only if a backend may have received the request before.
+        // An attempt that probes an upstream outage is counted in the retry metrics only if a backend may have received
+        // the request before.
         if isRetried, !attempts.wait.isProbing || attempts.retryCost != .none {
             counters.pointee.retries.increase()
             UpstreamCounters(upstream.pointee.counters, worker: worker).countRetry()
@@ -71,7 +74,8 @@ struct AttemptScheduler {
         attempts.current.backendIndex = backendIndex
     }
 
-    /// Ends the current attempt, and releases the capacity that it held.
+    /// Ends the request's current attempt, so that it no longer counts against the concurrency limits of its backend
+    /// and upstream.
     @inline(__always)
     func endAttempt(_ attempts: inout Attempts) {
         attempts.backend?.pointee.counters.pointee.activeRequests.subtract(1, ordering: .releasing)
@@ -108,8 +112,8 @@ struct AttemptScheduler {
         attempts.count = upstream.pointee.retries
         if !isOutage { return backOffBeforeSameBackend(&attempts, upstream) }
         let continuesProbe = attempts.wait.isProbing && attempts.tried.count < TriedBackends.capacity / 2
-        // A connect that fails synchronously recurses. Go through a timer to bound the stack, however many backends
-        // there are.
+        // A connect that fails synchronously calls back into this retry code. Go through a zero-delay timer from time
+        // to time, so that the stack stays bounded however many backends there are.
         return continuesProbe ? selectBackend(&attempts, for: owner, at: now) : .backOff(.zero)
     }
 
@@ -123,8 +127,8 @@ struct AttemptScheduler {
         return .backOff(upstream.pointee.retry.backoffDelayForSameBackend(before: attempts.count, random: &random))
     }
 
-    /// Pays for a retry at another backend in advance. Returns false if there is no other backend, or if the attempts
-    /// or the retry budget are used up.
+    /// Charges the upstream's retry budget in advance for a retry at another backend. Returns false if there is no
+    /// other backend, or if the request's attempts or the budget are used up.
     func reserveRetryAtOtherBackend(_ attempts: Attempts, at now: Instant) -> Bool {
         guard let upstream = attempts.upstream, attempts.count <= upstream.pointee.retries,
             upstream.pointee.hasAlternative(to: attempts.current.backendIndex, attempts.tried, now)

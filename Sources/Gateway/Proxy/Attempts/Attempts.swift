@@ -1,19 +1,20 @@
 import Model
 import Posix
 
-/// The attempts of one request at an upstream: the current one, a hedged one, the backends that have failed, and its
-/// position in the upstream's queue. Nothing in this folder depends on HTTP.
+/// The attempts of one request to get a response from an upstream: the current attempt, a hedged one, the backends that
+/// have failed, and the request's position in the upstream's queue. This state is independent of HTTP.
 struct Attempts {
     /// Whether the next attempt is charged to the upstream's retry budget.
     enum RetryCost {
-        /// The retry is free, because no backend can have seen the request.
+        /// The retry is not charged to the upstream's retry budget, because no backend can have received the request.
         case none
         case due, paid
     }
 
     /// The state of a request that is queued for upstream capacity or for a reachable backend.
     struct WaitState {
-        /// The ticket of a request that probes a backend without having been in the queue.
+        /// The placeholder for the queue ticket of a request that handles an upstream outage, by probing a backend,
+        /// without having been in the upstream's queue.
         static let notQueued = UInt64.max
 
         /// The request's ticket in the upstream's `RequestQueue`. It is 0 if the request is neither waiting nor probing
@@ -21,8 +22,8 @@ struct Attempts {
         var ticket: UInt64 = 0
         /// Whether the request was woken from the queue, and may therefore go ahead of those still queued.
         var isWoken = false
-        /// Whether the current attempt is an outage probe, which shows the queued requests whether a backend has
-        /// recovered.
+        /// Whether the current attempt tests an unreachable backend, on behalf of the queued requests, to see whether
+        /// it has recovered.
         var isProbing = false
         var isForCapacity = false
         var isForBackend = false
@@ -31,14 +32,14 @@ struct Attempts {
 
     /// The routing table that holds the upstream, or nil if the request was never routed.
     var table: UnsafeMutablePointer<WorkerRoutingTable>?
-    /// The index of the upstream in the `targets` of `table`, or -1 for none.
+    /// The index of the request's upstream in `RoutingTable.targets`, or -1 if the request has no upstream.
     var upstreamIndex: Int32 = -1
     var current = BackendAttempt()
     /// The hedged attempt at a second backend. It exists only until a response starts, and never shares a connection
     /// with `current`.
     var hedged = BackendAttempt()
     var hedge = HedgeStateMachine()
-    /// The number of attempts so far that count against the upstream's `retries`.
+    /// The number of attempts that the request has made so far and that count against the upstream's retry limit.
     var count = 0
     var tried = TriedBackends()
     /// The index of the backend that the client's sticky session names, or -1 for none.
@@ -77,14 +78,15 @@ struct Attempts {
     }
 
     /// Records that the current attempt got a pooled connection that was no longer usable. That is not the backend's
-    /// fault, so the attempt does not count and the next one may use the same backend.
+    /// fault, so the attempt does not count against the retry limit, and the next one may use the same backend.
     mutating func recordStaleConnection(cost: RetryCost) {
         needsFreshConnection = true
         count -= 1
         retryCost = cost
     }
 
-    /// Switches to the same upstream in a newer routing table. Returns false if that table no longer has it.
+    /// Switches the request to its upstream's entry in a newer routing table. Returns false if that table no longer has
+    /// the upstream.
     mutating func move(to newTable: UnsafeMutablePointer<WorkerRoutingTable>) -> Bool {
         let routingTable = newTable.pointee.table.takeUnretainedValue()
         guard let upstream, let target = routingTable.target(matching: upstream.pointee, of: upstreamName) else {
@@ -108,9 +110,10 @@ struct AttemptOwner {
     var slot: RequestSlot
     var clientAddress: IPAddress
     var startedAt: Instant
-    /// Whether everything that a backend must receive is still buffered.
+    /// Whether all request bytes consumed so far are still buffered, so that the request can be sent to a backend
+    /// again.
     var isReplayable: Bool
-    /// Whether an earlier attempt has failed.
+    /// Whether an earlier attempt to send this request to a backend has failed.
     var isRetried: Bool
     /// Whether the request may wait in the upstream's queue. A mirror must not take a place there from real traffic.
     var mayQueue: Bool
@@ -120,9 +123,10 @@ struct AttemptOwner {
 enum AttemptDecision {
     /// Connect to the backend at this index of the upstream.
     case connect(Int32)
-    /// Select a backend after this delay.
+    /// The request backs off for this delay, and then selects a backend again.
     case backOff(Nanoseconds)
-    /// Wait in the upstream's queue, and call `checkQueued` after this delay unless woken before.
+    /// The request waits in the upstream's queue. The worker calls `checkQueued` after this delay, unless the request
+    /// is woken first.
     case wait(Nanoseconds)
     /// Fail, because no backend can take the request or its attempts are used up.
     case unavailable

@@ -4,8 +4,8 @@ import Posix
 /// section 3.4). The same backends, in any order, give the same table on every node, so a client keeps its backend when
 /// another gateway takes over. Adding or removing a backend moves few of the other backends' slots.
 package enum MaglevTable {
-    /// Returns a prime table size with about 100 slots or more per backend, so that shares are within 1 % of the
-    /// weights.
+    /// Returns a prime size for the Maglev hash table with about 100 slots or more per backend, so that each backend's
+    /// share of traffic is within 1 % of what its weight calls for.
     package static func size(backendCount: Int) -> Int {
         if backendCount <= 10 { return 1021 }
         if backendCount <= 40 { return 4093 }
@@ -13,12 +13,14 @@ package enum MaglevTable {
         return 65521
     }
 
-    /// Builds the lookup table, whose entries are indices into `keys`. Each backend gets slots in proportion to its
-    /// weight, and none for weight 0. The table is empty if all weights are 0.
+    /// Builds the Maglev lookup table, whose entries are indices into `keys`, the hashes that identify the backends.
+    /// Each backend gets slots in proportion to its weight, and none for weight 0. The table is empty if all weights
+    /// are 0.
     package static func build(keys: [UInt64], weights: [Int]) -> [UInt16] {
         precondition(
             keys.count == weights.count && keys.count <= Int(UInt16.max), "expected one weight per key, 65,535 at most")
-        // Backends claim slots in key order, so that their order in the configuration does not matter.
+        // Backends claim slots of the Maglev table in the order of their hashes, so that their order in the
+        // configuration does not matter.
         let order = keys.indices.filter { weights[$0] > 0 }.sorted { keys[$0] < keys[$1] }
         guard let maxWeight = weights.max(), maxWeight > 0 else { return [] }
         let size = size(backendCount: order.count)

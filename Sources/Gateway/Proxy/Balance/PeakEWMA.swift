@@ -5,12 +5,12 @@ import Posix
 /// response raises the average at once, and fast ones lower it gradually. The average also decays without new samples,
 /// so a backend that was slow is eventually tried again.
 package struct PeakEWMA: Sendable {
-    /// The time constant of the average: after this time a sample retains 37 % of its weight.
+    /// The time constant of the latency moving average: after this time a sample retains 37 % of its weight.
     package static let decayTime = Nanoseconds.seconds(10)
 
     /// The average latency as of `observedAt`.
     package var nanoseconds: Double
-    /// The time of the latest sample, or zero if there is none yet.
+    /// The time of the latest latency sample, or zero if there is none yet.
     package var observedAt: Instant
 
     package init(nanoseconds: Double = 0, observedAt: Instant = .zero) {
@@ -32,7 +32,8 @@ package struct PeakEWMA: Sendable {
         return nanoseconds * PeakEWMA.weight(after: now - observedAt) * Double(max(0, active) + 1)
     }
 
-    /// The cost of each in-flight request at a backend without latency samples: one hour, in nanoseconds.
+    /// The latency that is assumed for each in-flight request at a backend without latency samples: one hour, in
+    /// nanoseconds. It keeps further requests away from the backend until its first response.
     private static let unmeasuredPenalty = 3.6e12
 
     private static func weight(after elapsed: Nanoseconds) -> Double {

@@ -4,12 +4,12 @@
 ///
 /// The whole period is precomputed, so a pick only advances a shared cursor.
 package enum SmoothWeightedRoundRobin {
-    /// The maximum length of a schedule. Weights that need more are scaled down, which changes each share by less than
-    /// one pick per period.
+    /// The maximum length of a precomputed weighted round-robin schedule. Weights that need more are scaled down, which
+    /// changes each backend's share by less than one pick per period.
     package static let maximumPeriod = 4096
 
-    /// Returns one period of the schedule as indices into `weights`. An index with weight 0 never appears, so the
-    /// result is empty if all weights are 0.
+    /// Returns one period of the weighted round-robin schedule as indices into `weights`. An index with weight 0 never
+    /// appears, so the result is empty if all weights are 0.
     package static func period(weights: [Int]) -> [UInt16] {
         let scaled = normalized(weights)
         let total = scaled.reduce(0, +)

@@ -10,13 +10,14 @@ struct ClientConnection {
         case detectingProtocol
         /// The connection accepts HTTP/1 requests.
         case open
-        /// The connection speaks HTTP/2. Requests arrive on streams, each of which has a slot of its own.
+        /// The client connection speaks HTTP/2. Requests arrive on streams, each of which has its own
+        /// `ClientConnection`.
         case http2
         /// The last request has ended, and the remaining output is being handed to the kernel.
         case closing
         /// FIN has been sent. Further input is read and discarded, so that no RST overtakes the response.
         case lingering
-        /// The connection is closed, but the engine has not released its slot yet.
+        /// The connection is closed, but its slot cannot be reused until the I/O engine reports `closed`.
         case closed
     }
 
@@ -25,21 +26,27 @@ struct ClientConnection {
         case none, proxyHeader, requestHead, keepAlive, lateClientIdle, write, linger, finalFlush, peerHeartbeat
     }
 
-    /// Tracks whether the guard process holds a copy of this connection's descriptor.
+    /// Tracks whether the guard process holds a copy of this connection's descriptor, which keeps an idle connection
+    /// alive if the gateway process is killed.
     struct GuardState {
         enum Idleness {
-            /// The connection has not been scanned yet, or has started a request since the last scan.
+            /// The periodic scan for idle connections has not examined this connection yet, or a request has started
+            /// since it did.
             case unknown
             case seenIdleOnce
-            /// The connection is idle, but its local address is not one whose connections the guard stores.
+            /// The connection is idle, but is not on a virtual address whose connections the guard process keeps alive
+            /// after a crash of the gateway.
             case ineligible
-            /// The connection is idle, and the guard has been notified of that.
+            /// The connection is idle and the guard process has its descriptor, so it survives if the gateway process
+            /// is killed.
             case guarded
         }
 
-        /// The generation under which the descriptor was passed to the guard, or 0 if it was not passed.
+        /// The number that identifies this connection's descriptor in the guard process's `DescriptorStore`, or 0 if
+        /// the descriptor was not passed to that process.
         var generation: UInt64 = 0
-        /// Identifies the guard process to which this state applies. The value changes when the guard restarts.
+        /// Identifies the instance of the guard process to which this state applies. The value changes when the guard
+        /// process restarts, so that the connection's descriptor is passed to it again.
         var guardGeneration: UInt64 = 0
         var idleness = Idleness.unknown
 
@@ -65,7 +72,8 @@ struct ClientConnection {
     /// The listener's HTTPS redirect port at the time the client connected, or 0 for no redirect.
     var redirectPort: UInt16 = 0
     var listenerNameHash: UInt64 = 0
-    /// Whether another node could take over this connection. TLS, HTTP/2 and a PROXY header each rule that out.
+    /// Whether another node could take over this TCP connection when its virtual address moves. TLS, HTTP/2 and a PROXY
+    /// header each rule that out.
     var isMigratable = true
     /// For an HTTP/2 stream, the slot of the connection that it belongs to; otherwise `.none`.
     var parent = ConnectionSlot.none
@@ -82,17 +90,17 @@ struct ClientConnection {
     var lastRequestAt = Instant.zero
     var session = HTTP1Session()
     var parseProgress = ParseProgress()
-    /// The part received so far of a request head that is too long for the engine to buffer.
+    /// The part received so far of a request head that is too long for the I/O engine to buffer.
     var longHead = PooledBuffer.none
     /// Whether the connection was accepted while its virtual address was moving to another node. Over HTTP/1.1, it
     /// serves only one request.
     var isLateArrival = false
-    /// Whether a pending connection migration is waiting for this connection's request to end.
+    /// Whether the migration of connections to another node or process is waiting for this connection's request to end.
     var isAwaitedByDeparture = false
     /// The number of unsent bytes when the write timer was armed, used to measure the client's progress.
     var unsentAtCheck = 0
     var sharedState = SharedConnectionState()
-    /// Received bytes that have not been attributed to a request yet.
+    /// The number of bytes received from the client that have not been added to a request's traffic statistics yet.
     var receivedBytes: UInt64 = 0
     var guardState = GuardState()
     var lingeredBytes = 0
@@ -117,7 +125,8 @@ struct ClientConnection {
     @inline(__always)
     var isStream: Bool { parent != .none }
 
-    /// Whether no request is in flight and no part of the next one has been consumed from the engine.
+    /// Whether no request is in flight on the connection and no part of the next one has been consumed from the I/O
+    /// engine.
     @inline(__always)
     var isBetweenRequests: Bool { request == .none && longHead.base == nil }
 

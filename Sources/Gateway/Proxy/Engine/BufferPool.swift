@@ -5,7 +5,7 @@ import Model
 struct PooledBuffer: BitwiseCopyable {
     enum SizeClass: UInt32 {
         case tiny, small, large
-        /// The largest size class. Such a buffer is allocated on demand and never pooled.
+        /// The largest buffer size class. Such a buffer is allocated on demand and never pooled.
         case huge
     }
 
@@ -79,10 +79,11 @@ struct BufferPool: ~Copyable {
     /// Large enough for most messages without a body, and small enough that hundreds of these buffers fit into the CPU
     /// caches.
     static let tinyCapacity = 2 << 10
-    /// Large enough for the longest head that an engine buffers, plus the fields that the gateway adds.
+    /// The size of a small pooled buffer: enough for the longest HTTP head that the I/O engine buffers, plus the header
+    /// fields that the gateway adds.
     static let smallCapacity = ScratchBuffer.unreadCapacity + 4096
-    /// Exceeds both what an engine can receive for one connection before it stops receiving and two heads of the
-    /// maximum length.
+    /// The size of the largest buffer. It exceeds both what the I/O engine can receive for one connection before it
+    /// stops receiving, and two HTTP heads of the maximum length.
     static let hugeCapacity = 4 << 20
 
     private var tiny: FreeList
@@ -114,13 +115,13 @@ struct BufferPool: ~Copyable {
         large.trim()
     }
 
-    /// Returns a buffer for a head of the maximum length, with equally large headroom into which the head can be
+    /// Returns a buffer for an HTTP head of the maximum length, with equally large headroom into which the head can be
     /// rewritten.
     mutating func acquireForLongHead() -> PooledBuffer {
         PooledBuffer(base: acquire(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
     }
 
-    /// Returns a buffer of `ScratchBuffer.total` bytes.
+    /// Returns a pooled buffer that is as large as the I/O engine's receive buffer (`ScratchBuffer.total` bytes).
     mutating func acquireLarge() -> UnsafeMutableRawPointer { acquire(.large) }
 
     @inline(__always)
@@ -209,7 +210,8 @@ private struct FreeList {
     private let entries: UnsafeMutablePointer<UnsafeMutableRawPointer>
     private let limit: Int
     private var count = 0
-    /// The smallest number of free buffers since the last `trim`.
+    /// The smallest number of free buffers since the last `trim`. That many were never needed, so the next `trim` frees
+    /// them.
     private var lowWaterMark = 0
 
     init(limit: Int) {

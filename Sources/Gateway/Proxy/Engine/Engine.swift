@@ -2,7 +2,7 @@ import Model
 import Posix
 import VirtualIP
 
-/// A finished I/O operation or another event that an engine reports to its worker.
+/// A finished I/O operation or another event that an I/O engine (epoll or io_uring) reports to its worker.
 package enum EngineCompletion {
     /// A connection was accepted. The receiver of this completion owns the descriptor and must adopt or close it.
     case accepted(ListenerID, descriptor: Int32, peer: SocketAddress)
@@ -17,35 +17,37 @@ package enum EngineCompletion {
     case received(ConnectionSlot, UnsafeMutableRawBufferPointer)
     case receivedEOF(ConnectionSlot)
     case receiveFailed(ConnectionSlot, code: Int32)
-    /// The kernel has now accepted all output that was pending.
+    /// The kernel has now accepted all output that was pending on this connection.
     case sent(ConnectionSlot)
     case sendFailed(ConnectionSlot, code: Int32)
-    /// A splice from this slot has handed all its bytes to the target socket.
+    /// The splice(2) transfer from this connection has handed all its bytes to the target socket.
     case spliced(ConnectionSlot)
     /// The peer reset the connection while no receive was pending. Data that arrived earlier can still be read.
     case reset(ConnectionSlot)
     /// The peer's FIN arrived while no receive was pending. Data that precedes it can still be read. Reported once.
     case peerClosed(ConnectionSlot)
-    /// Unsolicited input arrived between `markReused` and the first send. Nothing has been or will be sent on the
-    /// connection.
+    /// A pooled backend connection had unsolicited input just before the next request was to be sent on it (see
+    /// `markReused`). Nothing has been or will be sent on the connection.
     case reuseFailed(ConnectionSlot)
-    /// The last completion of a slot, after which the slot may be reused.
+    /// The connection is closed. This is the last completion for its slot, which may now be reused.
     case closed(ConnectionSlot)
-    /// The engine has no operation in flight for the slot's socket anymore. The caller must call `takeDetached` next.
+    /// The I/O engine has no more operations in flight for a socket that is being removed with `detach`. The caller
+    /// must call `takeDetached` next to get the socket.
     case detached(ConnectionSlot)
     /// A client opened a stream on this HTTP/2 connection. The caller must call `adoptStream` or `refuseStream` next.
     case streamOpened(on: ConnectionSlot)
     /// The HTTP/2 connection serves no more streams, and the peer has been notified. The caller must close it.
     case http2Finished(ConnectionSlot)
-    /// The worker's mailbox was signaled.
+    /// Another thread has posted a command to the worker's mailbox.
     case woken
 }
 
 package enum SendOutcome {
-    /// The kernel has accepted all bytes, or gets them at the end of this turn. If that batched send is short, the
-    /// remainder is sent later; if it fails, `sendFailed` is reported.
+    /// The kernel has accepted all bytes of the send, or gets them in a batch at the end of this event loop iteration.
+    /// If that batched send is short, the remainder is sent later; if it fails, `sendFailed` is reported.
     case done
-    /// The engine has buffered the unsent remainder and will report `sent` or `sendFailed`.
+    /// The kernel has not accepted all bytes of the send. The I/O engine has buffered the remainder and will report
+    /// `sent` or `sendFailed`.
     case pending
     case failed(code: Int32)
 }
@@ -56,8 +58,10 @@ package enum SendOutcome {
 /// The interface is modeled on io_uring, so that connection logic is the same for every engine. Memory never changes
 /// owners: bytes passed to `send` and `unread` may be reused as soon as the call returns.
 package protocol Engine: ~Copyable {
+    /// Creates the I/O engine of one worker.
+    ///
     /// - Parameters:
-    ///   - capacity: The number of slots. Every slot index is less than this.
+    ///   - capacity: The number of connection slots. Every slot index is less than this.
     ///   - clients: The number of client slots, which come first. The remaining slots are for backends.
     ///   - wake: A descriptor whose readability is reported as `woken`.
     init(capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits) throws(SystemError)
@@ -65,7 +69,8 @@ package protocol Engine: ~Copyable {
     /// Blocks until a completion is available or `deadline` has passed.
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError)
 
-    /// Returns the next completion, or nil if there is none or this turn's budget is used up.
+    /// Returns the next I/O completion, or nil if there is none or the work budget of this event loop iteration is used
+    /// up.
     mutating func next() -> EngineCompletion?
 
     /// Starts accepting connections on a listening socket. The caller keeps ownership of the descriptor.
@@ -88,14 +93,14 @@ package protocol Engine: ~Copyable {
     /// - Parameter limit: The maximum number of bytes to deliver, at most `ScratchBuffer.capacity`. The engine delivers
     ///   less under memory pressure.
     mutating func receive(_ slot: ConnectionSlot, limit: Int)
-    /// Like `receive`, but completes only when new bytes have arrived. They are delivered after the unread bytes, of
-    /// which there must be fewer than `ScratchBuffer.unreadCapacity`.
+    /// Like `receive`, but completes only when new bytes have arrived. They are delivered after the bytes that were put
+    /// back with `unread`, of which there must be fewer than `ScratchBuffer.unreadCapacity`.
     mutating func receiveMore(_ slot: ConnectionSlot)
     /// Makes the engine report `peerClosed` and `reset` even while no receive is pending.
     mutating func watchForPeerClose(_ slot: ConnectionSlot)
-    /// Announces that an idle connection is about to carry another request. Input that arrives before the request is
-    /// sent could be mistaken for the response, so the engine reports `reuseFailed` instead of delivering it. One
-    /// system call checks all reused connections of a turn.
+    /// Announces that an idle backend connection is about to carry another request. Input that arrives before the
+    /// request is sent could be mistaken for the response, so the engine reports `reuseFailed` instead of delivering
+    /// it. One system call checks all connections that are reused in an event loop iteration.
     mutating func markReused(_ slot: ConnectionSlot)
     /// Whether unsolicited input arrived on a reused connection, so that `reuseFailed` has been or will be reported.
     func isTainted(_ slot: ConnectionSlot) -> Bool
@@ -125,20 +130,21 @@ package protocol Engine: ~Copyable {
     /// Removes a socket from the engine without closing it. It must have no unsent output and no splice. The only
     /// completion that follows is `detached`.
     mutating func detach(_ slot: ConnectionSlot)
-    /// Returns the socket of a detached slot, after which the slot may be reused.
+    /// Returns the socket that `detach` has removed from the I/O engine, after which its slot may be reused.
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket
     /// Records that another process also holds a descriptor of the socket, so that closing the slot must shut the
     /// connection down explicitly.
     mutating func markShared(_ slot: ConnectionSlot)
     /// The socket's file descriptor, for queries only. Do not read, write or close it.
     func descriptor(_ slot: ConnectionSlot) -> Int32
-    /// Whether all input that the engine has taken from the kernel has been reported by `next` or is buffered as
-    /// unread.
+    /// Whether all input that the I/O engine has taken from the kernel has either been reported by `next` or is
+    /// buffered for a later receive.
     var isDrained: Bool { get }
-    /// Hands the slot's batched sends to the kernel now, so that `unsentBytes` is exact.
+    /// Hands the connection's batched sends to the kernel now instead of at the end of the event loop iteration, so
+    /// that `unsentBytes` is exact.
     mutating func flushSends(_ slot: ConnectionSlot)
-    /// The number of bytes that the kernel is known not to have accepted yet. If there are any, `sent` will be
-    /// reported.
+    /// The number of output bytes on the connection that the kernel is known not to have accepted yet. If there are
+    /// any, `sent` will be reported.
     func unsentBytes(_ slot: ConnectionSlot) -> Int
     /// Whether the engine can queue another send, even if one is already pending.
     func hasRoomToSend(_ slot: ConnectionSlot) -> Bool

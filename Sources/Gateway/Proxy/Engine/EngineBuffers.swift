@@ -1,6 +1,7 @@
 import Model
 
-/// An engine's memory: the scratch buffer that it receives into, and the pool for unsent and unread bytes.
+/// The memory of an I/O engine: the scratch buffer that it receives into, and the pool for unsent output and unconsumed
+/// input.
 struct EngineBuffers: ~Copyable {
     var pool: BufferPool
     private(set) var scratch: UnsafeMutableRawPointer
@@ -16,7 +17,7 @@ struct EngineBuffers: ~Copyable {
     @inline(__always)
     var data: UnsafeMutableRawPointer { scratch + ScratchBuffer.headroom }
 
-    /// Moves all unread bytes of a channel to `target`, and returns their count.
+    /// Moves all input that is buffered for a socket to `target`, and returns the number of bytes.
     @inline(__always)
     mutating func moveUnread(_ channel: UnsafeMutablePointer<SocketChannel>, to target: UnsafeMutableRawPointer) -> Int
     {
@@ -27,8 +28,9 @@ struct EngineBuffers: ~Copyable {
         return count
     }
 
-    /// Preserves `bytes` beyond the current call. Short data is copied. Long data inside the scratch buffer takes over
-    /// that buffer, and the engine gets a new one.
+    /// Returns a pooled buffer that preserves `bytes` beyond the current call. If they lie in the I/O engine's scratch
+    /// buffer and exceed a small buffer, the result takes over the scratch buffer and the engine gets a new one.
+    /// Otherwise they are copied.
     mutating func retain(_ bytes: UnsafeRawBufferPointer) -> PooledBuffer {
         let offset = bytes.baseAddress! - UnsafeRawPointer(scratch)
         if bytes.count <= BufferPool.smallCapacity || offset < 0 || offset >= ScratchBuffer.total {

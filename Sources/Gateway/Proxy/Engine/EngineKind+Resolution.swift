@@ -3,8 +3,8 @@ import Model
 import Posix
 
 extension EngineKind {
-    /// Returns the engine that this process will use, never `auto`. Throws if `ioUring` was requested but is
-    /// unavailable.
+    /// Returns the I/O engine (epoll or io_uring) that this process will use, never `auto`. Throws if `ioUring` was
+    /// requested but is unavailable.
     package func resolved() throws(SystemError) -> EngineKind {
         switch self {
         case .epoll: return .epoll

@@ -5,7 +5,8 @@ import Posix
 extension EpollEngine {
     package mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
         let channel = channels + Int(slot.index)
-        // A slot may have only one send per batch: if the first were short, a second one would overtake its remainder.
+        // A connection may have only one send in each batch of sends: if the kernel accepted only part of the first, a
+        // second one would overtake its remainder.
         if channel.pointee.batchNumber == batch.number {
             if batch.extend(bytes, channel) { return .done }
             flushBatch()
@@ -57,8 +58,8 @@ extension EpollEngine {
         batch.reset()
     }
 
-    /// Submits the batch with a single io_submit(2). Sends that close their connection are left out, because they need
-    /// MSG_MORE, which only send(2) can pass.
+    /// Submits the batched socket sends with a single io_submit(2). Sends that close their connection are left out,
+    /// because they need MSG_MORE, which only send(2) can pass.
     ///
     /// - Returns: The result of each submitted send, in order, or nil if io_submit is unavailable.
     private func submitBatchWithAIO() -> UnsafePointer<Int32>? {

@@ -91,7 +91,8 @@ package struct EpollEngine: ~Copyable, Engine {
         return listeners.next()
     }
 
-    /// Performs the most urgent pending work of a slot from the ready list.
+    /// Performs the most urgent work for a connection that can make progress without a new I/O event, and returns the
+    /// completion to report, if any.
     private mutating func processReadySlot(_ index: UInt32) -> EngineCompletion? {
         let channel = channels + Int(index)
         let slot = ConnectionSlot(index)
@@ -235,7 +236,7 @@ package struct EpollEngine: ~Copyable, Engine {
         return .reuseFailed(slot)
     }
 
-    /// Completes a pending receive from the unread bytes, the socket, or both.
+    /// Completes a pending receive from the connection's buffered input, the socket, or both.
     private mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
         -> EngineCompletion?
     {

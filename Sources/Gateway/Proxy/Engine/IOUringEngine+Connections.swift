@@ -45,8 +45,8 @@ extension IOUringEngine {
     package mutating func closeWhenSent(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags.contains(.open), "the slot is not open")
-        // The close that is linked to a batched send would not end a shared socket's connection, so flush the send
-        // first.
+        // Another process also holds this socket, so the io_uring close that is linked to a batched send would not end
+        // the connection. Flush the send first.
         if channel.pointee.flags.contains(.shared) { flushSends(slot) }
         if channel.pointee.batchNumber == batch.number || unsentBytes(slot) > 0 {
             channel.pointee.flags.insert(.closesWhenSent)
@@ -55,7 +55,8 @@ extension IOUringEngine {
         }
     }
 
-    /// The maximum number of submission queue entries that `cancelAll` and a close need together.
+    /// The maximum number of io_uring submission queue entries that are needed to cancel a socket's operations and
+    /// close it.
     static var maxEntriesPerClose: UInt32 { 5 }
 
     /// Cancels all in-flight operations of a socket that is about to be closed. Each one is canceled by its tag, which
@@ -124,8 +125,8 @@ extension IOUringEngine {
     package mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
         flushSends(target)
         let (from, to) = (channels + Int(source.index), channels + Int(target.index))
-        // A multishot receive may already have delivered bytes that were not requested, and those must be forwarded
-        // first.
+        // A multishot receive may already have buffered input in user space. Those bytes must be forwarded first, so a
+        // splice cannot start yet.
         guard from.pointee.unread.isEmpty else { return false }
         if from.pointee.flags.contains(.armed) { disarm(source.index, from) }
         guard from.pointee.flags.isDisjoint(with: [.armed, .disarming]), to.pointee.outbox.isEmpty,

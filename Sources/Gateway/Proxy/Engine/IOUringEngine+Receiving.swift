@@ -6,7 +6,8 @@ extension IOUringEngine {
     /// The amount of unrequested input, typically pipelined requests, that is buffered before the multishot receive is
     /// canceled.
     private static var maxReadAheadBytes: Int { 16 << 10 }
-    /// A socket that delivers this many bytes at once switches from provided buffers to large direct reads.
+    /// A socket that delivers this many bytes at once switches from io_uring's provided buffers to direct reads into
+    /// one large buffer.
     private static var bulkThreshold: Int { ScratchBuffer.unreadCapacity }
 
     @inline(__always)
@@ -43,7 +44,8 @@ extension IOUringEngine {
         }
     }
 
-    /// Starts a multishot receive, or polls for readability if the socket is to be read directly.
+    /// Asks io_uring for a socket's input: starts a multishot receive, or polls for readability if the socket is read
+    /// with direct system calls.
     private mutating func arm(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         let flags = channel.pointee.flags
         if !flags.isDisjoint(with: [.armed, .disarming, .pollsInput]) { return }
@@ -142,7 +144,7 @@ extension IOUringEngine {
         let isReceivePending = channel.pointee.flags.contains(.wantsReceive)
         switch code {
         case 0:
-            // The EOF is not lost: the next receive on the socket reports it again.
+            // No receive can take the EOF now. It is not lost, because the next receive on the socket reports it again.
             guard channel.pointee.acceptsNewBytes else { return handlePeerClose(slot, channel) }
             channel.pointee.flags.remove(.wantsReceive)
             channel.pointee.flags.insert(.peerCloseReported)
@@ -164,16 +166,16 @@ extension IOUringEngine {
         }
     }
 
-    /// Starts polling for the peer's FIN if the slot is watched, because the multishot receive that would have reported
-    /// it has ended.
+    /// Starts polling for the peer's FIN if the worker has called `watchForPeerClose`, because the multishot receive
+    /// that would have reported the FIN has ended.
     private mutating func continueWatchingPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         if channel.pointee.flags.contains(.watchesPeerClose), !channel.pointee.flags.isBeingReleased {
             pollPeerClose(index, channel)
         }
     }
 
-    /// Completes a pending receive from the unread bytes or the socket. If neither has input, asks the kernel for a
-    /// notification.
+    /// Completes a pending receive from the connection's buffered input or the socket. If neither has input, asks the
+    /// kernel for a notification.
     mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
         -> EngineCompletion?
     {
@@ -211,7 +213,8 @@ extension IOUringEngine {
         return .reuseFailed(slot)
     }
 
-    /// Delivers as many unread bytes as fit into the scratch buffer. The next receive delivers the remainder.
+    /// Delivers as much of the connection's buffered input as fits into the scratch buffer. The next receive delivers
+    /// the remainder.
     private mutating func deliverUnread(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
         -> EngineCompletion
     {

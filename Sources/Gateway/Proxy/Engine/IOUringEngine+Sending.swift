@@ -4,7 +4,8 @@ import Glibc
 extension IOUringEngine {
     package mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
         let channel = channels + Int(slot.index)
-        // A slot may have only one send per batch: if the first were short, a second one would overtake its remainder.
+        // A connection may have only one send in each batch of sends: if the kernel accepted only part of the first, a
+        // second one would overtake its remainder.
         if channel.pointee.batchNumber == batch.number {
             if batch.extend(bytes, channel) { return .done }
             submit()
@@ -17,12 +18,13 @@ extension IOUringEngine {
         }
         if !batch.hasRoom { submit() }
         batch.add(bytes, slot.index, channel)
-        // Make sure that the submission queue has space for the entries of the enlarged batch.
+        // The send batch has just grown, so make sure that the io_uring submission queue still has space for all of its
+        // sends.
         reserveEntries(0)
         return .done
     }
 
-    /// Writes the batch's sends into the submission queue, in which space for them is already reserved.
+    /// Writes the batched sends into the io_uring submission queue, in which space for them is already reserved.
     mutating func writeBatch() {
         if batch.isWritten || batch.count == 0 { return }
         if batch.reusedCount > 0 {
@@ -51,8 +53,8 @@ extension IOUringEngine {
         batch.markWritten()
     }
 
-    /// Checks a reused connection for unsolicited input before a first send that is too long to be batched. Returns
-    /// true if the connection is tainted and the send must be dropped.
+    /// Checks a reused backend connection for unsolicited input before a first send that is too long to be batched.
+    /// Returns true if there is such input, in which case the send must be dropped.
     private mutating func rejectIfTainted(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
         -> Bool
     {
@@ -87,10 +89,11 @@ extension IOUringEngine {
         guard channel.pointee.batchNumber & IOUringTag.generationMask == tag.generation,
             channel.pointee.flags.contains(.open)
         else { return }
-        // If the completion arrives after its batch was reset, the bytes are gone and cannot be resent.
+        // If the completion of a short send arrives after the send batch was reset, the batch's copy of the bytes is
+        // gone and the remainder cannot be sent.
         let isLate = channel.pointee.batchNumber != batch.number
         let isFatal = isLate || (result < 0 && result != -EAGAIN && result != -EINTR)
-        // A short send cancels the linked close, so the socket is still open.
+        // io_uring cancels a close that is linked to a send if the send is short, so the socket is still open.
         channel.pointee.flags.remove(.closing)
         if !isFatal {
             let rest = UnsafeRawBufferPointer(rebasing: batch.bytes(of: channel)[max(Int(result), 0)...])
@@ -101,7 +104,8 @@ extension IOUringEngine {
         enqueue(tag.index, channel)
     }
 
-    /// Submits an asynchronous send of the outbox, unless the outbox is empty or a send is already in flight.
+    /// Submits an io_uring send of the connection's buffered output, unless there is none or a send is already in
+    /// flight.
     mutating func startSending(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         if channel.pointee.outbox.isEmpty || channel.pointee.flags.contains(.sending) { return }
         channel.pointee.flags.insert(.sending)
@@ -111,7 +115,8 @@ extension IOUringEngine {
             ring, channel.pointee.descriptor, bytes.baseAddress!, UInt32(bytes.count), tag(.send, index, channel))
     }
 
-    /// Handles the completion of an asynchronous send, after which the kernel no longer reads the outbox.
+    /// Handles the completion of an io_uring send, after which the kernel no longer reads the connection's output
+    /// buffer.
     mutating func handleSendCompletion(
         _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>
     ) -> EngineCompletion? {

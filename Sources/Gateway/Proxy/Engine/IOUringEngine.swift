@@ -7,13 +7,14 @@ import Synchronization
 /// The io_uring engine, for Linux 6.1 and later. It performs many operations per system call.
 ///
 /// Each connection is armed once with a multishot receive, and its input then arrives in provided buffers without
-/// further calls. Short sends are batched and submitted at the end of a turn. Long messages, and input that arrives
-/// faster than it is consumed, are handled as in `EpollEngine`: read into one large buffer, or spliced. A slow reader
-/// therefore still applies backpressure to the other side.
+/// further calls. Short sends are batched and submitted at the end of an event loop iteration. Long messages, and input
+/// that arrives faster than it is consumed, are handled as in `EpollEngine`: read into one large buffer, or spliced. A
+/// slow reader therefore still applies backpressure to the other side.
 package struct IOUringEngine: ~Copyable, Engine {
     private static let submissionQueueSize: UInt32 = 1024
     private static let completionQueueSize: UInt32 = 4096
-    /// A slot on the ready list is processed after at most this many kernel completions.
+    /// After at most this many io_uring completions, one connection from the `ReadyList` is served, so that completions
+    /// cannot starve those connections.
     private static let completionsPerReadySlot = 8
     /// Provided buffers that the kernel fills incrementally (Linux 6.12 and later), so that a few suffice and stay in
     /// the L2 cache. A receive exceeds its limit by less than one such buffer.
@@ -34,8 +35,8 @@ package struct IOUringEngine: ~Copyable, Engine {
     var batch: SendBatch
     private let wake: Int32
     private var isWakeWatched = false
-    /// The next completion queue entry to process. Entries before `scannedTail` have already been checked for short
-    /// batched sends.
+    /// The next io_uring completion queue entry to process. Entries before `scannedTail` have already been checked for
+    /// batched sends that the kernel accepted only in part.
     private var completionHead: UInt32 = 0
     private var scannedTail: UInt32 = 0
     var budget = TurnBudget()
@@ -94,7 +95,8 @@ package struct IOUringEngine: ~Copyable, Engine {
     package mutating func trim() { buffers.pool.trim() }
 
     package mutating func stop() {
-        // A socket stays open while an operation refers to it, and the kernel tears a ring down only after a delay.
+        // Cancel all io_uring operations explicitly: a socket stays open while an operation refers to it, and the
+        // kernel tears a ring down only after a delay.
         reserveEntries(1)
         clinux_ring_cancel_all(ring, IOUringTag.none.raw)
         submit()
@@ -125,7 +127,8 @@ package struct IOUringEngine: ~Copyable, Engine {
     package mutating func next() -> EngineCompletion? {
         while budget.hasRemaining {
             budget.spend()
-            // Prefer kernel completions, which are mostly short messages, over ready slots, which include long bodies.
+            // Prefer io_uring completions, which are mostly short messages, over the connections on the `ReadyList`,
+            // which include transfers of large bodies.
             if completionHead != scannedTail,
                 ready.isEmpty || !budget.completed.isMultiple(of: IOUringEngine.completionsPerReadySlot)
             {
@@ -141,7 +144,8 @@ package struct IOUringEngine: ~Copyable, Engine {
         return listeners.next()
     }
 
-    /// Performs the most urgent pending work of a slot from the ready list.
+    /// Performs the most urgent work for a connection that can make progress without a new I/O event, and returns the
+    /// completion to report, if any.
     private mutating func processReadySlot(_ index: UInt32) -> EngineCompletion? {
         let channel = channels + Int(index)
         let slot = ConnectionSlot(index)
@@ -204,7 +208,8 @@ package struct IOUringEngine: ~Copyable, Engine {
             guard listenerGenerations[index] & IOUringTag.generationMask == tag.generation, listeners.isWatched(index)
             else { return nil }
             listeners.markReadable(index)
-            // The new poll is submitted at the end of this turn, after the accepts.
+            // Poll the listening socket again. The poll is submitted only at the end of this event loop iteration,
+            // after the pending connections have been accepted.
             pollListener(ListenerID(index), listeners.descriptor(index))
             return nil
         case .wake:
@@ -227,7 +232,8 @@ package struct IOUringEngine: ~Copyable, Engine {
         return entry
     }
 
-    /// Marks reused connections as tainted if the completion queue holds unprocessed input for them.
+    /// Marks reused backend connections as unusable if the completion queue holds unprocessed input for them, which
+    /// could be mistaken for the response to the next request.
     func taintReusedWithPendingInput() {
         let tail = clinux_ring_tail(ring)
         var cursor = completionHead
@@ -261,8 +267,8 @@ package struct IOUringEngine: ~Copyable, Engine {
         ready.append(index, channels)
     }
 
-    /// Ensures that the submission queue has space for `count` entries, in addition to a send and a possible close for
-    /// each entry of the batch.
+    /// Ensures that the io_uring submission queue has space for `count` entries, in addition to each batched send and
+    /// the close that may be linked to it.
     @inline(__always)
     mutating func reserveEntries(_ count: UInt32) {
         if !clinux_ring_has_capacity(ring, count + (1 + IOUringEngine.maxEntriesPerClose) * UInt32(batch.count)) {

@@ -1,10 +1,11 @@
 import Glibc
 import Posix
 
-/// The listening sockets of an engine. They are polled level-triggered, so connections that one turn does not accept
-/// are reported again in the next.
+/// The listening sockets of an I/O engine. They are polled level-triggered, so connections that one event loop
+/// iteration does not accept are reported again in the next.
 struct ListenerTable {
-    /// A turn accepts one extra connection for every this many completions in the previous turn.
+    /// An event loop iteration accepts one extra connection for every this many I/O completions in the previous
+    /// iteration.
     private static let completionsPerAccept = 32
 
     private enum State {
@@ -22,9 +23,9 @@ struct ListenerTable {
     private var listeners: [Listener] = []
     private var position = 0
     private var finishingCount = 0
-    /// The number of connections to accept from each listener in this turn. Accepting few at a time means that they are
-    /// served and closed while their kernel state is still in the CPU cache, and avoids accept calls that find the
-    /// queue empty.
+    /// The number of connections to accept from each listener in this event loop iteration. Accepting few at a time
+    /// means that they are served and closed while their kernel state is still in the CPU cache, and avoids accept
+    /// calls that find the queue empty.
     private var acceptsPerTurn = 1
 
     var hasFinishing: Bool { finishingCount > 0 }
@@ -36,10 +37,10 @@ struct ListenerTable {
         listeners[index.value] = Listener(descriptor: descriptor, state: .accepting)
     }
 
-    /// Sets the accept quota of the new turn. The quota grows with the length of a turn, or a busy worker would accept
-    /// too few connections.
+    /// Sets how many connections the new event loop iteration may accept. The number grows with the length of an
+    /// iteration, or a busy worker would accept too few connections.
     ///
-    /// - Parameter completions: The number of completions in the previous turn.
+    /// - Parameter completions: The number of I/O completions in the previous iteration.
     mutating func startTurn(completions: Int) { acceptsPerTurn = 1 + completions / ListenerTable.completionsPerAccept }
 
     /// Whether the listener is accepting connections and therefore has to be polled.
@@ -77,7 +78,8 @@ struct ListenerTable {
     mutating func finish(_ index: ListenerID) {
         guard listeners[index.value].state == .accepting || listeners[index.value].state == .paused else { return }
         listeners[index.value].state = .finishing
-        // Accept until the queue is empty, because no event signals that the last connection has been taken.
+        // The listener is about to close, so accept until its queue is empty. No event signals that the last connection
+        // has been taken.
         listeners[index.value].acceptsLeft = .max
         position = min(position, index.value)
         finishingCount += 1

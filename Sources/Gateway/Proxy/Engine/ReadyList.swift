@@ -1,4 +1,5 @@
-/// A FIFO queue of the slots that have pending work, linked intrusively through their channels.
+/// A FIFO queue of the connections that can make progress without a new I/O event, linked intrusively through their
+/// `SocketChannel`s.
 struct ReadyList {
     private static let end = UInt32.max
     private var first = end

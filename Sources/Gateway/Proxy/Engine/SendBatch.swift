@@ -1,14 +1,15 @@
 import CLinux
 import Glibc
 
-/// Short sends that are copied and then submitted together at the end of a turn.
+/// Short socket sends that are copied and then submitted together at the end of an event loop iteration.
 ///
 /// Sending back to back wakes each receiver once instead of repeatedly, and uses the CPU caches better. Sends to
 /// backends go first, so that the backends can work while the sends to clients are made.
 struct SendBatch: ~Copyable {
     /// The largest send that is batched. Longer ones are made immediately, without a copy.
     static let maxSendBytes = 16 << 10
-    /// The maximum number of sends in one batch, so that the first sends of a turn do not wait for all the others.
+    /// The maximum number of socket sends in one batch, so that the first sends of an event loop iteration do not wait
+    /// for all the others.
     static let maximumCount = Int(CLINUX_MAX_SENDS)
     private static let capacity = 256 << 10
 
@@ -17,7 +18,8 @@ struct SendBatch: ~Copyable {
         let bytes: UnsafeRawBufferPointer
     }
 
-    /// The sequence number of the current batch. It starts at 1, so that a zeroed channel belongs to no batch.
+    /// The sequence number of the current batch of sends. It starts at 1, so that a zero-initialized `SocketChannel`
+    /// belongs to no batch.
     private(set) var number: UInt32 = 1
     /// Whether the sends have already been written to an io_uring submission queue.
     private(set) var isWritten = false
@@ -28,7 +30,8 @@ struct SendBatch: ~Copyable {
     private let entries = UnsafeMutablePointer<Entry>.allocate(capacity: maximumCount)
     private var backendSends = 0
     private var clientSends = 0
-    /// The number of batched sends on reused backend connections.
+    /// The number of batched sends on reused backend connections, which must be checked for unsolicited input before
+    /// the batch is submitted.
     private(set) var reusedCount = 0
     private let polls = UnsafeMutablePointer<pollfd>.allocate(capacity: maximumCount)
 
@@ -49,13 +52,13 @@ struct SendBatch: ~Copyable {
         SendBatch.maxSendBytes <= SendBatch.capacity - used && count < SendBatch.maximumCount && !isWritten
     }
 
-    /// The entry at `position` in sending order, from 0 to `count` − 1.
+    /// The batched send at `position` in sending order, from 0 to `count` − 1.
     @inline(__always)
     subscript(position: Int) -> Entry {
         entries[position < backendSends ? position : SendBatch.maximumCount - 1 - (position - backendSends)]
     }
 
-    /// Adds a send for a channel, copying its bytes. `hasRoom` must be true.
+    /// Adds a send on a socket to the batch, copying its bytes. `hasRoom` must be true.
     @inline(__always)
     mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>)
     {
@@ -77,8 +80,8 @@ struct SendBatch: ~Copyable {
         channel.pointee.batchIndex = UInt32(entryIndex)
     }
 
-    /// Appends `bytes` to the channel's send in this batch. Returns false if another send was added after it, the
-    /// result would be too long, or the batch is already written.
+    /// Appends `bytes` to the send that this batch already holds for the socket. Returns false if another send was
+    /// added after it, the result would be too long, or the batch is already in the io_uring submission queue.
     @inline(__always)
     mutating func extend(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>) -> Bool {
         let entryIndex = Int(channel.pointee.batchIndex)
@@ -99,7 +102,8 @@ struct SendBatch: ~Copyable {
         entries[Int(channel.pointee.batchIndex)].bytes
     }
 
-    /// Checks all reused connections in the batch with one poll(2), and marks those with unsolicited input as tainted.
+    /// Checks all reused backend connections in the send batch with one poll(2), and marks those with unsolicited input
+    /// as tainted, so that their requests are not sent.
     ///
     /// - Parameter taintAll: True if input may have gone unnoticed on any of the connections.
     mutating func taintReusedWithInput(_ channels: UnsafeMutablePointer<SocketChannel>, taintAll: Bool = false) {
@@ -139,7 +143,7 @@ struct SendBatch: ~Copyable {
 }
 
 extension EngineBuffers {
-    /// Queues `bytes` after the channel's pending output, or reports an earlier send error. Returns nil if neither
+    /// Queues `bytes` after the socket's pending output, or reports an earlier send error. Returns nil if neither
     /// applies and the caller can send now.
     @inline(__always)
     mutating func queueBehindOutbox(
@@ -158,7 +162,7 @@ extension EngineBuffers {
         return nil
     }
 
-    /// Removes `sent` bytes from the front of the outbox. Returns false if no output remains.
+    /// Removes `sent` bytes from the front of the socket's pending output. Returns false if no output remains.
     mutating func consumeOutbox(_ channel: UnsafeMutablePointer<SocketChannel>, by sent: Int) -> Bool {
         channel.pointee.outbox.removeFirst(sent)
         if channel.pointee.outbox.isEmpty {

@@ -26,20 +26,22 @@ struct SocketChannel: BitwiseCopyable {
         static let tainted = Flags(rawValue: 1 << 25)
         static let taintUnreported = Flags(rawValue: 1 << 26)
         static let wantsReceive = Flags(rawValue: 1 << 7)
-        /// The pending receive must wait for new bytes; the unread bytes alone do not complete it.
+        /// The pending receive must wait for new bytes from the socket. Bytes that the worker has put back do not
+        /// complete it.
         static let wantsMore = Flags(rawValue: 1 << 8)
-        /// The slot is linked into the ready list.
+        /// The connection is in the `ReadyList`, because it can make progress without a new I/O event.
         static let queued = Flags(rawValue: 1 << 9)
         /// The socket is closed, but the `closed` completion has not been reported yet.
         static let closing = Flags(rawValue: 1 << 10)
-        /// FIN is to be sent once `outbox` has drained.
+        /// FIN is to be sent once the kernel has accepted all pending output.
         static let finPending = Flags(rawValue: 1 << 17)
         /// The socket is to be closed as soon as the kernel has accepted all output.
         static let closesWhenSent = Flags(rawValue: 1 << 18)
-        /// The socket is to be detached as soon as no kernel operation is in flight for it.
+        /// The socket is to be removed from the I/O engine, without being closed, as soon as no kernel operation is in
+        /// flight for it.
         static let detaching = Flags(rawValue: 1 << 19)
 
-        /// Another process holds a descriptor of the same socket.
+        /// Another process holds a descriptor of the same socket, so close(2) alone does not end the connection.
         static let shared = Flags(rawValue: 1 << 20)
 
         // Only `IOUringEngine` uses the following flags.
@@ -63,8 +65,8 @@ struct SocketChannel: BitwiseCopyable {
             .armed, .disarming, .pollsInput, .pollsOutput, .pollsPeerClose, .sending,
         ]
 
-        /// Whether the socket is being closed or detached. No new operation may start, because its descriptor may soon
-        /// be reused.
+        /// Whether the socket is being closed or removed from the I/O engine. No new operation may start, because its
+        /// descriptor may soon be reused.
         var isBeingReleased: Bool { !isDisjoint(with: [.closing, .closesWhenSent, .detaching]) }
     }
 
@@ -74,12 +76,12 @@ struct SocketChannel: BitwiseCopyable {
     var nextReady: UInt32
     var flags: Flags
     var receiveLimit: UInt32
-    /// The splice whose source or target this slot is, or 0 for none.
+    /// The ID in `SpliceTable` of the splice(2) transfer whose source or target this socket is, or 0 for none.
     var spliceID: UInt32
     /// Output that the kernel has not accepted yet. It is non-empty while a send is pending.
     var outbox: PooledBuffer
     var unread: PooledBuffer
-    /// Output that is queued after `outbox`.
+    /// Further output that waits until the kernel has accepted the pending send in `outbox`.
     var backlog: PooledBuffer
     /// The number of the last `SendBatch` that held a send for this slot. `batchIndex` locates the send in that batch.
     var batchNumber: UInt32
@@ -149,7 +151,8 @@ struct SocketChannel: BitwiseCopyable {
 
     /// Marks a receive of at most `limit` bytes as pending.
     ///
-    /// - Parameter more: Either `wantsMore` or the empty set.
+    /// - Parameter more: `wantsMore` if only new bytes from the socket may complete the receive, and otherwise the
+    ///   empty set.
     @inline(__always)
     mutating func wantReceive(limit: Int, _ more: Flags) {
         precondition(flags.contains(.open), "the slot is not open")

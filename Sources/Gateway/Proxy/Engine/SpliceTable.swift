@@ -60,7 +60,7 @@ struct Splice {
 enum SpliceProgress {
     /// The splice has completed or failed. A completed splice has already been removed from the table.
     case ended(EngineCompletion)
-    /// The splice could continue, but has used up its byte budget for this turn.
+    /// The splice could continue, but has moved as many bytes as it may in this event loop iteration.
     case yielded
     /// The splice is waiting for its source to become readable or its target to become writable.
     case blocked
@@ -132,7 +132,8 @@ struct SpliceTable: ~Copyable {
         case .spliced(let source):
             end(id, channels)
             return .ended(.spliced(source))
-        // A failed splice stays in the table until its source is closed, so that the worker can query how far it got.
+        // A failed splice stays in the `SpliceTable` until its source socket is closed, so that the worker can query
+        // how many bytes it moved.
         case .some(let failure): return .ended(failure)
         }
     }

@@ -1,8 +1,9 @@
-/// Limits the work of an engine in one event loop turn, so that timers, commands and new events are never starved.
+/// Limits the work of an I/O engine in one event loop iteration, so that timers, commands and new events are not
+/// starved.
 struct TurnBudget {
     private static let maxCompletions = 1024
-    /// The maximum number of bytes of long bodies that one turn copies. Small requests are only noticed in the next
-    /// turn, and would wait for milliseconds if the limit were higher.
+    /// The maximum number of bytes of large message bodies that one event loop iteration copies. New requests are only
+    /// noticed in the next iteration, and would wait for milliseconds if the limit were higher.
     private static let maxBytes = 256 << 10
 
     private(set) var completed = 0

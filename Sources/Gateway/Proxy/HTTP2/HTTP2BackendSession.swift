@@ -8,7 +8,8 @@ enum HTTP2BackendSession {
     static let streamWindow: Int32 = 128 << 10
     /// The limit for concurrent streams on one backend connection, even if the backend allows more.
     static let maxStreams = 256
-    /// The connection window covers the windows of all streams, so that slow clients never block the others.
+    /// The HTTP/2 connection window is as large as all stream windows together, so that responses to slow clients never
+    /// block the other streams.
     private static let connectionWindow = streamWindow * Int32(maxStreams)
     /// A backend connection with this much unsent output gets no new streams.
     private static let maxBacklog = 256 << 10
@@ -41,7 +42,8 @@ enum HTTP2BackendSession {
     ) {
         let store = connection.pointee.store
         if stream.pointee.responseTranslator.hasFinalHead {
-            // Buffer just over the limit of an oversized trailer section, so that the HTTP/1.1 parser rejects it.
+            // Buffer an oversized trailer section only to just beyond the size limit, which is enough for the HTTP/1.1
+            // parser to reject it.
             let available = TrailerSection.maximumBytes + 1 - Int(stream.pointee.inputTrailer.count)
             guard available > 0 else { return }
             var truncated = field
@@ -96,7 +98,8 @@ enum HTTP2BackendSession {
         if stream.pointee.canReceive { store.pointee.markReady(stream) }
     }
 
-    /// Handles a backend stream that both sides have ended or that was reset, and queues the completion for the worker.
+    /// Handles a backend stream that both sides have ended or that was reset. The worker is notified if it is waiting
+    /// for the close or if the response is incomplete.
     static func handleStreamClosed(_ stream: UnsafeMutablePointer<HTTP2Stream>, _ reason: HTTP2ErrorCode) {
         if stream.pointee.flags.contains(.closing) {
             stream.pointee.flags.insert(.closedPending)

@@ -7,7 +7,8 @@ struct HTTP2Connection {
     enum Phase {
         /// The connection to a backend is waiting for the first SETTINGS frame, which gives the stream limit.
         case awaitingSettings
-        /// The backend's first SETTINGS frame has arrived, and `connected` has yet to be reported to the worker.
+        /// The backend's first SETTINGS frame has arrived, but the worker has not yet been told that the HTTP/2
+        /// connection is ready.
         case settingsReceived
         case open
         /// The first GOAWAY of a graceful shutdown has been sent. Streams that the client opened before seeing it are
@@ -57,9 +58,10 @@ struct HTTP2Connection {
     /// True once either side has sent its final GOAWAY. The connection ends when its last stream does.
     var isGoingAway = false
     var floodGuard = FloodGuard()
-    /// The kind of flood for which the connection is being closed, if any.
+    /// The kind of HTTP/2 flood attack for which the connection is being closed, if any.
     var floodKind: FloodKind?
-    /// True if flow control limited the previous DATA frame to a tiny size.
+    /// True if the peer's flow-control window limited the previous DATA frame to a tiny size. Consecutive tiny frames
+    /// count towards flood detection.
     var wasLastFrameTiny = false
     /// Translates the client's header block that is being received to HTTP/1.1. It is nil between blocks.
     var requestTranslator: UnsafeMutablePointer<HTTP2ToHTTP1Request>?
@@ -67,8 +69,8 @@ struct HTTP2Connection {
     /// True while the connection is linked into the list of connections that have output to flush.
     var isDirty = false
     var nextDirty: UnsafeMutablePointer<HTTP2Connection>?
-    /// True once the engine has closed the socket. The connection is freed after its streams have been reported as
-    /// closed.
+    /// True once the I/O engine has closed the socket. The HTTP/2 connection is freed after its streams have been
+    /// reported as closed.
     var isClosed = false
 
     // MARK: Inbound state
@@ -96,11 +98,13 @@ struct HTTP2Connection {
 
     // MARK: Outbound state
 
-    /// Serialized frames that have not been handed to the engine yet.
+    /// Serialized HTTP/2 frames that have not been handed to the I/O layer below yet.
     var output = PooledBuffer.none
-    /// The number of SETTINGS and PING acknowledgements in `output`.
+    /// The number of unsent SETTINGS and PING acknowledgements in `output`. It is limited, to detect a peer that floods
+    /// without reading.
     var pendingAcks = 0
-    /// The total number of output bytes that have been handed to the engine.
+    /// The total number of output bytes that have been handed to the I/O layer below. It shows which requests never
+    /// left the gateway if the connection fails.
     var flushedBytes: UInt64 = 0
     var encoder: HPACKEncoder
     /// `sendWindow` is the peer's connection-level flow-control window. `initialStreamWindow` is its

@@ -71,8 +71,8 @@ extension HTTP2FrameReader {
         connection.pointee.pendingAcks += 1
     }
 
-    /// Completes a graceful shutdown when the PING is acknowledged. The client has then seen the first GOAWAY, so the
-    /// last accepted stream is final.
+    /// Sends the second GOAWAY of a graceful shutdown, if one is in progress. Call this on a PING acknowledgement,
+    /// which proves that the client has seen the first GOAWAY and opens no more streams.
     private static func sendFinalGoAway(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         guard connection.pointee.phase == .shutdownAnnounced else { return }
         connection.pointee.phase = .draining

@@ -95,7 +95,8 @@ extension HTTP2FrameReader {
         endHeaderBlock(head, connection)
     }
 
-    /// Decodes and dispatches the complete fields in `block`.
+    /// Decodes the complete HPACK fields in `block`, validates them and adds them to the message that their stream is
+    /// receiving.
     ///
     /// - Returns: The number of bytes consumed.
     private static func decodeFields(

@@ -1,7 +1,7 @@
 import HTTP
 
 /// Serializes the outgoing frames of an HTTP/2 connection (RFC 9113 section 6). They are buffered in the connection's
-/// output until the end of the turn.
+/// output, usually until the end of the event loop iteration.
 enum HTTP2FrameWriter {
     /// DATA frames may fill the connection's output up to this size, and further data waits on its stream. HEADERS and
     /// control frames may exceed it.
@@ -68,8 +68,9 @@ enum HTTP2FrameWriter {
 
     // MARK: HEADERS frames
 
-    /// Encodes the store's `fields` and queues them as a HEADERS frame, with CONTINUATION frames if necessary. Header
-    /// blocks are never deferred, because they must be sent in the order in which they update the HPACK dynamic table.
+    /// HPACK-encodes the fields that were collected in `HTTP2StreamStore.fields` and queues them as a HEADERS frame,
+    /// with CONTINUATION frames if necessary. Header blocks are never deferred, because they must be sent in the order
+    /// in which they update the HPACK dynamic table.
     static func sendHeaders(on stream: UnsafeMutablePointer<HTTP2Stream>, endsStream: Bool) {
         let connection = stream.pointee.connection
         let store = connection.pointee.store
@@ -191,8 +192,9 @@ enum HTTP2FrameWriter {
         return true
     }
 
-    /// Returns false, and fails the connection, if the peer keeps opening its windows by only a few bytes. A single
-    /// tiny frame is not counted, because it may just be the remainder of a window.
+    /// Records, for flood detection, that flow control allows a DATA frame of `count` of the `pending` bytes. Returns
+    /// false, and fails the connection, if a client keeps opening its windows by only a few bytes. A single tiny frame
+    /// is not counted, because it may just be the remainder of a window.
     private static func checkTinyWindows(
         _ count: Int, of pending: Int, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) -> Bool {

@@ -35,7 +35,7 @@ enum HTTP2FrontendSession {
             return translator.pointee.addTrailer(field.name, field.value)
         }
         // Parse only the first Priority field, because HPACK lets a client repeat a field of any length with a single
-        // byte.
+        // byte, which would waste CPU time.
         if field.role == .priority, connection.pointee.incomingHead.priority == nil {
             connection.pointee.incomingHead.priority = StreamPriority(field.value)
         }

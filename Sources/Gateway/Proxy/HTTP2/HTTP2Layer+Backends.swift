@@ -4,8 +4,8 @@ import Model
 import Posix
 import TLS
 
-/// HTTP/2 connections to backends. Each connection has a slot, and so does each of its streams, which accepts one
-/// HTTP/1.1 request and delivers the response.
+/// HTTP/2 connections to backends. The worker addresses each stream by its own slot, like an HTTP/1.1 connection that
+/// accepts one request and delivers the response.
 extension HTTP2Layer where Base: ~Copyable {
     /// Sets up HTTP/2 on a backend connection whose connect has just started. `connected` is reported once the
     /// backend's SETTINGS have arrived.
@@ -21,8 +21,9 @@ extension HTTP2Layer where Base: ~Copyable {
         insert(connection)
     }
 
-    /// Sends the connection preface once TCP and any TLS handshake are complete. If ALPN selected HTTP/1.1, it returns
-    /// `connected` instead.
+    /// Sends the HTTP/2 connection preface to a backend once TCP and any TLS handshake are complete, and returns nil.
+    /// If ALPN did not select HTTP/2 and HTTP/1.1 is allowed, it frees the HTTP/2 state and returns a `connected` event
+    /// instead.
     mutating func sendPreface(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> EngineCompletion? {
         let slot = connection.pointee.slot
         if connection.pointee.allowsHTTP1, base.applicationProtocol(slot) != .http2 {
@@ -40,9 +41,10 @@ extension HTTP2Layer where Base: ~Copyable {
     /// Returns how many concurrent streams a backend connection may have, or 0 if it must not get new streams.
     func streamLimit(_ slot: ConnectionSlot) -> Int { findConnection(slot).map(HTTP2BackendSession.streamLimit) ?? 0 }
 
-    /// Creates a stream for one request on a backend connection.
+    /// Creates an HTTP/2 stream in `slot` for one request on a backend connection.
     ///
-    /// - Parameter reportsConnected: True if a `connected` completion should follow for the stream's slot.
+    /// - Parameter reportsConnected: True if the worker should get a `connected` event for the stream, as for a new
+    ///   connection.
     mutating func openStream(_ slot: ConnectionSlot, on connectionSlot: ConnectionSlot, reportsConnected: Bool) {
         guard let connection = findConnection(connectionSlot) else {
             preconditionFailure("a stream needs an HTTP/2 connection")
@@ -56,8 +58,8 @@ extension HTTP2Layer where Base: ~Copyable {
     }
 
     /// Finishes a backend stream whose response the worker has received completely. Returns false if the stream is
-    /// still open, in which case `closed` follows later. The stream is not reset, because servers count resets against
-    /// a client.
+    /// still open, in which case the worker gets a `closed` event later. The stream is not reset, because servers count
+    /// resets against a client.
     mutating func endStream(_ slot: ConnectionSlot) -> Bool {
         guard let stream = findStream(slot), !stream.pointee.flags.contains(.closedOnWire) else { return true }
         stream.pointee.flags.insert(.closing)
@@ -81,8 +83,8 @@ extension HTTP2Layer where Base: ~Copyable {
         return connection.pointee.hasReceivedFrame
     }
 
-    /// Returns the next completion for a backend stream, or nil if there is none yet. Data that arrived before a
-    /// failure is delivered first.
+    /// Returns the next I/O event to report to the worker for a backend stream, or nil if there is none yet. Data that
+    /// arrived before a failure is delivered first.
     mutating func nextCompletion(backend stream: UnsafeMutablePointer<HTTP2Stream>) -> EngineCompletion? {
         let slot = stream.pointee.slot
         if stream.pointee.flags.contains(.closedPending) {

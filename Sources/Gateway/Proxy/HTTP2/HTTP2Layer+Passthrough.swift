@@ -3,14 +3,14 @@ import Posix
 import TLS
 import VirtualIP
 
-/// The engine operations that a worker can call for any slot. Streams are handled here, and other slots are passed to
-/// the layer below.
+/// The I/O operations that a worker can call for any connection or stream. HTTP/2 streams are handled here, and
+/// everything else is passed to the TLS layer below.
 extension HTTP2Layer where Base: ~Copyable {
     @inline(__always)
     mutating func receive(_ slot: ConnectionSlot, limit: Int) {
         if let stream = findStream(slot) { return requestReceive(stream, limit: limit, more: false) }
-        // Read less while the streams' buffer pool is low on memory, so that the data buffered for slow clients is
-        // bounded as it is in the engine.
+        // Read less while the HTTP/2 streams' buffer pool is low on memory, to bound the data that is buffered for slow
+        // clients.
         let isLowOnMemory = connectionCount > 0 && store.pointee.pool.isUnderPressure
         base.receive(slot, limit: isLowOnMemory ? min(limit, ScratchBuffer.headCapacity) : limit)
     }
@@ -64,7 +64,7 @@ extension HTTP2Layer where Base: ~Copyable {
         // A closing stream also has to wait for its connection's unsent output.
         let connectionBacklog = stream.pointee.flags.contains(.closing) ? base.unsentBytes(connectionSlot(slot)) : 0
         guard isBackpressured(stream) else { return connectionBacklog }
-        // A caller that sees unsent bytes may wait for them, so arrange for a `sent` completion.
+        // A caller that sees unsent bytes may wait for them to drain, so arrange for it to get a `sent` event.
         stream.pointee.flags.insert(.awaitsSent)
         return connectionBacklog + stream.pointee.outputCount
     }

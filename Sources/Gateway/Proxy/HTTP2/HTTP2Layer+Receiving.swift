@@ -5,7 +5,8 @@ import Model
 /// Delivers a stream's input to the worker as an HTTP/1.1 message: the head, the body received so far, and the end of
 /// the body.
 extension HTTP2Layer where Base: ~Copyable {
-    /// Returns the next completion for a stream in the ready queue, or nil if it has none.
+    /// Returns the next I/O event to report to the worker for an HTTP/2 stream, such as received data or a reset, or
+    /// nil if there is none.
     mutating func nextCompletion(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> EngineCompletion? {
         if !stream.pointee.connection.pointee.isFrontend { return nextCompletion(backend: stream) }
         let slot = stream.pointee.slot
@@ -34,7 +35,8 @@ extension HTTP2Layer where Base: ~Copyable {
         return stream.pointee.canReceive ? deliver(stream) : nil
     }
 
-    /// Assigns a slot to the stream that was just reported as `streamOpened`.
+    /// Accepts the client's new HTTP/2 stream that was just reported as `streamOpened`. The worker addresses the stream
+    /// by `slot` from now on.
     mutating func adoptStream(as slot: ConnectionSlot) {
         guard let stream = store.pointee.openingStream else { return }
         store.pointee.openingStream = nil
@@ -51,7 +53,8 @@ extension HTTP2Layer where Base: ~Copyable {
         release(stream)
     }
 
-    /// Frees a stream and returns its share of the connection window to the other streams.
+    /// Frees an HTTP/2 stream and credits the input that it still held to the connection's flow-control window, which
+    /// the other streams need.
     mutating func release(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
         let connection = stream.pointee.connection
         let buffered = stream.pointee.uncreditedBytes + Int(stream.pointee.inputData.count)
@@ -74,8 +77,8 @@ extension HTTP2Layer where Base: ~Copyable {
         if more { stream.pointee.flags.insert(.wantsMore) } else { stream.pointee.flags.remove(.wantsMore) }
         stream.pointee.receiveLimit = more ? Int(stream.pointee.unread.count) + limit : limit
         creditConsumedInput(stream)
-        // Always queue a backend stream, because it may have an end of input or a failure to report even if it has no
-        // data.
+        // Always add a backend stream to the queue of streams with events for the worker, because it may have an end of
+        // input or a failure to report even if it has no data.
         if stream.pointee.canReceive || !stream.pointee.connection.pointee.isFrontend {
             store.pointee.markReady(stream)
         }

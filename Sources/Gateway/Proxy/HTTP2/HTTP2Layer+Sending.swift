@@ -2,15 +2,16 @@ import Glibc
 import HTTP
 import Model
 
-/// Translates the HTTP/1.1 messages that a worker writes to a stream into frames. The frames of all streams on a
-/// connection are flushed together at the end of a turn, or earlier if they exceed `flushThreshold`.
+/// Translates the HTTP/1.1 messages that a worker writes to a stream into HTTP/2 frames. The frames of all streams on a
+/// connection are flushed together at the end of the event loop iteration, or earlier if they exceed `flushThreshold`.
 extension HTTP2Layer where Base: ~Copyable {
-    /// Output beyond this size is flushed at once instead of at the end of the turn.
+    /// HTTP/2 output beyond this size is flushed at once instead of at the end of the event loop iteration.
     private static var flushThreshold: Int { 16 << 10 }
 
     mutating func send(_ bytes: UnsafeRawBufferPointer, on stream: UnsafeMutablePointer<HTTP2Stream>) -> SendOutcome {
         guard !stream.pointee.flags.contains(.closedOnWire), stream.pointee.connection.pointee.isActive else {
-            // The stream is closed. If that cut its message short, the loss is also reported through a completion soon.
+            // The HTTP/2 stream is already closed, so the send fails unless the message was complete. The worker also
+            // learns of the loss through an I/O event soon.
             return stream.pointee.flags.contains(.outputEnded) ? .done : .failed(code: EPIPE)
         }
         if stream.pointee.output.isEmpty { stream.pointee.outputTurn = store.pointee.turn }
@@ -21,8 +22,8 @@ extension HTTP2Layer where Base: ~Copyable {
         return .pending
     }
 
-    /// Returns whether the worker must wait before it sends more. A small amount of output from the current turn counts
-    /// as sent, but a large amount or a leftover from an earlier turn does not.
+    /// Returns whether the worker must wait before it sends more on the stream. That is the case if the stream's
+    /// buffered output exceeds `flushThreshold` or is left over from an earlier event loop iteration.
     func isBackpressured(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> Bool {
         guard stream.pointee.outputCount > 0 else { return false }
         return stream.pointee.outputTurn != store.pointee.turn || stream.pointee.outputCount > Self.flushThreshold
@@ -101,7 +102,8 @@ extension HTTP2Layer where Base: ~Copyable {
         return head.byteCount
     }
 
-    /// Sends the store's `fields` as a request head or final response head, with END_STREAM if no body follows.
+    /// Sends the fields that were collected in `HTTP2StreamStore.fields` as a request head or final response head, with
+    /// END_STREAM if no body follows.
     func sendFinalHead(on stream: UnsafeMutablePointer<HTTP2Stream>) {
         if case .complete = stream.pointee.outputState {
             stream.pointee.flags.insert(.outputEnded)
@@ -129,7 +131,7 @@ extension HTTP2Layer where Base: ~Copyable {
 
     // MARK: Connections
 
-    /// Flushes all connections that are marked dirty. Returns false if there were none.
+    /// Flushes the HTTP/2 connections that are marked as having output to send. Returns false if there were none.
     mutating func flush() -> Bool {
         var hasSent = false
         while let connection = store.pointee.popDirty() {
@@ -139,7 +141,8 @@ extension HTTP2Layer where Base: ~Copyable {
         return hasSent
     }
 
-    /// Sends as many frames as the socket accepts now. The next `sent` completion resumes sending.
+    /// Sends as many of the connection's HTTP/2 frames as the socket accepts now. Sending resumes when the layer below
+    /// reports that they were sent.
     mutating func flushConnection(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         let slot = connection.pointee.slot
         while connection.pointee.isActive, base.unsentBytes(slot) == 0 {

@@ -5,9 +5,9 @@ import Posix
 
 /// The top layer of a worker's I/O stack. It adds HTTP/2 on top of `TLSLayer` for the connections that use it.
 ///
-/// To the worker, a stream looks like an HTTP/1.1 connection with one request: it has a slot, and its messages are
-/// received and sent as text. So a request takes the same path whatever its protocol. While there are no HTTP/2
-/// connections, the layer costs one branch per call.
+/// To the worker, a stream looks like an HTTP/1.1 connection with one request: it has its own connection slot, and its
+/// messages are received and sent as text. So a request takes the same path whatever its protocol. While there are no
+/// HTTP/2 connections, the layer costs one branch per call.
 struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     var base: TLSLayer<Base>
     let store: UnsafeMutablePointer<HTTP2StreamStore>
@@ -56,7 +56,8 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
 
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
         guard connectionCount > 0 else { return try base.wait(until: deadline, now: now) }
-        // Timers run after the last completion and may have produced output, so flush before blocking.
+        // Timers run after the I/O events of an event loop iteration and may have queued HTTP/2 frames, so flush before
+        // blocking.
         _ = flush()
         let deadline = store.pointee.hasWork ? Instant.zero : deadline
         try base.wait(until: deadline, now: now)
@@ -96,7 +97,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         }
     }
 
-    /// Processes a completion from the layer below if it concerns an HTTP/2 connection. Returns the completion to pass
+    /// Processes an I/O event from the TLS layer below if it concerns an HTTP/2 connection. Returns the event to pass
     /// on to the worker, or nil if it was consumed.
     private mutating func translate(_ completion: EngineCompletion) -> EngineCompletion? {
         switch completion {
@@ -153,10 +154,12 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
             }
         } catch { return failConnection(connection, error) }
         store.pointee.markDirty(connection)
-        // Backpressure: stop reading while the peer leaves more than `maxBacklog` bytes of output unread.
+        // Backpressure: stop reading while the socket is blocked and more than `maxBacklog` bytes of frames are waiting
+        // for the peer.
         connection.pointee.isReadPaused =
             connection.pointee.output.count > Self.maxBacklog && base.unsentBytes(connection.pointee.slot) > 0
-        // Use a small limit after a small read, because an engine can keep one receive armed for all small messages.
+        // After a small read, ask for a small one again, because the I/O engine can serve all small reads with one
+        // receive operation that stays armed.
         let limit = bytes.count < ScratchBuffer.headCapacity / 2 ? ScratchBuffer.headCapacity : ScratchBuffer.capacity
         if !connection.pointee.isReadPaused { base.receive(connection.pointee.slot, limit: limit) }
     }
@@ -195,8 +198,8 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         store.pointee.pool.release(&connection.pointee.output)
     }
 
-    /// Sends a GOAWAY unless the connection has already finished, and aborts its streams. From then on, the worker
-    /// handles the connection's raw bytes.
+    /// Ends HTTP/2 on a connection that is about to close: sends a GOAWAY unless the connection has already finished,
+    /// and aborts its streams. Later input reaches the worker as raw bytes.
     mutating func endHTTP2(_ slot: ConnectionSlot) {
         guard let connection = findConnection(slot), connection.pointee.isActive else { return }
         if connection.pointee.phase != .finished {
@@ -207,8 +210,8 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         abortStreams(connection)
     }
 
-    /// Frees a closed connection once its last stream has been freed. Returns false if the connection cannot be freed
-    /// yet.
+    /// Frees an HTTP/2 connection and returns true if its socket is closed and it has no streams left. If the socket is
+    /// closed but streams remain, it aborts them and returns false.
     mutating func freeIfClosed(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
         guard connection.pointee.isClosed else { return false }
         if connection.pointee.firstStream != nil {

@@ -4,10 +4,11 @@ import HTTP
 struct HTTP2Stream {
     struct StreamFlags: OptionSet {
         let rawValue: UInt32
-        /// The stream is linked into the queue of streams that may have a completion for the worker.
+        /// The stream is linked into the queue of streams that may have an I/O event to report to the worker.
         static let inReadyQueue = StreamFlags(rawValue: 1 << 0)
         static let wantsReceive = StreamFlags(rawValue: 1 << 1)
-        /// The pending receive completes only when new bytes arrive, not for bytes that the worker put back.
+        /// The worker needs more input than the bytes that it put back unparsed, so its pending receive completes only
+        /// when new bytes arrive.
         static let wantsMore = StreamFlags(rawValue: 1 << 2)
         /// The peer has sent END_STREAM.
         static let inputEnded = StreamFlags(rawValue: 1 << 3)
@@ -18,21 +19,21 @@ struct HTTP2Stream {
         /// The stream was reset, or its connection failed, before the worker had finished with it.
         static let lost = StreamFlags(rawValue: 1 << 6)
         static let lossReported = StreamFlags(rawValue: 1 << 7)
-        /// The worker is waiting for a `sent` completion for the stream's buffered output.
+        /// The worker is waiting for a `sent` event, which tells it that the stream's buffered output has drained.
         static let awaitsSent = StreamFlags(rawValue: 1 << 8)
-        /// The worker has written the end of its message.
+        /// The worker has written the end of the request or response that it is sending on this stream.
         static let outputEnded = StreamFlags(rawValue: 1 << 9)
         /// The stream is linked into its connection's queue of streams that have data to send.
         static let inSendQueue = StreamFlags(rawValue: 1 << 10)
         /// The worker has finished with the stream and is waiting for it to close.
         static let closing = StreamFlags(rawValue: 1 << 11)
-        /// A `closed` completion has yet to be reported to the worker.
+        /// The stream has closed, but the `closed` event has yet to be reported to the worker.
         static let closedPending = StreamFlags(rawValue: 1 << 12)
         /// A frame with END_STREAM has been queued for the peer.
         static let endSent = StreamFlags(rawValue: 1 << 13)
-        /// A `sent` completion has yet to be reported to the worker.
+        /// The stream's buffered output has drained, but the `sent` event has yet to be reported to the worker.
         static let sentPending = StreamFlags(rawValue: 1 << 14)
-        /// A `connected` completion for this backend stream has yet to be reported to the worker.
+        /// This backend stream is ready for a request, but the `connected` event has yet to be reported to the worker.
         static let connectedPending = StreamFlags(rawValue: 1 << 15)
         /// The backend is known not to have processed the request, so a retry is safe.
         static let unprocessed = StreamFlags(rawValue: 1 << 16)
@@ -44,7 +45,8 @@ struct HTTP2Stream {
     let connection: UnsafeMutablePointer<HTTP2Connection>
     /// The stream identifier. For a backend stream it is 0 until the request head is sent.
     var id: Int32
-    /// The stream's slot in the worker. It is `.none` until the worker adopts the stream.
+    /// The connection slot by which the worker addresses this HTTP/2 stream. It is `.none` until the worker accepts a
+    /// client's new stream.
     var slot = ConnectionSlot.none
     var flags: StreamFlags = []
     var traits = HTTP2ToHTTP1Request.StreamTraits()
@@ -57,9 +59,9 @@ struct HTTP2Stream {
     var inputHead = PooledBuffer.none
     var inputData = PooledBuffer.none
     var inputTrailer = PooledBuffer.none
-    /// Delivered bytes that the worker has put back. The next receive returns them first.
+    /// Input that the worker has received but put back unparsed. The next receive returns these bytes first.
     var unread = PooledBuffer.none
-    /// The translation state of the response. Only backend streams use it.
+    /// The state for translating a backend's HTTP/2 response to HTTP/1.1. Only backend streams use it.
     var responseTranslator = HTTP2ToHTTP1Response()
     var receiveLimit = 0
     /// `receiveWindow` limits how much the peer may send before the worker asks for more. `consumedSinceGrowth` counts
@@ -82,9 +84,11 @@ struct HTTP2Stream {
     /// The peer's flow-control window for this stream. A change of SETTINGS_INITIAL_WINDOW_SIZE can make it negative.
     var sendWindow: Int32
     var priority = StreamPriority()
-    /// The offset of this stream's request in the connection's output. It shows whether any of the request was flushed.
+    /// The offset of this stream's request in the backend connection's output. If the connection fails before that
+    /// offset was flushed, the request is safe to retry.
     var requestOffset: UInt64 = 0
-    /// The turn in which the worker wrote the oldest bytes of the pending output.
+    /// The event loop iteration in which the worker wrote the oldest bytes of the stream's pending output. Output from
+    /// an earlier iteration causes backpressure.
     var outputTurn: UInt64 = 0
 
     // MARK: Intrusive list links

@@ -15,7 +15,8 @@ enum HTTP2StreamLifecycle {
         reset(stream, .noError)
     }
 
-    /// Updates the stream after all its buffered data has been put into frames without ending the stream.
+    /// Handles a stream whose buffered data has all been put into frames without END_STREAM. If the worker has closed
+    /// the stream, its message is truncated, so the stream is reset.
     static func didDrainOutput(of stream: UnsafeMutablePointer<HTTP2Stream>) {
         // The worker closed the stream in the middle of a message. Reset it, so that the peer does not mistake the body
         // for complete.
@@ -53,7 +54,8 @@ enum HTTP2StreamLifecycle {
         close(stream, reason)
     }
 
-    /// Closes a stream that both sides have ended or that was reset, and queues any completion that the worker needs.
+    /// Closes an HTTP/2 stream that both sides have ended or that was reset. The worker is notified if it is waiting
+    /// for the close or was still using the stream.
     static func close(_ stream: UnsafeMutablePointer<HTTP2Stream>, _ reason: HTTP2ErrorCode) {
         let store = stream.pointee.connection.pointee.store
         store.pointee.closeOnWire(stream)
@@ -65,7 +67,8 @@ enum HTTP2StreamLifecycle {
         } else if !stream.pointee.flags.contains(.outputEnded) || stream.pointee.outputCount > 0 {
             stream.pointee.flags.insert(.lost)
         } else if stream.pointee.traits.isTunnel, !stream.pointee.flags.contains(.inputEnded) {
-            // The worker is still waiting for the client to end its half of the tunnel.
+            // The worker is still waiting for the client to end its half of the tunnel, which cannot happen on a closed
+            // stream, so report the stream as lost.
             stream.pointee.flags.insert(.lost)
         } else {
             return
@@ -102,8 +105,8 @@ enum HTTP2StreamLifecycle {
             increment: connection.pointee.receiveWindow.consume(count, isShared: true), 0, connection)
     }
 
-    /// Credits the connection window once a stream's entire input has been delivered. The worker may hold that data for
-    /// a long time without asking for more, and the other streams need the window.
+    /// Credits the connection's flow-control window once a stream's entire input has been delivered to the worker. The
+    /// worker may hold that data for a long time without asking for more, and the other streams need the window.
     static func creditDeliveredInput(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
         guard stream.pointee.flags.contains(.inputEnded), stream.pointee.inputData.isEmpty,
             stream.pointee.uncreditedBytes > 0,

@@ -8,7 +8,7 @@ struct HTTP2StreamStore: ~Copyable {
     private static let maxSpareTranslators = 8
     private static let maxSpareStreams = 1024
 
-    /// The streams, indexed by slot. The entry is nil for a slot that is not a stream.
+    /// The worker's HTTP/2 streams, indexed by connection slot. The entry is nil for a slot that is not a stream.
     let streams: UnsafeMutablePointer<UnsafeMutablePointer<HTTP2Stream>?>
     let connections: UnsafeMutablePointer<UnsafeMutablePointer<HTTP2Connection>?>
     var pool: BufferPool
@@ -23,7 +23,8 @@ struct HTTP2StreamStore: ~Copyable {
     var now = Instant.zero
     var turn: UInt64 = 1
     var random = SystemRandomNumberGenerator()
-    /// The stream that was just reported as `streamOpened`, until the worker adopts or refuses it.
+    /// The client's new HTTP/2 stream that was just reported to the worker as `streamOpened`, until the worker accepts
+    /// or refuses it.
     var openingStream: UnsafeMutablePointer<HTTP2Stream>?
 
     private var firstReady: UnsafeMutablePointer<HTTP2Stream>?
@@ -143,7 +144,8 @@ struct HTTP2StreamStore: ~Copyable {
         if connection.pointee.incomingHead.stream == stream { connection.pointee.incomingHead.stream = nil }
     }
 
-    /// Frees a stream and its buffers. The stream must not be in the ready queue.
+    /// Frees an HTTP/2 stream and its buffers. The stream must not be in the queue of streams with events for the
+    /// worker.
     mutating func remove(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
         closeOnWire(stream)
         if let previous = stream.pointee.previous {
@@ -168,7 +170,7 @@ struct HTTP2StreamStore: ~Copyable {
 
     // MARK: Queues
 
-    /// Queues a stream that may have a completion for the worker.
+    /// Adds an HTTP/2 stream to the queue of streams that may have an I/O event to report to the worker.
     @inline(__always)
     mutating func markReady(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
         if stream.pointee.flags.contains(.inReadyQueue) { return }
@@ -210,7 +212,7 @@ struct HTTP2StreamStore: ~Copyable {
         if let next { next.pointee.previousInSendQueue = previous } else { connection.pointee.sendQueueTail = previous }
     }
 
-    /// Marks the connection as having output to flush at the end of the turn.
+    /// Marks the HTTP/2 connection as having output to flush at the end of the event loop iteration.
     @inline(__always)
     mutating func markDirty(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         if connection.pointee.isDirty { return }
@@ -238,14 +240,15 @@ struct HTTP2StreamStore: ~Copyable {
         previous?.pointee.nextDirty = connection.pointee.nextDirty
     }
 
-    /// Marks the connection as finished and queues the completion that makes the worker close it.
+    /// Marks the HTTP/2 connection as finished and queues the event that makes the worker close it.
     mutating func finish(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         if connection.pointee.phase == .finished { return }
         connection.pointee.phase = .finished
         changedConnections.append(connection.pointee.slot)
     }
 
-    /// Queues the `connected` completion for a backend connection whose first SETTINGS frame has arrived.
+    /// Queues the `connected` event for a backend connection whose first SETTINGS frame has arrived, so that the worker
+    /// can start to open streams.
     mutating func reportSettings(of connection: UnsafeMutablePointer<HTTP2Connection>) {
         changedConnections.append(connection.pointee.slot)
     }

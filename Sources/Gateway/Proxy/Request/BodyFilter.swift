@@ -21,7 +21,8 @@ struct BodyFilterPool: ~Copyable {
 
     deinit { for filter in spare { BodyFilterPool.free(filter) } }
 
-    /// Returns a filter for a body, or nil if no compressor is available.
+    /// Returns a filter that compresses a response body with `coding`, or only copies it into the cache if that is nil.
+    /// Returns nil if no compressor is available.
     ///
     /// - Parameter length: The length of the body, if known.
     mutating func acquire(_ coding: ContentCoding?, level: Int32, length: UInt64?) -> UnsafeMutablePointer<BodyFilter>?

@@ -34,7 +34,7 @@ struct FilterOutputBuffer: ~Copyable {
     /// Extends the data over `count` bytes that the caller has written into the reserved space.
     mutating func grow(by count: Int) { data = data.lowerBound..<data.upperBound + count }
 
-    /// Frames the data in place and returns the bytes to send.
+    /// Adds chunked framing around the filtered body data in place, if `isChunked`, and returns the bytes to send.
     ///
     /// - Parameter trailer: The trailer fields to append if the body is complete.
     mutating func framed(

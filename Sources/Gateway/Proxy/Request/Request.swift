@@ -22,26 +22,29 @@ struct Request {
     /// The progress of reading the request body from the client.
     struct Body {
         var decoder = BodyDecoder(.none)
-        /// Whether the entire body has been consumed from the engine.
+        /// Whether the entire request body has been read from the client.
         var isRead = true
         /// Whether the backend has sent 100 Continue, or the client has started to send the body without waiting for that.
         var isExpected = false
         /// The decoded length of the body so far. It is only counted for chunked bodies.
         var decodedBytes: UInt64 = 0
-        /// The number of body bytes since the body timer was armed. For a gRPC call, response bytes count too.
+        /// The number of request body bytes received since the body timeout was armed, to enforce a minimum rate. For a
+        /// gRPC call, response bytes count too.
         var bytesSinceCheck = 0
     }
 
     /// The progress of sending the response to the client.
     struct Response {
-        /// The format of error responses to this client. If nil, it is derived from the head in `replayBuffer`.
+        /// The format of error responses to this client. If nil, it is negotiated from the `Accept` fields of the
+        /// request head in `replayBuffer`.
         var errorFormat: LocalResponseFormat?
         /// The content coding that is negotiated with the client, used if the response turns out to be compressible.
         var coding: ContentCoding?
         /// The status code of the final response, or 0 before there is one.
         var status: UInt16 = 0
         var framing = BodyFraming.none
-        /// Whether the end of the response has been handed to the engine. This is never true before `status` is set.
+        /// Whether the end of the response has been handed to the I/O engine for sending. This is never true before
+        /// `status` is set.
         var isEnded = false
         var compression = CompressionEffect.none
         /// The filter that compresses or caches the body. Most responses have none.
@@ -73,8 +76,8 @@ struct Request {
     var receivedBytes: UInt64 = 0
     var sentBytes: UInt64 = 0
 
-    /// The plan of the matched route, or nil if no route matched. It is owned by `planTable` if that is set, and
-    /// otherwise by `table`.
+    /// The compiled policies of the matched route, or nil if no route matched. The memory is owned by `planTable` if
+    /// that is set, and otherwise by `table`.
     var plan: UnsafePointer<RoutePlan>?
     /// The routing table that originally matched the request. It is only set once the request has moved to a newer
     /// table.
@@ -123,7 +126,8 @@ struct Request {
         if case .mirror = subrequest?.pointee.purpose { true } else { false }
     }
 
-    /// Whether this is a subrequest to another node, which is the only kind that has no upstream.
+    /// Whether this is a subrequest that fetches a response from a node's cache, which is the only kind that has no
+    /// upstream.
     @inline(__always)
     var isPeerFetch: Bool { isSubrequest && attempts.upstreamIndex < 0 }
 
@@ -132,7 +136,7 @@ struct Request {
     @inline(__always)
     var awaitsContinue: Bool { !body.isRead && !body.isExpected && exchange.request.expectsContinue }
 
-    /// The values that templates can refer to, or nil if the route did not record any.
+    /// The request's values for the variables in the route's templates, or nil if the route does not need them.
     var variables: RequestVariables? {
         if steps.variablesBuffer.base == nil { return nil }
         var result = RequestVariables(steps.variablesBuffer.bytes)

@@ -26,7 +26,8 @@ package enum SuspensionResult: Sendable {
 
 /// The reason why a forward-auth server did not admit a request.
 package enum ForwardAuthVerdict: Sendable {
-    /// There is no rejection: the server has not been queried yet, or it has identified the client.
+    /// The forward-auth server has not rejected the request: it has not been queried yet, or it has identified the
+    /// client.
     case unknown
     case unauthenticated, forbidden, unverifiable
 }
@@ -36,6 +37,6 @@ package enum CredentialVerdict: Sendable {
     /// The credential has not been checked yet.
     case unknown
     case valid, invalid
-    /// The verifier is unreachable or overloaded.
+    /// The credential cannot be checked, because the JWT issuer's keys cannot be fetched or too many checks are queued.
     case unverifiable
 }

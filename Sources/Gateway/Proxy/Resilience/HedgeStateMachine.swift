@@ -10,7 +10,7 @@ package struct HedgeStateMachine: Sendable {
         case connecting
         /// Both backends have the request, and neither has responded.
         case racing
-        /// At most one attempt is left, and the request will not be hedged again.
+        /// At most one backend is still working on the request, which will not be hedged again.
         case finished
     }
 
@@ -70,7 +70,8 @@ package struct HedgeStateMachine: Sendable {
         case .primarySent: .arm
         case .delayElapsed(let canHedge):
             canHedge ? transition(to: .connecting, .connectHedge) : transition(to: .finished, .none)
-        // The retry becomes the new primary attempt, and can be hedged in turn.
+        // The failed attempt is retried. That retry becomes the new primary attempt, so reset the state to let it be
+        // hedged.
         case .primaryFailed: transition(to: .unused, .none)
         case .primaryResponded, .ended: transition(to: .finished, .none)
         case .hedgeConnected, .hedgeFailed, .hedgeResponded: .none

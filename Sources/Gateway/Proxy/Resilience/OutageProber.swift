@@ -10,10 +10,11 @@ package struct OutageProber: Sendable {
         case probe, wait, fail
     }
 
-    /// Requests wait only during this first part of an outage. A longer outage is not a restart, and clients are better
-    /// off with an immediate error.
+    /// Requests wait for a backend only during this first part of an upstream outage. A longer outage is not a restart,
+    /// and clients are better off with an immediate error.
     package static let waitWindow = Nanoseconds.seconds(5)
-    /// The time between probes during `waitWindow`. After that, `slowProbeInterval` applies.
+    /// The time between requests that probe an unreachable upstream during the first `waitWindow` of its outage. After
+    /// that, `slowProbeInterval` applies.
     package static let probeInterval = Nanoseconds.milliseconds(50)
     package static let slowProbeInterval = Nanoseconds.milliseconds(100)
     /// The number of queued requests that each response wakes while a backend recovers.
@@ -21,10 +22,12 @@ package struct OutageProber: Sendable {
     private static let maxGroupSize = 256
 
     private var nextProbeAt = Instant.zero
-    /// The number of requests that the last `poll` woke. `probesAllowed` counts those that have not probed yet.
+    /// The number of queued requests that the last `poll` woke to probe an unreachable upstream. `probesAllowed` counts
+    /// those that have not probed yet.
     private var groupSize = 0
     private var probesAllowed = 0
-    /// Whether the latest probe has connected. Its response may still take a long time.
+    /// Whether the latest request that probed the unreachable upstream has connected to a backend. Its response may
+    /// still take a long time.
     private var isConnected = false
 
     package init() {}
@@ -47,8 +50,8 @@ package struct OutageProber: Sendable {
         return isInWaitWindow || isConnected ? .wait : .fail
     }
 
-    /// Returns the number of queued requests to wake now. While a probe is connected, its response may merely be slow,
-    /// so the number doubles each time.
+    /// Returns the number of queued requests to wake now, so that they probe the unreachable upstream. While an earlier
+    /// probe is connected, its response may merely be slow, so the number doubles each time.
     package mutating func poll(at now: Instant) -> Int {
         guard nextProbeAt <= now else { return 0 }
         nextProbeAt = now + OutageProber.probeInterval
@@ -59,19 +62,20 @@ package struct OutageProber: Sendable {
 
     package mutating func recordConnected() { isConnected = true }
 
-    /// Records that a probe could not connect or was disconnected.
+    /// Records that a request could not connect to a backend or was disconnected, which postpones the next probe of the
+    /// upstream's outage.
     package mutating func recordFailure(at now: Instant) {
         isConnected = false
         probesAllowed = 0
         nextProbeAt = max(nextProbeAt, now + OutageProber.probeInterval)
     }
 
-    /// Returns the deadline of a request that starts waiting at `now`. It has some slack, so that one more probe
-    /// happens after `wait` has elapsed.
+    /// Returns the deadline of a request that starts waiting for a reachable backend at `now`. It has some slack, so
+    /// that the backends are probed once more after `wait` has elapsed.
     package static func deadline(of wait: Nanoseconds, from now: Instant) -> Instant { now + wait + probeInterval * 2 }
 
-    /// Whether a queued request must give up. While a backend appears to be recovering, its deadline is extended by
-    /// another `wait`.
+    /// Whether a request that is queued during an upstream outage must give up. While a backend appears to be
+    /// recovering, its deadline is extended by another `wait`.
     package func hasExpired(_ deadline: Instant, of wait: Nanoseconds, at now: Instant) -> Bool {
         now >= (isConnected ? deadline + wait : deadline)
     }

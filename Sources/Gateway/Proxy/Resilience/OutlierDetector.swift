@@ -25,11 +25,11 @@ package struct OutlierDetector: Sendable {
     }
 
     private struct Record: Equatable {
-        /// The number of consecutive ejections, reduced by one for each `EjectionPolicy.time` that the backend has
-        /// served since.
+        /// The number of times in a row that the backend has been ejected as an outlier, reduced by one for each
+        /// `EjectionPolicy.time` that it has been back in service.
         var ejections = 0
         var until = Instant.zero
-        /// The backend's counts at the start of the current interval.
+        /// The backend's request and failure counts at the start of the current outlier detection interval.
         var stats: BackendStats?
     }
 
@@ -55,8 +55,8 @@ package struct OutlierDetector: Sendable {
     /// Compares the backends' failure rates over the interval that ends now, and ejects outliers, the worst first. The
     /// first call only starts the first interval.
     package mutating func compare(_ allStats: [BackendStats], _ policy: EjectionPolicy, at now: Instant) -> [Ejection] {
-        // Comparisons only run on failures. Discard an interval that includes a long time without any, because its
-        // successes would hide the current failures.
+        // The backends' failure rates are compared only when a request fails. Discard an interval that includes a long
+        // time without failures, because its successes would hide the current ones.
         let isIntervalValid = nextComparison.map { now - $0 < policy.interval } ?? false
         nextComparison = now + policy.interval
         let deltas = allStats.map { stats -> BackendStats in

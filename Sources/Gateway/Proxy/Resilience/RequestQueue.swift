@@ -4,7 +4,7 @@ package struct RequestQueue: Sendable {
     package struct Waiter: Equatable, Sendable {
         package var worker: Int
         package var request: RequestSlot
-        /// Identifies this wait and its order within the queue. Tickets increase and are never 0.
+        /// Identifies the queued request and its order within the upstream's queue. Tickets increase and are never 0.
         package var ticket: UInt64
     }
 
@@ -50,7 +50,8 @@ package struct RequestQueue: Sendable {
         return waiter
     }
 
-    /// Removes a waiter that gives up. Returns false if it has already been dequeued.
+    /// Removes the request with this ticket from the queue because it stops waiting. Returns false if it has already
+    /// been dequeued.
     package mutating func remove(_ ticket: UInt64) -> Bool {
         // Search from the front, because the waiters that give up are usually the oldest.
         guard let index = waiters[head...].firstIndex(where: { $0.ticket == ticket }) else { return false }

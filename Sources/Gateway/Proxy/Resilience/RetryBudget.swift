@@ -15,7 +15,7 @@ package struct RetryBudget: Sendable {
     private var halfStartedAt: Instant
     private var requestsAtHalfStart = 0
     private var retries = 0
-    /// The number of requests in the previous half window.
+    /// The number of requests to the upstream in the previous half of the retry budget's sliding window.
     private var previousRequests = 0
     private var previousRetries = 0
 
@@ -36,8 +36,8 @@ package struct RetryBudget: Sendable {
     private mutating func advance(_ requests: Int, to now: Instant) {
         let elapsed = now - halfStartedAt
         guard elapsed >= RetryBudget.halfWindow else { return }
-        // More than half a window may have passed since the last call, so assume that the requests arrived evenly over
-        // that time.
+        // More than half of the retry budget's window may have passed since the last retry, so assume that the new
+        // requests arrived evenly over that time.
         let newRequests = Double(max(0, requests - requestsAtHalfStart))
         previousRequests = Int(newRequests * RetryBudget.halfWindow.seconds / elapsed.seconds)
         previousRetries = elapsed < RetryBudget.window ? retries : 0

@@ -10,7 +10,8 @@ import Synchronization
 struct UpstreamGate: ~Copyable {
     private let inFlight = Atomic<Int>(0)
     private let queue = Lock(RequestQueue())
-    /// The probing state, which is consulted only while no backend is reachable.
+    /// Decides which requests probe a backend, wait or fail. It is consulted only while no backend of the upstream is
+    /// reachable.
     private let outage = Lock(OutageProber())
     /// A copy of the queue's length that can be read without the lock.
     private let queuedCount = Atomic<Int>(0)
@@ -23,7 +24,7 @@ struct UpstreamGate: ~Copyable {
     @inline(__always)
     var queueLength: Int { queuedCount.load(ordering: .relaxed) }
 
-    /// Takes a permit for one request. Returns false if the concurrency limit is reached.
+    /// Counts one request against the upstream's concurrency limit. Returns false if the limit is reached.
     borrowing func tryAcquire(_ limits: LoadLimits) -> Bool {
         guard inFlight.add(1, ordering: .relaxed).newValue > limits.requests ?? .max else { return true }
         inFlight.subtract(1, ordering: .relaxed)

@@ -23,8 +23,8 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// The time at which health checks or an operator put the backend back into service, or zero if it has been usable
     /// from the start.
     private let usableSince = Atomic<UInt64>(0)
-    /// The bit pattern of the latency's `PeakEWMA`. Workers may overwrite each other's samples; later samples make up
-    /// for the loss.
+    /// The bit pattern of the backend's average latency (`PeakEWMA`). Workers may overwrite each other's samples; later
+    /// samples make up for the loss.
     private let latencyBits = Atomic<UInt64>(0)
     private let latencyObservedAt = Atomic<UInt64>(0)
 
@@ -100,8 +100,9 @@ package struct BackendCounters: ~Copyable, Sendable {
         avoidedUntil.store(instant.nanoseconds, ordering: .relaxed)
     }
 
-    /// Stops avoiding the backend because an active health check has reached it. An ejection stays in force, because
-    /// the check does not show that requests succeed.
+    /// Lets the load balancer choose a backend again that it was avoiding after a failure, because a health check or a
+    /// request has reached it. An outlier ejection stays in force, because being reachable does not show that requests
+    /// succeed.
     package borrowing func stopAvoiding() { avoidedUntil.store(0, ordering: .relaxed) }
 
     /// Ejects a backend that fails requests until `instant`, regardless of what the active health checks report.

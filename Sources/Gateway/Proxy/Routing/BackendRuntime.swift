@@ -6,11 +6,12 @@ import TLS
 /// Owns the counters of one backend. It lives as long as a routing table or a request in flight refers to them.
 package final class BackendRuntime: Sendable {
     package let counters: BackendCountersReference
-    /// The reason why the backend was last avoided, for status reports. It is written rarely.
+    /// The failure because of which the load balancer last avoided the backend, for status reports. It is written
+    /// rarely.
     private let lastFailure = Lock<PassiveFailure?>(nil)
     private let lastEjection = Lock<EjectionCause?>(nil)
     private let failureLogLimiter = Lock(LogThrottle())
-    /// The backend's usability in the newest routing table.
+    /// Whether the newest routing table sends requests to the backend.
     private let usability = Lock(Usability.unusable)
 
     init() {
@@ -33,7 +34,8 @@ package final class BackendRuntime: Sendable {
         case healthy
     }
 
-    /// Records the backend's usability in a new routing table, and updates the counters if it has changed.
+    /// Records whether a new routing table sends requests to the backend. If that has changed, marks the backend as
+    /// back in service or as unreachable.
     func record(_ usability: Usability, since now: Instant) {
         let before = self.usability.withLock { current in
             defer { current = usability }
@@ -58,8 +60,8 @@ package final class BackendRuntime: Sendable {
         counters.pointee.eject(until: instant)
     }
 
-    /// Rate-limits the log lines about this backend's failures. Returns the suffix for the next line, or nil if that
-    /// line must be suppressed.
+    /// Rate-limits the log lines about this backend's failures. Returns the suffix that tells how many lines were
+    /// suppressed, or nil if the next line must be suppressed too.
     func failureLogSuffix(at now: Instant) -> String? { failureLogLimiter.withLock { $0.next(at: now) } }
 
     /// Returns the reason why the backend is currently avoided or ejected, or nil if it is neither.

@@ -41,12 +41,14 @@ struct ClientRules {
         IPNetwork(IPAddress(v4: 0), prefixLength: 0)!, IPNetwork(IPAddress(high: 0, low: 0), prefixLength: 0)!,
     ])
 
-    /// The rules for peer cache connections: a peer has no connection limit, and its `X-Forwarded-For` is trusted.
+    /// The client rules for connections from other nodes that fetch from this node's cache: they have no connection
+    /// limit, and their `X-Forwarded-For` is trusted.
     var forPeers: ClientRules { ClientRules(trustingAllIn: self) }
 
     func deallocate() { trustedProxies.deallocate() }
 
-    /// Returns the forwarding field that is trusted from `peer`, or nil if `peer` is not a trusted proxy.
+    /// Returns the header field, such as `X-Forwarded-For`, in which `peer` is trusted to state the client's address,
+    /// or nil if `peer` is not a trusted proxy.
     @inline(__always)
     func trustedField(of peer: IPAddress) -> ClientAddressField? {
         if trustedProxies.isEmpty { return nil }

@@ -11,7 +11,9 @@ struct RouteCounters {
 
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
-    /// - Parameter base: The start of the counters that a `RouteRuntime` owns.
+    /// Selects one worker's counters for a route.
+    ///
+    /// - Parameter base: The start of all workers' counters, which the route's `RouteRuntime` owns.
     @inline(__always)
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) { counters = base + worker * RouteCounters.count }
 
@@ -43,8 +45,10 @@ final class RouteRuntime: @unchecked Sendable {
     let counters: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int
 
-    /// - Parameter workers: The number of workers that serve clients. The peer cache worker gets an extra block of
-    ///   counters that is never reported.
+    /// Allocates a route's counters for each worker.
+    ///
+    /// - Parameter workers: The number of workers that serve clients. The worker that serves other nodes' cache fetches
+    ///   gets an extra block of counters that is never reported.
     init(workers: Int) {
         self.workers = workers
         let count = (workers + 1) * RouteCounters.count

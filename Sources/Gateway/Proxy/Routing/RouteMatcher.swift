@@ -10,7 +10,8 @@ struct RouteMatcher {
     /// match.
     private struct CandidateList {
         var candidates: UnsafeBufferPointer<Candidate>
-        /// The table value for the same host's next shorter path, which is tried if no candidate matches.
+        /// The entry in `paths` for the same host's next shorter route path, which is tried if none of these candidate
+        /// routes matches.
         var parent: Int32
         var parentLength: Int32
     }
@@ -18,7 +19,7 @@ struct RouteMatcher {
     private struct Candidate {
         var planIndex: Int32
         var isExact: Bool
-        /// Whether the next candidate in the list is equally specific.
+        /// Whether the next candidate route for this host and path is equally specific.
         var tiesWithNext = false
         var conditions: UnsafePointer<RouteConditions>?
     }
@@ -37,7 +38,8 @@ struct RouteMatcher {
     private let candidateLists: UnsafeBufferPointer<CandidateList>
     private let hasHosts: Bool
     private let hasRoutesForEveryHost: Bool
-    /// The length of the longest name after `*.`, which bounds the suffixes of a host that need a lookup.
+    /// The length of the longest domain after `*.` among the routes' wildcard hosts, which bounds the suffixes of a
+    /// request's host that need a lookup.
     private let maxWildcardLength: Int
 
     /// Builds the matcher. Plan indices number all pairs of route and path, in the order of the routes and then of

@@ -32,12 +32,12 @@ struct RoutePlan {
         /// The route is served even on a listener that redirects all other requests; see `Route.precedesRedirects`.
         static let bypassesListenerRedirect = Features(rawValue: 1 << 16)
 
-        /// The features that affect the request that is sent to the backend.
+        /// The route features that affect the request that is sent to the backend.
         static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache]
         static let affectingResponses: Features = [
             .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache,
         ]
-        /// The features that process the body of the backend's response.
+        /// The route features that process the body of the backend's response.
         static let affectingBodies: Features = [.compression, .cache]
     }
 
@@ -67,6 +67,8 @@ struct RoutePlan {
     let compression: UnsafePointer<CompressionRules>?
     let cache: UnsafePointer<CacheRules>?
 
+    /// Compiles the policies of one path of a route.
+    ///
     /// - Parameters:
     ///   - path: The path of the route that this plan is for.
     ///   - targets: The indices of the route's upstreams in `RoutingTable.targets`.
@@ -107,7 +109,8 @@ struct RoutePlan {
             PathRewrite(behavior.rewrite, of: path, in: arena)
         }
         var requestEdits = behavior.requestHeaders
-        // On a route with `auth`, the access rules strip these identity headers instead.
+        // Strip the identity headers of auth providers even on a route without `auth`, so that clients cannot forge
+        // them. On a route with `auth`, `AccessRules` strips them instead.
         if behavior.auth.isEmpty { requestEdits.remove += behavior.foreignIdentityHeaders(of: providers) }
         requestHeaders = compile(.requestHeaders, if: requestEdits != .none, needsVariables: \.needsVariables) {
             HeaderRules(requestEdits, in: arena)
@@ -149,18 +152,19 @@ struct RoutePlan {
     }
 
     static let peerRefusalStatus: UInt16 = 421
-    /// The response to a peer fetch that this node does not serve. It is never deallocated.
+    /// The response to another node's cache fetch that this node refuses to serve. It is never deallocated.
     private nonisolated(unsafe) static let peerRefusal = allocateCopy([ResponseSource.fixed(peerRefusalStatus, nil)]
     ).baseAddress
 
-    /// The plan for peer cache fetches, which only fetches and stores responses. The node that the client connected to
-    /// applies access rules and per-client response changes.
+    /// The reduced route plan for requests from other nodes that fetch from this node's cache, which only fetches and
+    /// stores responses. The node that the client connected to applies access rules and per-client response changes.
     var forPeers: RoutePlan {
         var plan = self
         (plan.addresses, plan.cors, plan.responseHeaders, plan.securityHeaders) = (nil, nil, nil, nil)
         (plan.mirror, plan.limits) = (nil, nil)
         if cache != nil, access == nil {
-            // Error pages stay enabled, because a response that they replace must not enter the cache.
+            // Custom error pages stay enabled for other nodes' cache fetches, because a backend response that they
+            // replace must not enter the cache.
             plan.features.formIntersection([
                 .split, .rewrite, .requestHeaders, .errorPages, .variables, .compression, .cache,
             ])

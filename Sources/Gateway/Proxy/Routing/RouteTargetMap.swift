@@ -11,18 +11,20 @@ struct RouteTargetMap {
 
     /// The indices in `RoutingTable.targets` that one route uses.
     struct RouteTargets {
-        /// The targets that serve the route's requests, in the order in which the route lists its upstreams.
+        /// The indices in `RoutingTable.targets` of the upstreams that serve the route's requests, in the order in
+        /// which the route lists them.
         var upstreams: [Int32]
-        /// The target that receives mirrored requests, or -1 if the route has no mirror.
+        /// The index in `RoutingTable.targets` of the upstream that receives mirrored requests, or -1 if the route has
+        /// no mirror.
         var mirror: Int32
-        /// The target of the forward-auth server, or -1 if the route has none.
+        /// The index in `RoutingTable.targets` of the forward-auth server's upstream, or -1 if the route has none.
         var forwardAuth: Int32 = -1
     }
 
-    /// The upstream copies, whose target indices follow those of all upstreams. Routes with the same upstream and
-    /// policy share one.
+    /// The copies of upstreams with a route's own timeouts and retries, which follow all upstreams in
+    /// `RoutingTable.targets`. Routes with the same upstream and settings share one.
     private(set) var overrides: [UpstreamOverride] = []
-    /// The targets of each route, in configuration order.
+    /// The indices in `RoutingTable.targets` that each route uses, in configuration order.
     private(set) var targets: [RouteTargets] = []
     private let upstreams: [String: Int32]
     private var overrideIndices: [UpstreamOverride: Int32] = [:]

@@ -7,7 +7,8 @@ struct Router {
     struct Decision {
         /// The index in `RoutingTable.plans` of the matching route and path.
         var planIndex: Int32
-        /// An ambiguity in the request's path. If it is set, the request is refused.
+        /// Set if a backend could interpret the request's path as that of a route with stricter access rules, in which
+        /// case the request is refused.
         var conflict: PathAmbiguityCheck.Conflict?
     }
 

@@ -8,24 +8,26 @@ import TLS
 /// requests.
 ///
 /// A table is immutable. The control thread builds a new one when the configuration, an administrative mode or a health
-/// verdict changes, and each worker adopts it between two turns of its loop.
+/// verdict changes, and each worker adopts it between two iterations of its event loop.
 package final class RoutingTable: @unchecked Sendable {
     /// A number that increases with each routing table that this process builds.
     package let generation: UInt64
     package let upstreams: UnsafeBufferPointer<UpstreamTable>
     /// The destinations of routes: all upstreams, followed by copies for routes that override timeouts or retries.
     let targets: UnsafeBufferPointer<UpstreamTable>
-    /// One plan for each path of each route, in configuration order.
+    /// The compiled policies for each path of each route, in configuration order.
     let plans: UnsafeBufferPointer<RoutePlan>
     package let upstreamNames: [String]
     let clients: ClientRules
     let tracing: TracingRules
     let consumers: ConsumerDirectory
     let cacheOwners: CacheOwners
-    /// One past the highest `BackendSlot.runtimeID` in use, for a worker's array of connection pools.
+    /// One past the highest backend ID (`BackendSlot.runtimeID`) in use. A worker sizes its array of connection pools
+    /// by this.
     package let runtimeIDBound: Int
     private let router: Router
-    /// Retains the runtimes that the backend slots point to without a reference count.
+    /// Keeps the backends' counters and health state alive, because each `BackendSlot` points to them without a
+    /// reference count.
     private let runtimes: [BackendRuntime]
     private let upstreamRuntimes: [UpstreamRuntime]
     private let tlsClients: [TLSClientContext]
@@ -134,19 +136,20 @@ package final class RoutingTable: @unchecked Sendable {
         tracing.deallocate()
     }
 
-    /// Returns a backend's runtime, given the indices of its upstream and of the backend within it. This is too slow
-    /// for the hot path.
+    /// Returns the object that owns a backend's counters and passive health state, given the indices of its upstream
+    /// and of the backend within it. This is too slow for the hot path.
     func runtime(upstream: Int32, backend: Int32) -> BackendRuntime {
         let earlier = upstreams[..<Int(upstream)].reduce(0) { $0 + $1.backends.count }
         return runtimes[earlier + Int(backend)]
     }
 
-    /// Returns the runtime of the upstream at this index in `upstreams`. Do not call this on the hot path.
+    /// Returns the object that owns the counters, retry budget and queue of the upstream at this index in `upstreams`.
+    /// Do not call this on the hot path.
     func runtime(upstream: Int32) -> UpstreamRuntime { upstreamRuntimes[Int(upstream)] }
 
-    /// Maps a target of an older routing table to an index in `targets`: the copy of the named upstream with the same
-    /// timeouts and retries, or else the upstream itself. Returns nil if the upstream no longer exists. This is too
-    /// slow for the hot path.
+    /// Finds the index in `targets` that corresponds to an upstream of an older routing table: the copy of the named
+    /// upstream with the same timeouts and retries, or else the upstream itself. Returns nil if the upstream no longer
+    /// exists. This is too slow for the hot path.
     func target(matching previous: UpstreamTable, of name: String) -> Int32? {
         guard let upstream = upstreamNames.firstIndex(of: name) else { return nil }
         let equivalent = targets.firstIndex { target in

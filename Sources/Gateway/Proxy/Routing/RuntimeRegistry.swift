@@ -5,14 +5,15 @@ import Synchronization
 /// Owns the state that outlives routing tables: the counters of backends, upstreams, routes and rate limits, and the
 /// JWT issuers.
 ///
-/// Workers use this state without retaining it. A runtime is released only when no table refers to it, every worker has
+/// Workers use this state without retaining it. An entry is released only when no table refers to it, every worker has
 /// adopted a later table, and it has no request in flight. A worker does not touch a backend's counters after finishing
 /// its last request there.
 package struct RuntimeRegistry: ~Copyable {
     private struct Entry<Runtime> {
         let runtime: Runtime
         let id: UInt32
-        /// The generation of the newest routing table that refers to the runtime.
+        /// The generation of the newest routing table that refers to this registry entry. The entry can be released
+        /// once all workers use later tables.
         var generation: UInt64
     }
 
@@ -52,12 +53,15 @@ package struct RuntimeRegistry: ~Copyable {
             upstreams[name]!.generation = generation
             return entry.runtime
         }
-        // The peer cache worker needs a block of counters too.
+        // Allocate one extra block of upstream counters for the worker that serves other nodes' cache fetches.
         let runtime = UpstreamRuntime(roundRobinOffset: roundRobinOffset, workers: workers + 1)
         upstreams[name] = Entry(runtime: runtime, id: 0, generation: generation)
         return runtime
     }
 
+    /// Returns the counters of a route, creating them if necessary, and records that the routing table of `generation`
+    /// uses them.
+    ///
     /// - Parameter label: The route's label, which is unique within a routing table.
     mutating func route(_ label: String, generation: UInt64) -> RouteRuntime {
         let runtime = routes[label]?.runtime ?? RouteRuntime(workers: workers)
@@ -82,7 +86,7 @@ package struct RuntimeRegistry: ~Copyable {
         return current
     }
 
-    /// Returns the runtime of a backend that is in a current or recent routing table.
+    /// Returns the counters and passive health state of a backend that is in a current or recent routing table.
     package func runtime(_ key: BackendKey) -> BackendRuntime? { backends[key]?.runtime }
 
     /// Returns the statistics of an upstream that is in a current or recent routing table.
@@ -103,7 +107,8 @@ package struct RuntimeRegistry: ~Copyable {
         runtime(key)?.avoidance(at: now)
     }
 
-    /// Releases the runtimes that no routing table since `oldestAdopted` refers to and no request is using.
+    /// Releases the counters and other state that no routing table since generation `oldestAdopted` refers to. A
+    /// backend's state is kept while it has requests in flight.
     mutating func sweep(oldestAdopted: UInt64) {
         for (key, entry) in backends where entry.generation < oldestAdopted {
             guard entry.runtime.counters.pointee.activeRequests.load(ordering: .acquiring) == 0 else { continue }

@@ -18,7 +18,9 @@ struct UpstreamCounters {
 
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
-    /// - Parameter base: The start of the counters that an `UpstreamRuntime` owns.
+    /// Selects one worker's counters for an upstream.
+    ///
+    /// - Parameter base: The start of all workers' counters, which the upstream's `UpstreamRuntime` owns.
     @inline(__always)
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) {
         counters = base + worker * UpstreamCounters.count

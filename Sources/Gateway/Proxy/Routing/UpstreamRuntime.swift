@@ -10,7 +10,8 @@ final class UpstreamRuntime: @unchecked Sendable {
     /// The start of the counters of all workers, which `UpstreamCounters` indexes by worker.
     let counters: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int
-    /// The retry budget and the outlier detector are locked only when a request fails.
+    /// Limits retries to a percentage of the upstream's requests. Its lock is taken only for a retry or a hedged
+    /// attempt.
     private let retryBudget = Lock(RetryBudget(at: .now()))
     private let outliers = Lock(OutlierDetector())
     private let retriesRefused = Atomic<UInt64>(0)
@@ -41,8 +42,8 @@ final class UpstreamRuntime: @unchecked Sendable {
         UnsafeMutableRawPointer(counters).deallocate()
     }
 
-    /// Records the number of backends in a new routing table. If there are none, returns the time at which the last one
-    /// was removed or the first ones were expected.
+    /// Records the number of backends that the upstream has in a new routing table. If there are none, returns the time
+    /// since which it has been empty: when its last backend was removed, or when it began to expect backends from DNS.
     func recordBackendCount(_ count: Int, areExpected: Bool, at now: Instant) -> Instant {
         emptySince.withLock { last in
             if count > 0 {

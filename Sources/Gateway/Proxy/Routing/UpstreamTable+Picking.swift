@@ -4,7 +4,8 @@ import Synchronization
 
 /// The option that remains for a request when the load balancer finds no available backend.
 package enum BackendFallback: Equatable, Sendable {
-    /// The backend at this index is being avoided after a recent failure, but it is reachable and can be used.
+    /// The load balancer is avoiding the backend at this index after a recent failure, but it is reachable and can be
+    /// used as a last option.
     case suspected(Int32)
     /// All reachable backends that the request has not tried are at their concurrency limit.
     case full
@@ -42,8 +43,8 @@ extension UpstreamTable {
         return firstAvailable(from: Int(start % UInt64(backends.count)), tried, now)
     }
 
-    /// Scans for a backend when the algorithm has found none: a primary that is in slow start or was missed by chance,
-    /// or else a backup.
+    /// Scans for a backend when the load-balancing algorithm has found none: a primary backend that is in slow start or
+    /// was missed by chance, or else a backup.
     private func firstAvailable(from start: Int, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         firstPreferringPrimary(from: start) { isAvailable($0, tried, now) }
     }
@@ -79,8 +80,8 @@ extension UpstreamTable {
         isUsable(index, tried) && !backends[Int(index)].counters.pointee.isAvoided(at: now)
     }
 
-    /// Whether the algorithm may choose this backend: it is an available primary and, during slow start, wins its
-    /// random draw.
+    /// Whether the load-balancing algorithm may choose this backend: it is available and not a backup, and during slow
+    /// start it also wins a random draw.
     @inline(__always)
     private func acceptsTurn(_ index: Int32, _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant)
         -> Bool
@@ -102,7 +103,8 @@ extension UpstreamTable {
 
     private func pickRoundRobin(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         guard lookupTable.count > 0 else { return nil }
-        // Every usable primary appears at least once per period, so one period of steps visits them all.
+        // Every usable primary backend appears at least once in the round-robin schedule, so one pass over the schedule
+        // visits them all.
         for _ in 0..<lookupTable.count {
             let step = UInt(bitPattern: cursor.pointee.add(1, ordering: .relaxed).oldValue)
             let choice = Int32(lookupTable[Int(step % UInt(lookupTable.count))])
@@ -187,7 +189,8 @@ extension UpstreamTable {
     private func pickByHash(_ clientHash: UInt64, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         guard lookupTable.count > 0 else { return nil }
         var hash = clientHash
-        // Seed the draws with the client's hash, so that a client does not flap while its backend is in slow start.
+        // Seed the random slow-start decision with the client's hash, so that a client does not flap between backends
+        // while its own is ramping up.
         var clientRandom = RandomSource(seed: clientHash)
         for _ in 0..<UpstreamTable.maxDraws {
             let choice = Int32(lookupTable[Int(hash % UInt64(lookupTable.count))])
@@ -200,9 +203,9 @@ extension UpstreamTable {
     /// The number of random draws or rehashes before the backends are scanned linearly.
     private static let maxDraws = 8
 
-    /// Returns the remaining option for a request for which `pick` found no backend. Avoided backends are used here: a
-    /// suspicion helps to choose among backends, but is never a reason to refuse service. This is too slow to call for
-    /// every request.
+    /// Returns the remaining option for a request for which `pick` found no backend. Backends that are avoided after a
+    /// recent failure are used here, because that is no reason to refuse service. This is too slow to call for every
+    /// request.
     package func fallback(from start: UInt64, tried: TriedBackends) -> BackendFallback {
         if backends.isEmpty { return .unreachable(since: emptySince) }
         let start = Int(start % UInt64(backends.count))

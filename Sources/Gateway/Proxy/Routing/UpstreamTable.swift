@@ -82,6 +82,7 @@ package struct BackendSlot {
     /// The TLS client for connections to the backend, or nil for plaintext. The routing table keeps it alive.
     package let security: Unmanaged<TLSClientContext>?
     let version: BackendHTTPVersion
-    /// Identifies the backend across routing tables, as the index of its connection pool.
+    /// A small integer that identifies the backend across routing tables. Each worker indexes its connection pools by
+    /// it.
     package let runtimeID: UInt32
 }

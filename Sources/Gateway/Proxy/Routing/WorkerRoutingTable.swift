@@ -12,8 +12,8 @@ struct WorkerRoutingTable {
     let owners: CacheOwners
     let generation: UInt64
     var activeRequests = 0
-    /// Whether this is the peer cache worker's view of the table. If so, `plans` is a modified copy that this value
-    /// owns.
+    /// Whether this view of the routing table belongs to the worker that serves other nodes' cache fetches. If so,
+    /// `plans` is a modified copy that this value owns.
     private let servesPeers: Bool
 
     init(_ table: RoutingTable, servesPeers: Bool) {

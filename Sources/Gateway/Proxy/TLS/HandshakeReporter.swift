@@ -6,7 +6,7 @@ import TLS
 struct HandshakeCounters: ~Copyable {
     let full = Atomic<UInt64>(0)
     let resumed = Atomic<UInt64>(0)
-    /// The number of full handshakes with backends. `backendResumed` and `backendFailed` count the other outcomes.
+    /// The number of full TLS handshakes with backends. `backendResumed` and `backendFailed` count the other outcomes.
     let backendFull = Atomic<UInt64>(0)
     let backendResumed = Atomic<UInt64>(0)
     let backendFailed = Atomic<UInt64>(0)

@@ -29,22 +29,23 @@ struct TLSChannel {
     var state = State.initial
     /// Decrypted bytes that the next receive delivers first.
     var unread = PooledBuffer.none
-    /// For a backend, the cleartext bytes to send before the handshake. For a client, its ClientHello while it waits in
-    /// the handshake queue.
+    /// For a backend, the cleartext bytes, such as a PROXY header, to send before the TLS handshake. For a client, its
+    /// ClientHello while it waits in the handshake queue.
     var preamble = PooledBuffer.none
     /// The subject of the client's certificate, in the form that is forwarded to backends.
     var subject = PooledBuffer.none
-    /// The size limit of the worker's pending receive.
+    /// The maximum number of bytes that the worker's pending receive on this TLS connection asks for.
     var receiveLimit = 0
     var wantsReceive = false
     var hasSentCloseNotify = false
     /// True if the pending receive completes only when new bytes arrive, not for bytes that the worker put back.
     var wantsMore = false
-    /// True while the slot is in the list of channels that can make progress without an I/O event.
+    /// True while the connection is in the list of TLS connections that can make progress without an I/O event.
     var isQueued = false
     /// True if the connection ended without a close_notify from the peer.
     var wasTruncated = false
-    /// The total number of bytes handed to the engine, including the handshake and any preamble.
+    /// The total number of bytes handed to the I/O engine for this TLS connection, including the handshake and any
+    /// PROXY header before it.
     var ciphertextBytesSent: UInt64 = 0
     /// The reason why TLS with a backend failed, whichever side rejected the other.
     var backendError: OutboundTLSFailure?
@@ -54,7 +55,8 @@ struct TLSChannel {
         self.peer = peer
     }
 
-    /// Creates the channel for a backend connection. `link` is nil if OpenSSL could not allocate it.
+    /// Creates the TLS state for a backend connection. `link` is its OpenSSL connection, or nil if that could not be
+    /// allocated.
     init(asClient client: TLSClientContext, peer: SocketAddress, link: SSLHandle?) {
         role = .client(.passRetained(client))
         self.peer = peer

@@ -2,8 +2,8 @@
 ///
 /// A handshake, with its signature, costs as much CPU time as about fifty requests. So that a rush of new clients, for
 /// example after a failover, does not starve established connections, a worker processes one handshake at the end of
-/// each turn, plus one for every `completionsPerHandshake` other completions in that turn. Under full load both kinds
-/// of work get a share.
+/// each event loop iteration, plus one for every `completionsPerHandshake` other I/O completions in that iteration.
+/// Under full load both kinds of work make progress.
 package struct TLSHandshakeQueue {
     package static let completionsPerHandshake = 64
 
@@ -21,14 +21,15 @@ package struct TLSHandshakeQueue {
         handshakes = 0
     }
 
-    /// Counts one completion in this turn, which adds to the turn's handshake budget.
+    /// Counts one I/O completion. The more completions an event loop iteration handles, the more TLS handshakes it may
+    /// start.
     @inline(__always)
     package mutating func recordCompletion() { completions += 1 }
 
     package mutating func append(_ slot: ConnectionSlot) { slots.append(slot) }
 
-    /// Returns the next client whose handshake may start, or nil if the queue is empty or this turn's budget is used
-    /// up.
+    /// Returns the next client whose TLS handshake may start, or nil if the queue is empty or this event loop iteration
+    /// has used up its handshake budget.
     package mutating func next() -> ConnectionSlot? {
         guard !isEmpty, handshakes <= completions / Self.completionsPerHandshake else { return nil }
         handshakes += 1

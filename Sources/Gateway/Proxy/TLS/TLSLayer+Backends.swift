@@ -20,7 +20,8 @@ extension TLSLayer where Base: ~Copyable {
         insert(channel, slot)
     }
 
-    /// Sends the preamble and the ClientHello once the TCP connection is established.
+    /// Sends any cleartext preamble, such as a PROXY header, and then the ClientHello, once the TCP connection to the
+    /// backend is established.
     mutating func sendClientHello(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>)
         -> EngineCompletion?
     {
@@ -46,7 +47,8 @@ extension TLSLayer where Base: ~Copyable {
         }
     }
 
-    /// Advances a backend handshake with the received bytes that were just offered to `wire`.
+    /// Advances the TLS handshake with a backend, using the received bytes that the caller has just passed to OpenSSL's
+    /// BIO (`wire`).
     mutating func continueBackendHandshake(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>)
         -> EngineCompletion?
     {
@@ -106,7 +108,7 @@ extension TLSLayer where Base: ~Copyable {
     /// 9112 section 9.8).
     func wasTruncated(_ slot: ConnectionSlot) -> Bool { findChannel(slot)?.pointee.wasTruncated ?? false }
 
-    /// Returns a session that a later connection to the same backend can resume, or nil if there is none yet.
+    /// Returns a TLS session that a later connection to the same backend can resume, or nil if there is none yet.
     func takeSession(_ slot: ConnectionSlot) -> TLSClientSession? {
         guard let channel = findChannel(slot) else { return nil }
         switch channel.pointee.state {

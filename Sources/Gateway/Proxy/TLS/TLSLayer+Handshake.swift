@@ -6,7 +6,8 @@ extension TLSLayer where Base: ~Copyable {
         case done, needsInput, failed
     }
 
-    /// Buffers a client's first bytes and queues its handshake for the end of a turn.
+    /// Buffers a client's first bytes and queues its TLS handshake for the end of an event loop iteration, so that
+    /// handshakes do not starve established connections.
     mutating func queueClientHello(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
     ) {
@@ -14,10 +15,11 @@ extension TLSLayer where Base: ~Copyable {
         handshakeQueue.append(slot)
     }
 
-    /// Starts as many queued client handshakes as this turn's budget allows.
+    /// Starts as many queued TLS handshakes with clients as the budget of this event loop iteration allows.
     mutating func startQueuedHandshakes() -> EngineCompletion? {
         while let slot = handshakeQueue.next() {
-            // The client may have disconnected while it was queued, and its slot may have been reused.
+            // The client may have disconnected while its TLS handshake was queued, and its connection slot may have
+            // been reused.
             guard let channel = channels[Int(slot.index)], channel.pointee.state == .initial,
                 !channel.pointee.preamble.isEmpty
             else { continue }

@@ -12,8 +12,9 @@ import TLS
 struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// The most ciphertext that is requested from the engine in one receive.
     private static var maxCiphertextRead: Int { ScratchBuffer.capacity - (32 << 10) }
-    /// The most plaintext that one receive can yield. It covers the engine's ciphertext, which may exceed the request
-    /// by one buffer on top of what the engine held, a partial record inside OpenSSL, and bytes that were put back.
+    /// The most plaintext that one receive on a TLS connection can yield. It allows for the requested ciphertext, any
+    /// extra that the I/O engine had buffered or read ahead, a partial record inside OpenSSL, and plaintext that the
+    /// worker put back.
     private static var plaintextCapacity: Int { ScratchBuffer.capacity + (96 << 10) }
     private static var plaintextBufferSize: Int { ScratchBuffer.headroom + plaintextCapacity + ScratchBuffer.tailroom }
     /// The size of the encryption buffer. It holds the largest possible send plus the largest head, since a 16 KB
@@ -32,7 +33,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     var pool: BufferPool
     /// The buffer that receives decrypted data. The data starts after `ScratchBuffer.headroom`.
     let plaintextBuffer: UnsafeMutableRawPointer
-    /// The TLS slots that can complete a receive without an I/O event.
+    /// The TLS connections that can complete a receive without an I/O event.
     private var ready: [ConnectionSlot] = []
     var handshakeQueue = TLSHandshakeQueue()
     var handshakes: HandshakeReporter
@@ -245,7 +246,8 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         return deliver(slot, channel, readPlaintext(channel, link))
     }
 
-    /// Decrypts the bytes that were offered to `wire` into `plaintextBuffer` and returns the plaintext length.
+    /// Decrypts the received bytes that were passed to OpenSSL's BIO (`wire`) into `plaintextBuffer`, and returns the
+    /// plaintext length.
     mutating func readPlaintext(_ channel: UnsafeMutablePointer<TLSChannel>, _ link: SSLHandle) -> Int {
         let data = plaintextBuffer + ScratchBuffer.headroom
         var total = 0
@@ -265,7 +267,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
                 break reading
             }
         }
-        // Leftover ciphertext would be lost silently, so treat it as a failure of the connection.
+        // Ciphertext that OpenSSL has not consumed would be lost silently, so treat it as a failure of the connection.
         if channel.pointee.state == .open, !wire.isInputConsumed { channel.pointee.state = .failed }
         return total
     }
@@ -273,7 +275,8 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     private mutating func deliver(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ total: Int
     ) -> EngineCompletion? {
-        // Reading can produce output, such as alerts or a response to a KeyUpdate.
+        // Decrypting input can make OpenSSL produce output that must be sent, such as alerts or a response to a
+        // KeyUpdate.
         if !wire.output.isEmpty, !sendControlRecords(slot, channel) { channel.pointee.state = .failed }
         if total > 0 {
             channel.pointee.wantsReceive = false
@@ -323,7 +326,8 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         case .failed: return .failed(code: EPROTO)
         }
         wire.clearOutput()
-        // A peer that provokes TLS control messages without reading them may have used up the engine's send buffer.
+        // Fail the send if it cannot be encrypted and queued. A peer that provokes TLS control messages without reading
+        // them may have used up the I/O engine's send buffer.
         guard !channel.pointee.hasSentCloseNotify, base.hasRoomToSend(slot), let link = channel.pointee.link,
             link.write(bytes)
         else {

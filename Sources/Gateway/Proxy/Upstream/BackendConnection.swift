@@ -5,14 +5,16 @@ import Posix
 struct BackendConnection {
     enum State {
         case connecting, serving, idle
-        /// The exchange has ended, but the connection is not pooled yet because the backend may still be sending.
+        /// The response is complete, but the backend connection is not pooled yet because the backend may wrongly send
+        /// more data.
         case quarantined
         /// The connection belongs to a hedged attempt, which races with the request's primary connection until one of
         /// them responds.
         case connectingHedge, hedging
-        /// The connection speaks HTTP/2. Requests use streams on it, each of which has a slot of its own.
+        /// The backend connection speaks HTTP/2. Requests use streams on it, each of which has its own
+        /// `BackendConnection`.
         case http2
-        /// The connection is closed, but the engine has not released its slot yet.
+        /// The connection is closed, but its slot cannot be reused until the I/O engine reports `closed`.
         case closed
     }
 
@@ -22,7 +24,7 @@ struct BackendConnection {
     }
 
     let address: SocketAddress
-    /// The backend's `BackendSlot.runtimeID`, which is stable across routing tables.
+    /// Identifies the connection's backend across routing tables; see `BackendSlot.runtimeID`.
     let backendID: UInt32
     /// An unretained pointer to the connection's `TLSClientContext`, or nil for plaintext.
     let tlsClient: UnsafeMutableRawPointer?
@@ -43,7 +45,7 @@ struct BackendConnection {
     var request = RequestSlot.none
     var body = BodyDecoder(.none)
     var parseProgress = ParseProgress()
-    /// The part received so far of a response head that is too long for the engine to buffer.
+    /// The part received so far of a response head that is too long for the I/O engine to buffer.
     var longHead = PooledBuffer.none
     /// Whether the next input is a response head, either the first or one that follows an interim response.
     var awaitsHead = true
@@ -53,8 +55,8 @@ struct BackendConnection {
     var sentBytesBefore: UInt64 = 0
     /// The number of bytes sent on the wire, including TLS overhead, before the current exchange.
     var wireBytesBefore: UInt64 = 0
-    /// The number of body bytes that the current splice was started with. `unsplicedAtCheck` is how many remained when
-    /// its timer was armed.
+    /// The number of response body bytes that the current splice(2) transfer to the client has to move in total.
+    /// `unsplicedAtCheck` is how many remained when its progress timer was armed.
     var spliceLength: UInt64 = 0
     var unsplicedAtCheck: UInt64 = 0
     /// Whether the last response had no body by definition (HEAD, 204 or 304), whatever its header fields say.

@@ -3,8 +3,8 @@ import Posix
 /// One worker's HTTP/2 connections to each backend, and the streams that are queued until a connection is ready.
 struct HTTP2ConnectionPool {
     private struct BackendEntry {
-        /// The connections that accept new streams. Earlier ones are filled first, so that surplus ones reach their
-        /// idle timeout.
+        /// The HTTP/2 connections to the backend that accept new streams. Earlier ones are filled first, so that
+        /// surplus ones reach their idle timeout.
         var connections: [ConnectionSlot] = []
         /// The connection that is currently being opened, or `.none`.
         var connecting = ConnectionSlot.none
@@ -16,7 +16,7 @@ struct HTTP2ConnectionPool {
         var speaksHTTP1Until = Instant.zero
     }
 
-    /// The state of each backend, indexed by `BackendSlot.runtimeID`.
+    /// The HTTP/2 connections and queued streams of each backend, indexed by `BackendSlot.runtimeID`.
     private var entries: [BackendEntry] = []
     private static let http1FallbackDuration = Nanoseconds.seconds(600)
 

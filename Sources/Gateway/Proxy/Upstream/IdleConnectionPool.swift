@@ -16,7 +16,8 @@ struct IdleConnectionPool: ~Copyable {
         /// An unretained pointer to the backend's `TLSClientContext`, or nil for plaintext.
         var tlsClient: UnsafeMutableRawPointer?
         var version = BackendHTTPVersion.http1
-        /// Whether a connection to this backend may serve different clients in turn.
+        /// Whether a connection to this backend may be reused for another client. It may not if it starts with a PROXY
+        /// header.
         var isReusable = true
 
         /// The most recently used connection among those with this `BackendConnection.isForAuthOnly`.
@@ -35,7 +36,7 @@ struct IdleConnectionPool: ~Copyable {
     }
 
     private var lists: UnsafeMutableBufferPointer<IdleList>
-    /// The latest resumable TLS session of each backend, indexed by runtime ID.
+    /// The latest resumable TLS session of each backend, indexed by `BackendSlot.runtimeID`.
     private var tlsSessions: [TLSClientSession?] = []
     private let maxIdlePerBackend: Int
     static let reusePenalty = Nanoseconds.seconds(600)
@@ -128,8 +129,8 @@ struct IdleConnectionPool: ~Copyable {
         return slot
     }
 
-    /// Disables connection reuse for the connection's backend for `reusePenalty`. Returns false if it was already
-    /// disabled.
+    /// Stops reusing connections to this connection's backend for the duration `reusePenalty`. Returns false if reuse
+    /// was already disabled.
     mutating func disableReuse(_ connection: UnsafeMutablePointer<BackendConnection>, at now: Instant) -> Bool {
         let index = Int(connection.pointee.backendID)
         let wasEnabled = lists[index].reuseDisabledUntil <= now

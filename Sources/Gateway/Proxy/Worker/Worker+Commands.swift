@@ -90,8 +90,8 @@ extension Worker where E: ~Copyable {
         if drain.isActive { closeListener(listener) }
     }
 
-    /// Closes a listener whose address this node is giving up, so that its clients reconnect to the next holder. Idle
-    /// connections close now, and others after the response in flight.
+    /// Closes a listener whose virtual address this node is giving up, so that its clients reconnect to the node that
+    /// takes it over. Idle connections close now, and others after the response in flight.
     private mutating func removeListener(_ listener: ListenerID) {
         closeListener(listener)
         for index in clients.touchedSlots {

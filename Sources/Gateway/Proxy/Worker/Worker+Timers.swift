@@ -85,8 +85,8 @@ extension Worker where E: ~Copyable {
         let unsent = engine.unsentBytes(slot)
         if unsent == 0 { return }
         let accepted = client.pointee.unsentAtCheck - unsent
-        // The difference is negative if the last check happened before the engine found out that a batched send was
-        // short.
+        // Keep waiting if the client has read enough since the last check. `accepted` is negative if that check
+        // happened before the I/O engine found out that a batched send was short, which is no sign of a slow client.
         if accepted > clientTimeouts.minimumBytes(in: clientTimeouts.write) || accepted < 0 {
             armWriteTimer(slot, client)
         } else if let request = request(on: client) {

@@ -28,13 +28,13 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     /// The worker's number in the pool, which selects its own counters in each upstream and route.
     let index: Int
     let options: ProxyOptions
-    /// Whether this is the peer cache worker, which serves other nodes instead of clients.
+    /// Whether this is the worker that serves other nodes' fetches from this node's cache instead of clients.
     let servesPeers: Bool
 
     // MARK: - The event loop
 
     var engine: HTTP2Layer<E>
-    /// The current time, which is read once per turn.
+    /// The current time, which is read once per event loop iteration.
     var now: Instant
     /// The timers of client and backend connections.
     var timers: TimerWheel<ConnectionSlot>
@@ -50,10 +50,12 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var openClientStreams = 0
     var proxyHeaderLogThrottle = LogThrottle()
     var migration = MigrationState()
-    /// The scan that stores idle connections with the guard, or nil if that is disabled.
+    /// The scan that passes the descriptors of idle connections to the guard process, so that they survive if this
+    /// process is killed. Nil if that is disabled.
     var storeScanner: DescriptorStoreScanner?
     var storeSchedule: StoreScanSchedule
-    /// The scan that publishes connections to other nodes, or nil if that is disabled.
+    /// The scan that publishes the TCP state of connections to other nodes, so that they can be rebuilt if this machine
+    /// dies. Nil if that is disabled.
     var sharingScanner: ConnectionSharingScanner?
 
     // MARK: - Requests and their steps
@@ -62,7 +64,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var subrequests: Subrequests
     var lastSuspensionID: UInt64 = 0
     var authenticators: Authenticators
-    /// The counters of `options.limiter`, which all workers share.
+    /// The rate limit buckets of `options.limiter`, which all workers share.
     let rateLimitCounts: RateLimitStore
     let cacheContexts: CacheContexts
     var bodyFilters: BodyFilterPool
@@ -79,7 +81,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
     // MARK: - Buffers
 
-    /// The pool for replay buffers, long heads and other bytes that outlive a turn.
+    /// The pool for bytes that outlive an event loop iteration, such as requests that are kept for retries and
+    /// oversized heads.
     var buffers: BufferPool
     var scratch = ScratchSpace()
     let fields = FieldTable()
@@ -94,7 +97,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         let limits = options.limits
         let clientSlots = limits.clients + limits.streams
         // Each client connection or stream has at most one request at a time, and each request may wait for one
-        // subrequest. The rest is for mirrors and peer fetches, which outlive their requests.
+        // subrequest. The extra slots are for mirrored requests and fetches from other nodes' caches, which outlive
+        // their requests.
         let subrequestSlots = clientSlots + 128
         let requestSlots = clientSlots + subrequestSlots
         // Every request may need a slot for an HTTP/2 stream to its backend.
@@ -148,7 +152,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
     deinit {
         listeners.closeAll()
-        // Only connections that were cut off by the drain deadline still hold a request.
+        // Free the buffers of requests that were still in flight when the drain deadline cut them off. All other
+        // requests have released theirs.
         for index in clients.touchedSlots { clients[ConnectionSlot(index)].pointee.longHead.base?.deallocate() }
         for index in requests.touchedSlots {
             let request = requests[RequestSlot(index)]

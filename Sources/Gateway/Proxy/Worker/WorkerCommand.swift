@@ -18,21 +18,23 @@ enum WorkerCommand: Sendable {
     case retire(Set<IPAddress>, closesIdle: Bool)
     /// Wakes a request of this worker that is queued at an upstream.
     case wakeQueued(RequestQueue.Waiter, UpstreamRuntime)
-    /// Resumes a suspended request of this worker with the result that it was waiting for.
+    /// Resumes a suspended request of this worker with the result that it was waiting for, such as a password check or
+    /// a rate limit decision.
     case resume(SuspendedRequest, SuspensionResult)
-    /// Serves a connection from a peer that claims to be a cluster node and fetches from the cache for the clients of a
-    /// listener.
+    /// Serves a connection from a peer that claims to be a cluster node and wants to fetch from this node's cache.
+    /// `listener` is the name hash of the listener for whose clients it fetches.
     case servePeer(Int32, listener: UInt64)
-    /// Counts the in-flight requests on the connections that are about to migrate.
+    /// Counts the in-flight requests on the client connections that are about to migrate to another node, so that the
+    /// migration can wait for them.
     case announceDeparture(DepartingConnections)
-    /// Detaches the migrating connections, each as soon as it has no request in flight.
+    /// Detaches the client connections that migrate to another node, each as soon as it has no request in flight.
     case depart(DepartingConnections)
     /// Ends a connection migration that has completed or was canceled.
     case endDeparture
     /// Continues serving connections that have migrated to this worker.
     case adoptConnections([MigratedConnection])
-    /// Hands listeners and client connections to the new process of an upgrade. Connections that cannot be transferred
-    /// are served until the deadline.
+    /// Hands listeners and client connections to the new process of an in-place upgrade. Connections that cannot be
+    /// transferred are served until the deadline.
     case transferToNewProcess(DepartingConnections, until: Instant)
     /// Drops all connections to these addresses without sending FIN or RST, because another node has taken them over.
     case dropConnections(Set<IPAddress>)

@@ -5,7 +5,7 @@ import VirtualIP
 
 /// A peer message with which nodes share the key that encrypts secrets. It is sent only over encrypted connections.
 package enum EncryptionKeyMessage: Sendable {
-    /// Asks any peer that has the key with this ID to send it.
+    /// Asks a peer to send the secret-encryption key with this ID, if it has that key.
     case request(UInt64)
     case reply(SealingKey)
 

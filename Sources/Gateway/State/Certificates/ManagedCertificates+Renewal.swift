@@ -27,8 +27,8 @@ extension ManagedCertificates {
             || now.millisecondsSince1970 / 1000 >= entry.renewalSeconds
     }
 
-    /// Returns whether the backoff after the last failure for `name` has elapsed. A new configuration revision shortens
-    /// the backoff to the minimum.
+    /// Returns whether a certificate for `name` may be ordered again, because the backoff after the last failure has
+    /// elapsed. A new configuration revision shortens the backoff to the minimum.
     package func mayAttempt(_ name: String, _ revision: Revision, at now: WallTime) -> Bool {
         guard let failure = failures[name], now < failure.retryAt else { return true }
         let age = now.millisecondsSince1970 - failure.at.millisecondsSince1970
@@ -36,11 +36,12 @@ extension ManagedCertificates {
     }
 
     private static let minBackoff = Nanoseconds.seconds(60)
-    /// The initial backoff after a failure that ends the order. CAs allow five failed validations per hour.
+    /// The initial backoff after a failure that ends an ACME order. CAs allow five failed validations per hour.
     private static let backoffAfterRejection = Nanoseconds.seconds(300)
     private static let maxBackoff = Nanoseconds.seconds(3600)
 
-    /// Returns the record for another consecutive failure, with the retry time set by exponential backoff.
+    /// Returns the record of one more consecutive failure to obtain a certificate for `name`, with the retry time set
+    /// by exponential backoff.
     package func failureRecord(
         _ failure: ACMEError, of name: String, revision: Revision, at now: WallTime
     ) -> CertificateFailureRecord {
@@ -54,8 +55,8 @@ extension ManagedCertificates {
             revision: revision)
     }
 
-    /// Returns the names whose records can be removed: those that are no longer configured and whose certificate has
-    /// expired or was never issued.
+    /// Returns the host names whose ACME state can be removed: those that are no longer configured and whose
+    /// certificate has expired or was never issued.
     package func obsoleteNames(besides configured: [ACMEManagedName], at now: WallTime) -> [String] {
         let names = Set(configured.map(\.name))
         let expired = entries.filter { $0.value.notAfterSeconds <= now.millisecondsSince1970 / 1000 }.keys

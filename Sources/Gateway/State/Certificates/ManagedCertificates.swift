@@ -8,13 +8,13 @@ import TLS
 package struct ManagedCertificates: Equatable, Sendable {
     /// The ACME accounts, keyed by the CA's directory URL. All account keys are sealed with the same encryption key.
     package internal(set) var accounts: [String: ACMEAccount] = [:]
-    /// The order in progress. The cluster runs at most one order at a time.
+    /// The ACME certificate order in progress. The cluster runs at most one order at a time.
     package internal(set) var order: CertificateOrder?
     /// The issued certificates, keyed by the single host name that each covers.
     package internal(set) var entries: [String: ManagedCertificate] = [:]
     /// The failures to issue or renew a certificate since the last success, keyed by host name.
     package internal(set) var failures: [String: CertificateFailureRecord] = [:]
-    /// The term of the leader that made the last change. Changes from earlier terms are refused.
+    /// The Raft term of the leader that last changed the ACME state. Changes from earlier terms are refused.
     package internal(set) var term = Term.zero
 
     package init() {}
@@ -50,7 +50,7 @@ package struct CertificateOrder: Equatable, Sendable {
     package var url: String
     /// The private key of the certificate that is being ordered.
     package var key: SealedSecret
-    /// The challenge that all nodes must currently serve, if any.
+    /// The ACME challenge that all nodes must currently serve, if any.
     package var challenge: ACMEChallenge?
 
     package init(name: String, directory: String, url: String, key: SealedSecret, challenge: ACMEChallenge? = nil) {
@@ -80,8 +80,8 @@ package struct ManagedCertificate: Equatable, Sendable {
         self.notAfterSeconds = notAfterSeconds
     }
 
-    /// The time at which to renew, in seconds since the Unix epoch. This is when a third of the validity period
-    /// remains, regardless of its length.
+    /// The time at which to renew the certificate, in seconds since the Unix epoch. This is when a third of the
+    /// validity period remains, regardless of its length.
     package var renewalSeconds: Int64 { notBeforeSeconds + max(0, notAfterSeconds - notBeforeSeconds) / 3 * 2 }
 
     /// Returns the context that binds a sealed private key to its certificate, so that it cannot be substituted for
@@ -90,13 +90,14 @@ package struct ManagedCertificate: Equatable, Sendable {
 }
 
 package struct CertificateFailureRecord: Equatable, Sendable {
-    /// The number of consecutive failures.
+    /// The number of consecutive failures to obtain this certificate, which determines the backoff.
     package var count: UInt32
     package var reason: String
     package var help: String
     package var at: WallTime
     package var retryAt: WallTime
-    /// The configuration revision at the time of the failure. A newer revision may have fixed the cause.
+    /// The configuration revision at the time when the certificate order failed. A newer revision may have fixed the
+    /// cause, so it shortens the backoff.
     package var revision: Revision
 
     package init(
@@ -115,12 +116,12 @@ package struct CertificateFailureRecord: Equatable, Sendable {
 package struct CertificateChange: Equatable, Sendable {
     package enum Change: Equatable, Sendable {
         case account(directory: String, ACMEAccount)
-        /// An order was started or has advanced.
+        /// An ACME certificate order was started or has advanced.
         case order(CertificateOrder)
         /// The certificate was issued, which completes its order.
         case issued(name: String, ManagedCertificate)
         case failed(name: String, CertificateFailureRecord, endsOrder: Bool)
-        /// Removes the records of names that are no longer configured and have no valid certificate.
+        /// Removes the ACME state of these host names, which are no longer configured and have no valid certificate.
         case remove([String])
     }
 

@@ -14,7 +14,7 @@ extension FeatureLevel {
 }
 
 extension ClusterCommand {
-    /// The lowest feature level at which the whole command can be represented.
+    /// The lowest cluster feature level whose log format can represent the whole command.
     package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
@@ -168,7 +168,8 @@ extension BinaryWriter {
 }
 
 extension BinaryReader {
-    /// Reads the format version and sets `level` to the feature level at which the rest was written.
+    /// Reads the format version byte and sets the reader's `level` to the cluster feature level that uses that version,
+    /// which determines how the rest is decoded.
     mutating func expectLevel(_ format: KeyPath<FeatureLevel, UInt8>) throws(BinaryDecodingError) {
         let version = try read(UInt8.self)
         guard let level = FeatureLevel.allCases.first(where: { $0[keyPath: format] == version }) else {

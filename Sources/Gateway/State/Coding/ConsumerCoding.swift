@@ -79,8 +79,8 @@ extension PasswordHash: BinaryCodable {
     package func write(to writer: inout BinaryWriter) { writer.write(text) }
 }
 
-/// A consumer's password hash in a snapshot. Passwords are encoded in a separate section because the consumer format
-/// has no field for them.
+/// The password hash of one API consumer in a Raft snapshot. Passwords are encoded in a separate section because the
+/// consumer format has no field for them.
 struct ConsumerPasswordEntry: BinaryCodable {
     let name: String
     let password: PasswordHash

@@ -14,7 +14,7 @@ extension FeatureLevel {
     }
 }
 
-/// Identifies an optional section that follows the consumers in a snapshot.
+/// Identifies one of the optional sections at the end of a cluster state snapshot.
 private enum SnapshotSectionTag: UInt8 {
     case passwords = 1
     case cachePurges = 2
@@ -45,8 +45,8 @@ extension ClusterState {
         writer.write(scaling)
         writer.write(loans.changeCount)
         writer.write(list: loans.all.sorted { LendableResource($0.key) < LendableResource($1.key) }.map(LoanEntry.init))
-        // Newer sections come last and are omitted when empty, so that a state that does not use them still encodes in
-        // the older layout.
+        // Newer snapshot sections come last and are omitted when empty, so that a state that does not use them still
+        // encodes in the older layout.
         let passwords = ConsumerPasswordEntry.all(of: consumers)
         let hasPurges = cachePurges.totalCount > 0
         let hasCertificates = certificates != ManagedCertificates()

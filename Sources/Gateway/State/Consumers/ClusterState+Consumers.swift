@@ -36,7 +36,8 @@ extension ClusterState {
     }
 }
 
-/// The kind of change to a consumer that the journal records. The raw values are part of the snapshot format.
+/// The kind of change to an API consumer that the cluster's event journal records. The raw values are part of the
+/// snapshot format.
 package enum ConsumerEvent: UInt8, Hashable, Sendable {
     case put = 1
     case removed = 2

@@ -28,7 +28,7 @@ package struct ResolvedBackends: Equatable, Sendable {
     package internal(set) var entries: [BackendDNSNameKey: [DNSEndpoint]] = [:]
 
     package enum Limit {
-        /// The maximum number of endpoints over all names. The leader does not propose more.
+        /// The maximum number of replicated endpoints over all DNS names. The leader does not propose more.
         package static let endpoints = 20_000
     }
 
@@ -51,7 +51,7 @@ extension DNSEndpoint {
 package struct ResolvedBackendsChange: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var key: BackendDNSNameKey
-        /// The name's new endpoints. An empty list removes the name.
+        /// The DNS name's new endpoints. An empty list removes the name.
         package var endpoints: [DNSEndpoint]
 
         package init(_ key: BackendDNSNameKey, _ endpoints: [DNSEndpoint]) {

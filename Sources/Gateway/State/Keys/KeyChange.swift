@@ -15,7 +15,8 @@ package struct KeyChange: Equatable, Sendable {
         case present
         case unchangedSince(KeyRevision)
 
-        /// - Parameter current: The key's current revision, or nil if the key does not exist.
+        /// Returns whether the precondition of a key-value write holds. `current` is the key's revision, or nil if the
+        /// key does not exist.
         func allows(_ current: KeyRevision?) -> Bool {
             switch self {
             case .any: true

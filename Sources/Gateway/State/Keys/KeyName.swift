@@ -41,7 +41,7 @@ package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible 
 package struct KeyRevision: Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
-    /// The revision of a store that has never been changed.
+    /// The revision of a key-value store that has never been changed.
     package static let none = KeyRevision(0)
     package var next: KeyRevision { KeyRevision(number + 1) }
     package static func < (left: KeyRevision, right: KeyRevision) -> Bool { left.number < right.number }

@@ -6,7 +6,7 @@ import Posix
 /// It is not part of `ClusterState`, which is copied to every thread on each change. Keys may change thousands of times
 /// a second, and nothing that the gateway serves depends on them.
 package struct KeyValueStore: Equatable, Sendable {
-    /// Upper bounds on the store, which are low enough for every snapshot to include all of it.
+    /// Upper bounds on the key-value store, which are low enough for every Raft snapshot to include all of it.
     package enum Limit {
         package static let keys = 4096
         package static let nameBytes = 128
@@ -23,7 +23,7 @@ package struct KeyValueStore: Equatable, Sendable {
 
     package init() {}
 
-    /// Applies one change. A refused change leaves the store untouched.
+    /// Sets or deletes one key. A refused change leaves the key-value store untouched.
     package mutating func apply(_ change: KeyChange) -> CommandOutcome {
         let current = records[change.key]
         guard change.condition.allows(current?.revision) else {

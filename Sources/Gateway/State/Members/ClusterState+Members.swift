@@ -45,8 +45,8 @@ extension ClusterState {
         return .applied
     }
 
-    /// Marks a node as removed. The node does not need a member record, because it may be a founding member that never
-    /// started.
+    /// Marks a cluster member for permanent removal. The node need not have announced itself, because it may be a
+    /// founding member that never started.
     private mutating func remove(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
         if desiredRoles[node] == .removed { return .unchanged }
         if desiredRoles.values.count(where: { $0 == .removed }) == Limit.removedMembers {

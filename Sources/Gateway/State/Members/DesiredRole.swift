@@ -28,7 +28,7 @@ package struct MemberChange: Equatable, Sendable {
     }
 
     package var request: Request
-    /// The client that requested the change, for the journal. Truncated to `GatewayLimits.nameBytes`.
+    /// The admin API client that requested the change, for the event journal. Truncated to `GatewayLimits.nameBytes`.
     package var author: String
     package var at: WallTime
 

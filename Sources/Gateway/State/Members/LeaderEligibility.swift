@@ -3,19 +3,25 @@ import Raft
 
 /// Determines which nodes are ineligible to lead, and which node takes over if one of them is elected anyway.
 ///
-/// A drained or unfit node can still serve clients if it must, so it ranks above witnesses and outdated nodes. An
-/// outdated node ranks lowest, because sending no response is better than ignoring the active access rules.
+/// A drained or unfit node can still serve clients if it must. It therefore ranks above witnesses, which cannot hold
+/// virtual addresses, and above outdated nodes, whose version cannot apply the current state. An outdated node ranks
+/// lowest, because sending no response is better than ignoring the active access rules.
 package struct LeaderEligibility: Equatable, Sendable {
     /// The nodes that cannot hold virtual addresses. The set is empty unless some other node can hold them.
     package private(set) var witnesses: Set<NodeID> = []
-    /// The nodes whose version is below the cluster's feature level, or whose state was left incomplete by such a
-    /// version.
+    /// The nodes whose software is too old for the cluster's feature level, or whose replicated state lacks changes
+    /// that such a version skipped. They should not lead.
     package private(set) var outdated: Set<NodeID> = []
     private var nodes: [NodeID: NodeCapabilities] = [:]
 
     package init() {}
 
-    /// - Parameter nodes: The members whose capabilities are known, whether or not they are reachable.
+    /// Determines which members should not become the leader.
+    ///
+    /// - Parameters:
+    ///   - nodes: The members whose capabilities are known, whether or not they are reachable.
+    ///   - level: The cluster's feature level, which a member's version must support.
+    ///   - hasAddresses: Whether virtual addresses are configured.
     package init(_ nodes: [NodeID: NodeCapabilities], level: Int, hasAddresses: Bool) {
         self.nodes = nodes
         outdated = Set(nodes.filter { $0.value.newestLevel < level || $0.value.hasSkippedChanges }.keys)
@@ -25,32 +31,33 @@ package struct LeaderEligibility: Equatable, Sendable {
 
     package var ineligible: Set<NodeID> { witnesses.union(outdated) }
 
-    /// Returns the nodes that Raft should elect only as a last resort. Raft has only two priorities, so the cutoff is
-    /// placed just below the best-ranked node in `successors`.
+    /// Returns the nodes that Raft should elect only as a last resort: the ineligible ones and those in `avoided`. Raft
+    /// has only two priorities, so if that covers all `successors` (the possible next leaders), the least unsuitable
+    /// nodes are left out where possible.
     package func lastResorts(avoiding avoided: Set<NodeID>, successors: [NodeID]) -> Set<NodeID> {
         if witnesses.isEmpty && outdated.isEmpty { return avoided }
         let tiers = [avoided.union(ineligible), ineligible, outdated]
         return tiers.first { !$0.isSuperset(of: successors) } ?? tiers[0]
     }
 
-    /// Returns the node to which a leading witness should transfer leadership. Returns nil if `raft` is not a leading
-    /// witness or no node can take over.
+    /// If this node leads although it is a witness (it cannot hold virtual addresses), returns the node to transfer
+    /// leadership to. Returns nil otherwise, or if no node can take over.
     package func successor(ofWitness raft: RaftCoreStatus, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
         guard raft.role == .leader, witnesses.contains(raft.id) else { return nil }
         let candidates = raft.peers.filter { peer in
-            // The previous leader can look reachable for a second after its machine died, but its match index is still
-            // zero.
+            // Skip peers whose Raft match index is still zero, because the previous leader can look reachable for a
+            // second after its machine died.
             guard peer.matched > .zero, reachable.contains(peer.id), mayLead(peer.id, raft, state) else { return false }
-            // A drained node of an older version does not know about witnesses and would transfer leadership straight
-            // back.
+            // Skip a drained node of an older version. It does not know that this node cannot hold virtual addresses,
+            // and would transfer leadership straight back.
             return nodes[peer.id]?.canHoldAddresses ?? !state.drained.contains(peer.id)
         }
         let undrained = candidates.filter { !state.drained.contains($0.id) }
         return (undrained.isEmpty ? candidates : undrained).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
     }
 
-    /// Returns the node that should request leadership from an outdated leader. Returns nil if the leader is not
-    /// outdated or no node can take over.
+    /// If the leader's software or state is too old for the cluster's feature level, returns the node that should
+    /// request leadership from it. Returns nil otherwise, or if no node can take over.
     package func successor(ofOutdatedLeader raft: RaftCoreStatus, _ state: ClusterState, reachable: Set<NodeID>)
         -> NodeID?
     {

@@ -46,7 +46,7 @@ package struct MemberDirectory: Equatable, Sendable {
         let configuredPeers = Dictionary(node.peers.map { ($0.id, $0) }) { first, _ in first }
         let desiredMembers = state.desiredRoles.filter { $0.value != .removed }.keys
         removed = Set(state.desiredRoles.filter { $0.value == .removed && !raftMembers.contains($0.key) }.keys)
-        // A node that has not received a Raft membership yet can only go by its node file.
+        // A node that has not received a Raft membership yet falls back to the peers in its local configuration file.
         let memberIDs = raftMembers.isEmpty ? Set(configuredPeers.keys) : raftMembers.union(desiredMembers)
         members = memberIDs.sorted().map { id in
             let record = state.members[id]
@@ -89,9 +89,9 @@ package struct MemberDirectory: Equatable, Sendable {
             .map { PeerAddress(id: $0.key, address: $0.value) }.sorted { $0.id < $1.id }
     }
 
-    /// Returns the reason not to propose `request`, or nil if this node sees none. The check runs before the proposal
-    /// because the replicated state, which has the final say, does not know the Raft membership. A request that slips
-    /// through waits harmlessly until it can be carried out.
+    /// Returns the reason not to propose the membership change `request`, or nil if this node sees none. The check runs
+    /// before the proposal because the replicated state, which has the final say, does not know the Raft membership. A
+    /// request that slips through waits harmlessly until it can be carried out.
     package func refusal(for request: MemberChange.Request) -> MemberRefusal? {
         let futureVoters = members.filter { entry in
             entry.transition != .leaving && (entry.votingRole == .voter || entry.transition == .joining)

@@ -1,14 +1,14 @@
 import Raft
 
-/// The next action that the leader takes to reconcile the Raft membership with the desired roles.
+/// The next action that the leader takes to reconcile the Raft membership with the roles that the operator wants.
 ///
 /// Members are added before any are removed. The leader itself is removed last, after a leadership transfer, so that
-/// its removal costs no more than a planned move.
+/// its removal disturbs clients no more than a planned move of the virtual addresses.
 package enum MembershipStep: Equatable, Sendable {
     case change(MembershipChange)
     /// Transfers leadership to another voter, because the leader is drained or about to be removed.
     case handOver(to: NodeID)
-    /// Deletes the remaining records of these removed members.
+    /// Deletes what the replicated state still stores about these members, which have left the Raft membership.
     case cleanUp([NodeID])
 
     /// Returns the next step, or nil if the membership is as desired or another change is still in progress. Raft
@@ -34,12 +34,12 @@ package enum MembershipStep: Equatable, Sendable {
         if let step = removal(of: leaving, drained: state.drained, eligibility, raft) { return step }
         let departed = nodesWithRole(.removed).filter { !membership.contains($0) && state.hasRecords(of: $0) }
         if !departed.isEmpty { return .cleanUp(Array(departed.prefix(ClusterCommand.Limit.nodes))) }
-        // Promotions come last, because Raft may refuse one for as long as the learner is down.
+        // Learners are promoted to voters last, because Raft may refuse a promotion for as long as the learner is down.
         return nodesWithRole(.voter).first(where: membership.learners.contains).map { .change(.promote($0)) }
     }
 
-    /// Returns the handover from a drained leader to a reachable voter. Voters that are drained or being removed are
-    /// skipped, because they would have to hand over again.
+    /// Returns the step that transfers leadership from a drained leader to a reachable voter. Voters that are drained
+    /// or being removed are skipped, because they would have to transfer it again.
     private static func drainHandover(of raft: RaftCoreStatus, _ state: ClusterState, _ reachable: Set<NodeID>)
         -> MembershipStep?
     {

@@ -7,13 +7,13 @@ import Raft
 /// expires a live backend, although a dead one stays registered that much longer.
 package struct RegistrationLeases: Sendable {
     private var term: Term?
-    /// The expiry time of each registration, keyed by its serial number.
+    /// The expiry time of each backend registration, keyed by its serial number.
     private var deadlines: [UInt64: Instant] = [:]
     private var revision: UInt64?
 
     package init() {}
 
-    /// Updates the deadlines while this node is the leader of `term`.
+    /// Updates the expiry times of backend registrations while this node is the leader of `term`.
     ///
     /// - Parameter renewed: The serial numbers of recently renewed registrations. Those of removed or replaced
     ///   registrations are ignored.
@@ -31,7 +31,7 @@ package struct RegistrationLeases: Sendable {
         }
     }
 
-    /// Discards all deadlines. Call this while this node is not the leader.
+    /// Discards the expiry times of all backend registrations. Call this while this node is not the leader.
     package mutating func reset() { self = RegistrationLeases() }
 
     /// Returns the serial numbers of the expired registrations in ascending order.
@@ -54,7 +54,8 @@ extension Registration {
 /// The registration renewals that this node has received recently. Each is sent to the leader in several consecutive
 /// reports, so that the loss of one report is harmless.
 package struct RecentRenewals: Sendable {
-    /// How long a renewal is repeated in reports. A registration can outlive its TTL by this much.
+    /// How long a node repeats a backend registration's renewal in its reports to the leader. A registration can
+    /// outlive its TTL by this much.
     package static let retention = Nanoseconds.seconds(2)
 
     private var renewedAt: [UInt64: Instant] = [:]
@@ -66,7 +67,8 @@ package struct RecentRenewals: Sendable {
         if renewedAt.count < Registrations.Limit.count || renewedAt[serial] != nil { renewedAt[serial] = now }
     }
 
-    /// Returns the serial numbers of the recent renewals in ascending order.
+    /// Discards renewals older than `retention`, and returns the serial numbers of the remaining renewed backend
+    /// registrations in ascending order.
     package mutating func serials(at now: Instant) -> [UInt64] {
         removeExpired(now)
         return renewedAt.keys.sorted()

@@ -38,16 +38,17 @@ package struct Registration: Equatable, Sendable {
 package struct Registrations: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var registration: Registration
-        /// The revision at which this entry was last set. Renewals identify the registration by this number.
+        /// The table's `revision` when this backend registration was last set. Renewals identify the registration by
+        /// this number.
         package var serial: UInt64
     }
 
     package enum Limit {
-        /// The maximum number of registrations in the cluster. Renewals for all of them must fit in one node report of
-        /// 64 KiB.
+        /// The maximum number of backend registrations in the cluster. Renewals for all of them must fit in one 64 KiB
+        /// report from a node to the leader.
         package static let count = 1_000
-        /// The number of registrations that each upstream is guaranteed regardless of the others. It is reduced if the
-        /// reservations would exceed half of `count`.
+        /// The number of backend registrations that each upstream is guaranteed regardless of the others. It is reduced
+        /// if the reservations would exceed half of the cluster-wide limit, `count`.
         static let reservedPerUpstream = 20
     }
 
@@ -70,9 +71,9 @@ package struct Registrations: Equatable, Sendable {
             .map { Backend(address: $0.address, weight: $0.weight) }
     }
 
-    /// Returns a refusal if the remaining capacity is reserved for other upstreams, and nil otherwise. This check runs
-    /// before the command is proposed instead of when it is applied, because all versions must apply a command
-    /// identically.
+    /// Returns a refusal of the backend registration `key` if the remaining capacity is reserved for other upstreams,
+    /// and nil otherwise. This check runs before the command is proposed instead of when it is applied, because all
+    /// versions must apply a command identically.
     package func capacityRefusal(for key: RegistrationKey, among upstreams: [String]) -> CommandRefusal? {
         guard entries[key] == nil else { return nil }
         let reservedPerUpstream = min(Limit.reservedPerUpstream, Limit.count / 2 / max(upstreams.count, 1))

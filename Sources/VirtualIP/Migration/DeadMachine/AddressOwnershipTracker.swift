@@ -14,9 +14,11 @@ package struct AddressOwnershipTracker: Sendable {
         return addresses.subtracting(held)
     }
 
-    /// Records that another node holds `addresses`, which is evident because it shares connections to them.
+    /// Records that another node holds the virtual `addresses`, which is evident because it reports client connections
+    /// to them.
     ///
-    /// - Returns: The lost addresses whose connections this node must now drop. Each is returned only once.
+    /// - Returns: The addresses that this node used to hold and whose connections it must now drop. Each is returned
+    ///   only once.
     package mutating func concede(_ addresses: some Sequence<IPAddress>) -> Set<IPAddress> {
         if lost.isEmpty { return [] }
         let conceded = lost.intersection(addresses)

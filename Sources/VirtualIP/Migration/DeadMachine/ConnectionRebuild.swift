@@ -17,15 +17,16 @@ import Posix
 package struct ConnectionRebuild: Sendable {
     package enum Action: Equatable, Sendable {
         case probe(ConnectionRecord)
-        /// Restore the connection on this node. The client has yet to retransmit the given number of bytes.
+        /// Restore the dead machine's connection on this node with TCP_REPAIR. The client has yet to retransmit the
+        /// given number of bytes.
         case restore(TCPConnectionImage, unacknowledged: Int)
-        /// Turn off the reset filter, and reset the given connections.
+        /// Stop dropping outgoing RSTs, and reset the given connections, which could not be rebuilt.
         case allowResets(ending: [ConnectionRecord])
     }
 
     package struct Outcome: Sendable {
-        /// The number of restored connections. One that awaits a retransmission may still be reset later, and is then
-        /// also counted as ended.
+        /// The number of the dead machine's connections that were restored on this node. One that awaits a
+        /// retransmission may still be reset later, and is then also counted as ended.
         package var restored = 0
         package var ended = 0
         /// The number of connections that the client had already closed, or replaced by a new one from the same port.
@@ -35,7 +36,8 @@ package struct ConnectionRebuild: Sendable {
     }
 
     package enum Limit {
-        /// The number of clients that are probed before their responses are read.
+        /// The number of a dead machine's clients that are probed for their TCP sequence numbers before their responses
+        /// are read.
         package static let burstSize = 256
         package static let maxProbes = 6
         package static let probeTimeout = Nanoseconds.milliseconds(120)
@@ -56,7 +58,8 @@ package struct ConnectionRebuild: Sendable {
     package private(set) var isFinished = false
     private var pending: [ConnectionRecord.Flow: PendingConnection] = [:]
     private var unprobed: ArraySlice<ConnectionRecord.Flow>
-    /// The probes that were sent, oldest first.
+    /// The connections whose clients were probed for their TCP sequence numbers, oldest probe first, for timing
+    /// retries.
     private var probed: ArraySlice<(flow: ConnectionRecord.Flow, at: Instant)> = []
     private var ended: [ConnectionRecord] = []
     private let deadline: Instant
@@ -79,7 +82,8 @@ package struct ConnectionRebuild: Sendable {
         return min(deadline, probed.first.map { $0.at + Limit.probeTimeout } ?? .zero)
     }
 
-    /// Returns the actions that are due. Call it repeatedly, and pass incoming segments to `handleSegment` in between.
+    /// Returns the probes that are due to the dead machine's clients or, at the end, the connections to reset. Call it
+    /// repeatedly, and pass incoming segments to `handleSegment` in between.
     package mutating func turn(at now: Instant) -> [Action] {
         if isFinished { return [] }
         if pending.isEmpty || now >= deadline { return finish() }
@@ -89,8 +93,8 @@ package struct ConnectionRebuild: Sendable {
         return pending.isEmpty ? finish() : actions
     }
 
-    /// Handles a segment that arrived at `local` from `peer`. Returns a `restore` action if the connection can
-    /// continue.
+    /// Handles a TCP segment with which a dead machine's client may be answering a probe. Returns a `restore` action if
+    /// its connection can continue on this node.
     package mutating func handleSegment(_ segment: TCPSegment, at local: IPAddress, from peer: IPAddress) -> Action? {
         let flow = ConnectionRecord.Flow(
             local: SocketAddress(ip: local, port: segment.destinationPort),
@@ -120,8 +124,8 @@ package struct ConnectionRebuild: Sendable {
 
     private func evaluate(_ segment: TCPSegment, _ idleState: ConnectionRecord.IdleState) -> Verdict {
         if !segment.flags.isDisjoint(with: [.reset, .syn]) { return .gone }
-        // A data segment does not reveal what the client sent before or after it. Only the pure ACK that answers the
-        // probe does.
+        // Wait for the pure ACK that answers the probe, because only that reveals the client's current sequence number.
+        // A data segment does not show what the client sent before or after it.
         guard segment.flags.contains(.acknowledgement), segment.payloadLength == 0 else { return .ignore }
         if segment.flags.contains(.fin) || segment.acknowledgement != idleState.sendSequence { return .end }
         if idleState.options.timestamp != nil, segment.timestamps == nil { return .end }

@@ -38,8 +38,8 @@ struct ConnectionRebuildDriver: ~Copyable {
         rebuild = ConnectionRebuild(records.filter { sockets[$0.local.ip] != nil }, at: .now())
     }
 
-    /// Runs the rebuild to completion. `allowResets` must turn off the reset filter. Connections that cannot continue
-    /// are added to `resetter`.
+    /// Resumes as many of a dead machine's connections as possible, and returns when each is decided. `allowResets`
+    /// must stop the dropping of outgoing RSTs. Connections that cannot continue are added to `resetter`.
     mutating func run(_ resetter: inout ConnectionResetter, allowResets: () -> Void) {
         while !rebuild.isFinished || !awaitingData.isEmpty {
             for action in rebuild.turn(at: .now()) {
@@ -90,15 +90,16 @@ struct ConnectionRebuildDriver: ~Copyable {
                         deadline: .now() + Self.retransmissionTimeout))
             }
         } catch {
-            // If the client has opened a new connection from the same port, the reset probes do not disturb it.
+            // Restoring failed, so the client is reset instead. If it has opened a new connection from the same port,
+            // that one is not disturbed.
             Log.debug("vip: cannot take over the connection from \(image.peer): \(error)")
             resetter.add([ConnectionRecord(image, slot: 0)])
             outcome.ended += 1
         }
     }
 
-    /// Resumes the connections whose retransmitted bytes are safe to process. The others are closed only after the
-    /// reset filter is off, and are also probed, because a single RST can be lost.
+    /// Resumes the rebuilt connections whose retransmitted request is safe to process. The others are closed once
+    /// outgoing RSTs are no longer dropped, and are also passed to `resetter`, because a single RST can be lost.
     private mutating func checkRetransmissions(_ resetter: inout ConnectionResetter) {
         let now = Instant.now()
         var stillWaiting: [PendingRetransmission] = []
@@ -121,8 +122,8 @@ struct ConnectionRebuildDriver: ~Copyable {
         awaitingData = stillWaiting
     }
 
-    /// Blocks until a segment arrives or a deadline is due. While retransmissions are awaited, it waits only for a
-    /// short polling interval.
+    /// Blocks until a client's TCP segment arrives, the next probe is due or `other` is reached. While retransmissions
+    /// are awaited, it waits only for a short polling interval.
     private func wait(atMostUntil other: Instant?) {
         var timeout = Self.pollMilliseconds
         if awaitingData.isEmpty, let deadline = rebuild.nextDeadline {

@@ -26,9 +26,11 @@ final class ConnectionRebuilder: Sendable {
     private let resetFilter: ResetFilter?
     private let mailbox: Mailbox<Message>
     private let thread = Lock<Posix.Thread?>(nil)
-    /// A copy of the reset schedule as of the end of the rebuild thread's last turn.
+    /// The connections whose clients are being reset, copied from the rebuild thread after each loop iteration so that
+    /// other threads can read them.
     private let resetSchedule = Lock(ConnectionResetSchedule())
-    /// The values of the previous `turn` call, for detecting changes. Used only by the consensus thread.
+    /// The arguments of the previous `turn` call, so that only changes are posted to the rebuild thread. Used only by
+    /// the consensus thread.
     private let lastTurn = Lock((isLeaderless: false, held: [IPAddress]()))
 
     init(_ host: any MigrationHost, resetFilter: ResetFilter?, stats: RebuildStats) throws(SystemError) {
@@ -42,33 +44,36 @@ final class ConnectionRebuilder: Sendable {
 
     func shared(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
 
-    /// Reports a planned move from `node`. The offered connections need no rebuild, and those left behind must be
-    /// reset.
+    /// Handles the client connections that `node` offers in a planned move of virtual addresses. They need not be
+    /// rebuilt, and the clients of those that it leaves behind must be reset.
     func moved(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
 
-    /// Queues the encoded records of the connections that `node` has dropped.
+    /// Passes the encoded list of client connections that `node` has dropped to the rebuild thread. It resets the
+    /// clients of those whose virtual address this node holds but which do not exist here.
     func abandoned(_ records: [UInt8], by node: NodeID) { mailbox.post(.abandoned(records, node)) }
 
-    /// Retains records of the connections handed to `nextHolder`, whose machine may die before it gets their addresses
-    /// and shares them itself.
+    /// Keeps the TCP state of the connections that were handed to `nextHolder`, so that this node can rebuild them if
+    /// that machine dies before it has shared them itself.
     func handedOver(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
         mailbox.post(.handedOver(ConnectionRecord.all(of: images), nextHolder))
     }
 
-    /// Reports that a move was cancelled and the connections to `addresses` stay on this node.
+    /// Discards the stored TCP state of connections to `addresses`, because their move to another node was cancelled
+    /// and they stay here.
     func stayed(at addresses: Set<IPAddress>) { mailbox.post(.stayed(addresses)) }
 
-    /// Reports that the gateway of `node` was killed and that its guard has the connections that can survive.
+    /// Records that the gateway of `node` was killed. Its connections are not rebuilt, because its guard process hands
+    /// over those that can survive.
     func orphaned(by node: NodeID) { mailbox.post(.orphaned(node)) }
 
-    /// Reports the final set of a killed gateway's connections that were resumed here. The clients of all others are
-    /// reset.
+    /// Reports which of a killed gateway's connections were resumed here (`flows`), so that the clients of all others,
+    /// including `ended`, are reset.
     func imported(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
         mailbox.post(.imported(flows, ended: ended))
     }
 
-    /// Passes on the held addresses and whether this node is campaigning for leadership. Call it on the consensus
-    /// thread.
+    /// Tells the rebuild thread which virtual addresses this node holds, and whether it is campaigning for leadership
+    /// and so may soon inherit a dead machine's connections. Call it on the consensus thread.
     func turn(held: [IPAddress], isLeaderless: Bool) {
         lastTurn.withLock { lastTurn in
             if isLeaderless, !lastTurn.isLeaderless { mailbox.post(.leaderless) }
@@ -77,8 +82,8 @@ final class ConnectionRebuilder: Sendable {
         }
     }
 
-    /// Returns the connections to `addresses` whose clients this node is still resetting. Once the addresses move, only
-    /// their new holder can continue that.
+    /// Returns the lost connections to `addresses` whose clients this node is still trying to reset. If the virtual
+    /// addresses move, their new holder must take over that job.
     func pendingResets(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
         resetSchedule.withLock { $0 }.pending(to: addresses)
     }

@@ -22,8 +22,8 @@ package struct ConnectionRecord: Hashable, Sendable {
         }
     }
 
-    /// The connection's slot on the sharing node. A slot has one connection at a time, so a newer record for it
-    /// replaces the older one.
+    /// The connection's index in the connection table of the node that serves it. A slot has one connection at a time,
+    /// so a newer record for it replaces the older one.
     package var slot: UInt32
     package var local: SocketAddress
     package var peer: SocketAddress
@@ -62,14 +62,14 @@ extension ConnectionRecord {
         self.init(slot: slot, local: image.local, peer: image.peer, idleState: isIdle ? idleState : nil)
     }
 
-    /// Creates records for connections that belong to no worker. Their slots count down from `UInt32.max`, so they
-    /// cannot collide with real slots.
+    /// Creates the records needed to rebuild exported connections, which no longer belong to a worker. Their slot
+    /// numbers count down from `UInt32.max`, so they cannot collide with those of workers.
     package static func all(of images: [TCPConnectionImage]) -> [ConnectionRecord] {
         images.enumerated().map { ConnectionRecord($1, slot: .max - UInt32($0)) }
     }
 
-    /// Creates records without TCP state for connections of which only the 4-tuple is known. Their slots count down
-    /// from `UInt32.max`.
+    /// Creates records without TCP state, which suffice to reset the clients of connections of which only the 4-tuple
+    /// is known. Their slot numbers count down from `UInt32.max`.
     package static func all(of flows: some Sequence<Flow>) -> [ConnectionRecord] {
         flows.enumerated().map { index, flow in
             ConnectionRecord(slot: .max - UInt32(index), local: flow.local, peer: flow.peer, idleState: nil)
@@ -82,7 +82,7 @@ extension TCPConnectionImage {
 }
 
 package struct ConnectionRecordBatch: Equatable, Sendable {
-    /// The maximum number of records in one message. A record takes about 60 bytes.
+    /// The maximum number of connection records in one message to another node. A record takes about 60 bytes.
     package static let maxRecords = 4096
     private static let version: UInt8 = 2
 
@@ -90,7 +90,8 @@ package struct ConnectionRecordBatch: Equatable, Sendable {
 
     package init(_ records: [ConnectionRecord]) { self.records = records }
 
-    /// Creates as many batches as needed for connections of which only the 4-tuple is known.
+    /// Splits connections of which only the 4-tuple is known into batches that each fit in one message to another node.
+    /// Those beyond `ConnectionRecordTable.capacity` are left out.
     package static func batches(of flows: [ConnectionRecord.Flow]) -> [ConnectionRecordBatch] {
         let records = ConnectionRecord.all(of: flows.prefix(ConnectionRecordTable.capacity))
         return records.chunks(of: maxRecords).map { ConnectionRecordBatch(Array($0)) }

@@ -1,14 +1,15 @@
 import Posix
 import Synchronization
 
-/// Publishes the workers' records of client connections to the other nodes. Shared between the workers and the
-/// consensus thread, which knows the peers.
+/// Sends the TCP state of the workers' client connections to the other nodes, which can rebuild the connections if this
+/// machine dies. Shared between the workers and the consensus thread, which knows the peers.
 package final class ConnectionRecordPublisher: Sendable {
     package static let scanInterval = Nanoseconds.milliseconds(100)
-    /// Each record is sent again after this time, because a node may have missed it or joined since.
+    /// The state of each client connection is sent to the other nodes again after this time, because a node may have
+    /// missed it or joined since.
     package static let resendInterval = Nanoseconds.seconds(5)
-    /// The maximum number of records (about 60 bytes each) that all workers together send per scan. The rest wait for
-    /// the next scan.
+    /// The maximum number of connection records (about 60 bytes each) that the workers together send to other nodes per
+    /// periodic scan of their connections. The rest wait for the next scan.
     private static let maxRecordsPerScan = 2048
 
     package typealias Send = @Sendable ([ConnectionRecord]) -> Void
@@ -19,15 +20,16 @@ package final class ConnectionRecordPublisher: Sendable {
     }
 
     private let subscription = Lock<Subscription?>(nil)
-    /// Lets a worker see that sharing is off without taking the lock.
+    /// Whether connection state is being sent to other nodes. It is atomic so that workers can check it without taking
+    /// the lock.
     private let hasSubscription = Atomic(false)
     private let sent = Atomic<UInt64>(0)
     private let subscriptionCount = Atomic<UInt32>(0)
 
     package init() {}
 
-    /// Starts sharing the connections to `addresses`, which another node could take over. `send` is called on the
-    /// worker threads.
+    /// Starts sending the TCP state of connections to the virtual `addresses` to other nodes, which can rebuild them if
+    /// this machine dies. `send` is called on the worker threads.
     package func share(connectionsTo addresses: Set<IPAddress>, _ send: @escaping Send) {
         subscription.withLock { $0 = Subscription(addresses: addresses, send: send) }
         subscriptionCount.add(1, ordering: .relaxed)
@@ -42,7 +44,8 @@ package final class ConnectionRecordPublisher: Sendable {
     var sentCount: UInt64 { sent.load(ordering: .relaxed) }
 
     package var isEnabled: Bool { hasSubscription.load(ordering: .relaxed) }
-    /// A counter that changes whenever a peer may have received no records yet, so that workers share everything again.
+    /// A counter that changes whenever a peer may not have received any connection state yet, so that workers send that
+    /// of all their connections again.
     package var generation: UInt32 { subscriptionCount.load(ordering: .relaxed) }
 
     package func shares(_ address: IPAddress) -> Bool {

@@ -6,9 +6,10 @@ import Raft
 /// The records need not be accurate or complete. `ConnectionRebuild` verifies each one against its client, and a
 /// connection without a record is simply lost with its machine.
 package struct ConnectionRecordTable: Sendable {
-    /// The maximum number of records. Each takes about 100 bytes.
+    /// The maximum number of other nodes' client connections whose state this node stores. Each takes about 100 bytes.
     package static let capacity = 65_536
-    /// A record that is not refreshed within this time belongs to a closed connection and expires.
+    /// Another node's connection whose record is not refreshed within this time is assumed to be closed, and the record
+    /// expires.
     package static let lifetime = Nanoseconds.seconds(15)
     private static let purgeInterval = Nanoseconds.seconds(1)
 
@@ -26,7 +27,8 @@ package struct ConnectionRecordTable: Sendable {
     }
 
     private var entries: [Key: Entry] = [:]
-    /// The number of connections that could be rebuilt here, because they were idle when they were last shared.
+    /// The number of other nodes' connections that could be rebuilt here if their machine died, because they were idle
+    /// when they were last reported.
     package private(set) var idleCount = 0
     private var nextPurge = Instant.zero
 
@@ -34,7 +36,8 @@ package struct ConnectionRecordTable: Sendable {
 
     package var count: Int { entries.count }
 
-    /// Inserts or refreshes the records, and returns how many were dropped because the table is full.
+    /// Inserts or refreshes the state of client connections on `node`, and returns how many records were dropped
+    /// because the table is full.
     package mutating func insert(_ records: [ConnectionRecord], from node: NodeID, at now: Instant) -> Int {
         if now >= nextPurge {
             retain { $0.receivedAt + Self.lifetime > now }
@@ -62,13 +65,14 @@ package struct ConnectionRecordTable: Sendable {
 
     private mutating func recountIdle() { idleCount = entries.values.count { $0.isRebuildable } }
 
-    /// Removes all nodes' records for `addresses`, because those connections continue without a rebuild.
+    /// Discards the stored state of all connections to the virtual `addresses`, because they continue without being
+    /// rebuilt.
     package mutating func removeRecords(for addresses: Set<IPAddress>) {
         retain { !addresses.contains($0.record.local.ip) }
     }
 
-    /// Marks the records of a node whose gateway was killed. Its guard hands over the connections that can survive, and
-    /// the rest are reset.
+    /// Marks the connections of a node whose gateway was killed, so that they are not rebuilt. Its guard process hands
+    /// over those that can survive, and the rest are reset.
     package mutating func markOrphaned(from node: NodeID) {
         for key in entries.keys where key.node == node { entries[key]?.isOrphaned = true }
         recountIdle()
@@ -76,11 +80,13 @@ package struct ConnectionRecordTable: Sendable {
 
     package struct TakenRecords {
         package var records: [ConnectionRecord] = []
-        /// The records of a killed gateway's connections, which are either handed over by its guard or reset.
+        /// The records of a killed gateway's connections. They are not rebuilt, but either handed over by its guard
+        /// process or reset.
         package var orphaned: [ConnectionRecord] = []
     }
 
-    /// Removes the records for `addresses`, and returns the latest unexpired record of each connection.
+    /// Removes the stored state of the connections to the virtual `addresses`, and returns the latest unexpired record
+    /// of each so that it can be rebuilt or reset.
     package mutating func takeRecords(for addresses: Set<IPAddress>, at now: Instant) -> TakenRecords {
         var latest: [ConnectionRecord.Flow: Entry] = [:]
         for (key, entry) in entries where addresses.contains(entry.record.local.ip) {

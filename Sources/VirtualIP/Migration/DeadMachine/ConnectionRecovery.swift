@@ -2,8 +2,8 @@ import Posix
 import Raft
 import Synchronization
 
-/// Lets client connections survive a machine failure: it shares this node's connections with its peers and rebuilds
-/// theirs here. The turns of the consensus thread drive it.
+/// Lets client connections survive a machine failure: it sends the TCP state of this node's connections to its peers,
+/// and rebuilds theirs here. The consensus thread drives it by calling `turn`.
 final class ConnectionRecovery: Sendable {
     private struct SharingInputs: Equatable {
         var held: [IPAddress] = []
@@ -27,7 +27,8 @@ final class ConnectionRecovery: Sendable {
         rebuilder.stop()
     }
 
-    /// Updates the rebuilder and the peers that receive records. Call it at the end of each consensus turn.
+    /// Passes the `held` virtual addresses to the connection rebuilder, and updates which peers receive this node's
+    /// connection state. Call it at the end of each iteration of the consensus loop.
     func turn(_ turn: HostTurnContext, held: [IPAddress]) {
         let isLeaderless =
             switch turn.raft.role {

@@ -11,13 +11,15 @@ import Posix
 /// neighbour resolution takes.
 package struct ConnectionResetSchedule: Sendable {
     package enum Limit {
-        /// The delays between successive probes of a client. TCP stacks answer a SYN on an open connection at most once
-        /// every half second.
+        /// The delays between the successive TCP probes that provoke the reset of a lost connection's client. TCP
+        /// stacks answer a SYN on an open connection at most once every half second.
         package static let retryDelays = [60, 600, 600, 1_200, 2_400, 4_800, 4_800].map { Nanoseconds.milliseconds($0) }
-        /// The number of clients that are probed at a time, once per `burstInterval`.
+        /// The number of lost connections whose clients are probed at a time in order to reset them, once per
+        /// `burstInterval`.
         package static let burstSize = 256
         package static let burstInterval = Nanoseconds.milliseconds(1)
-        /// The maximum number of connections being probed. The oldest, which were probed most often, are evicted first.
+        /// The maximum number of lost connections whose clients are being probed in order to reset them. The oldest,
+        /// which were probed most often, are evicted first.
         package static let capacity = ConnectionRecordTable.capacity
     }
 
@@ -27,7 +29,7 @@ package struct ConnectionResetSchedule: Sendable {
         var probesSent = 0
     }
 
-    /// The batches of connections to probe, oldest first.
+    /// The batches of lost connections whose clients are being probed in order to reset them, oldest first.
     private var batches: [Batch] = []
 
     package init() {}
@@ -45,12 +47,13 @@ package struct ConnectionResetSchedule: Sendable {
         }
     }
 
-    /// Returns the connections to `addresses` whose clients are still being probed.
+    /// Returns the lost connections to `addresses` whose clients are still being probed in order to reset them.
     package func pending(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
         batches.flatMap(\.records).lazy.map(\.flow).filter { addresses.contains($0.local.ip) }
     }
 
-    /// Stops probing connections to any address outside `addresses`, because their new holders reset them.
+    /// Stops trying to reset clients of any virtual address outside `addresses`, because the nodes that now hold those
+    /// addresses do that.
     package mutating func retain(for addresses: Set<IPAddress>) {
         for index in batches.indices { batches[index].records.removeAll { !addresses.contains($0.local.ip) } }
         batches.removeAll { $0.records.isEmpty }

@@ -7,7 +7,8 @@ struct ConnectionResetter: ~Copyable {
 
     var nextDeadline: Instant? { schedule.nextDeadline }
 
-    /// Starts resetting the connections. The reset filter must be off, so that the kernel can send the RSTs.
+    /// Starts probing the clients of these lost connections, so that the kernel answers their ACKs with RSTs.
+    /// `ResetFilter` must be off, or it drops those RSTs.
     mutating func add(_ records: [ConnectionRecord]) {
         for address in Set(records.map(\.local.ip)) where sockets[address] == nil {
             do throws(SystemError) { sockets[address] = try RawTCPSocket(at: address, receives: false) } catch {

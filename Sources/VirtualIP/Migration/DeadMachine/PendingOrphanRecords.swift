@@ -3,7 +3,8 @@ import Posix
 /// Holds the records of a killed gateway's connections after this node took over their addresses, until it is known
 /// which ones were resumed. The others must be reset.
 package struct PendingOrphanRecords: Sendable {
-    /// How long to wait for the killed gateway's guard to hand over the surviving connections.
+    /// How long to wait for a killed gateway's guard process to hand over the surviving connections, before all their
+    /// clients are reset.
     package static let timeout = Nanoseconds.seconds(6)
 
     private var records: [ConnectionRecord] = []
@@ -17,10 +18,10 @@ package struct PendingOrphanRecords: Sendable {
         deadline = now + Self.timeout
     }
 
-    /// Resolves all pending records. `flows` are all the connections that were resumed here. `ended` lists other
-    /// connections, with or without a record.
+    /// Ends the wait for a killed gateway's connections. `flows` are those that were resumed here, and `ended` are
+    /// those reported as lost.
     ///
-    /// - Returns: The connections whose clients must be reset.
+    /// - Returns: The awaited or lost connections that were not resumed, whose clients must be reset.
     package mutating func resolve(
         resumed flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow] = []
     ) -> [ConnectionRecord] {
@@ -30,7 +31,8 @@ package struct PendingOrphanRecords: Sendable {
         return known + ConnectionRecord.all(of: unknown)
     }
 
-    /// Returns all pending connections, which must be reset, once the deadline has passed without a handover.
+    /// Once a killed gateway's guard process has missed the deadline for handing over its connections, removes and
+    /// returns them all so that their clients can be reset.
     package mutating func expire(at now: Instant) -> [ConnectionRecord] {
         guard let deadline, now >= deadline else { return [] }
         return resolve(resumed: [])

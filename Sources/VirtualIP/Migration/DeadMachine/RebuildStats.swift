@@ -3,17 +3,19 @@ import Synchronization
 /// A snapshot of the node's statistics, since its start, on rebuilding the connections of dead machines and on shared
 /// connection records.
 package struct RebuiltConnectionCounts: Codable, Hashable, Sendable {
-    /// The number of connections that were rebuilt on this node.
+    /// The number of a dead machine's client connections that were rebuilt on this node.
     package var here: UInt64
-    /// The number of connections that could not be rebuilt and whose clients were reset.
+    /// The number of a dead machine's connections that could not be rebuilt and whose clients were reset.
     package var ended: UInt64
-    /// The number of connections that their clients had already closed.
+    /// The number of a dead machine's connections that needed no rebuilding, because their clients had already closed
+    /// them.
     package var gone: UInt64
     /// The number of other nodes' idle connections that this node could currently try to rebuild.
     package var known: UInt64
-    /// The number of records that were dropped because the record table was full.
+    /// The number of connection records from other nodes that were dropped because the table that stores them was full.
     package var refused: UInt64
-    /// The number of records that this node sent to its peers.
+    /// The number of connection records that this node sent to its peers, so that they can rebuild its connections if
+    /// it dies.
     package var shared: UInt64
 
     package init(
@@ -28,7 +30,7 @@ package struct RebuiltConnectionCounts: Codable, Hashable, Sendable {
         self.shared = shared
     }
 
-    /// All counts, in the order of the initializer's parameters.
+    /// All connection rebuild counters as an array, in the order of the initializer's parameters.
     package var counts: [UInt64] { [here, ended, gone, known, refused, shared] }
 
     package var hasRebuilt: Bool { here + ended + gone > 0 }

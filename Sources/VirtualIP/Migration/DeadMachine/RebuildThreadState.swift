@@ -17,10 +17,11 @@ struct RebuildThreadState: ~Copyable {
         self.stats = stats
     }
 
-    /// The time at which `turn` is due even if no message arrives.
+    /// The time at which the rebuild thread must call `turn` to reset clients, even if no message arrives.
     var nextDeadline: Instant? { [orphans.deadline, resetter.nextDeadline].compactMap(\.self).min() }
 
-    /// Runs the timers that are due. Call it after each batch of messages.
+    /// Resets the clients of lost connections whose timers are due, and updates the statistics. The rebuild thread
+    /// calls it after each batch of messages.
     mutating func turn() {
         resetOrphans(orphans.expire(at: .now()))
         resetter.turn()
@@ -38,7 +39,8 @@ struct RebuildThreadState: ~Copyable {
         store(offer.toReset, from: node)
     }
 
-    /// Handles connections that `node` dropped. Resets those whose address this node holds but which do not exist here.
+    /// Handles the encoded list of client connections that `node` has dropped. Resets the clients of those whose
+    /// virtual address this node holds but which do not exist here.
     mutating func abandoned(_ bytes: [UInt8], by node: NodeID) {
         let records = decodeRecords(bytes, from: node).filter { ownership.held.contains($0.local.ip) }
         let present = Set(SocketDiagnostics.knownFlows(to: Set(records.map(\.local.ip))))
@@ -62,7 +64,8 @@ struct RebuildThreadState: ~Copyable {
 
     func leaderless() { resetFilter?.suppressResets(connections.addresses) }
 
-    /// Sets the held addresses, and rebuilds the connections to the newly gained ones.
+    /// Sets the virtual addresses that this node holds, and rebuilds the connections that a dead machine had on the
+    /// newly gained ones.
     mutating func setHeld(_ addresses: Set<IPAddress>) {
         let gained = ownership.setHeld(addresses)
         resetter.retain(for: addresses)
@@ -73,22 +76,24 @@ struct RebuildThreadState: ~Copyable {
 
     func stop() { resetFilter?.allowResets() }
 
-    /// Resets the clients of a killed gateway's lost connections. Its guard sends only one RST, which can be lost, and
-    /// only for the connections that it knows.
+    /// Resets the clients of a killed gateway's lost connections. Its guard process sends only one RST, which can be
+    /// lost, and only for the connections that it knows.
     private mutating func resetOrphans(_ records: [ConnectionRecord]) {
         if records.isEmpty { return }
         resetClients(records)
         Log.info("vip: closed \(records.count) connections of a killed gateway")
     }
 
-    /// Turns off the reset filter and starts probing the clients, so that the kernel resets them.
+    /// Stops dropping outgoing RSTs and starts probing the clients of these lost connections, so that the kernel
+    /// answers their ACKs with RSTs.
     private mutating func resetClients(_ records: [ConnectionRecord]) {
         resetFilter?.allowResets()
         resetter.add(records)
     }
 
-    /// Drops the local connections to addresses that `node` now holds, and sends it their list. It has no records of
-    /// new connections, or of those that were busy during a move.
+    /// Drops the local connections to virtual addresses that `node` now holds, and sends it their 4-tuples so that it
+    /// can reset their clients. It would not otherwise know of new connections, or of those that were busy during a
+    /// move.
     private func abandon(_ addresses: Set<IPAddress>, for node: NodeID) {
         if addresses.isEmpty { return }
         for records in ConnectionRecordBatch.batches(of: SocketDiagnostics.knownFlows(to: addresses)) {
@@ -119,7 +124,8 @@ struct RebuildThreadState: ~Copyable {
 }
 
 extension ResetFilter {
-    /// The time after which the reset filter turns itself off. It is longer than a rebuild takes.
+    /// The time after which outgoing RSTs are allowed again automatically. It is longer than rebuilding a dead
+    /// machine's connections takes.
     private static let filterTimeout = Nanoseconds.milliseconds(1500)
 
     fileprivate func suppressResets(_ addresses: Set<IPAddress>) {

@@ -1,15 +1,18 @@
 import Posix
 import Synchronization
 
-/// Passes duplicates of idle client sockets to the guard. If this process is killed, the guard moves the connections to
-/// the next holder of their address. Shared between the workers, which store connections, and the guard's supervisor.
+/// Passes duplicates of idle client sockets to the guard, a helper process that outlives the gateway. If this process
+/// is killed, the guard moves the connections to the next gateway that holds their virtual address. Shared between the
+/// workers, which store connections, and the guard's supervisor.
 package final class DescriptorStore: Sendable {
-    /// The maximum number of descriptors that are passed to the guard in one datagram.
+    /// The maximum number of client sockets that are passed to the guard process in one datagram.
     package static let batchSize = 64
-    /// The maximum number of stored connections across all workers.
+    /// The maximum number of client sockets, across all workers, of which the guard process keeps duplicates in case
+    /// the gateway is killed.
     package static let capacity = 65_536
 
-    /// Identifies a stored connection. One entry accompanies each descriptor that is passed to the guard.
+    /// Identifies a client connection whose socket the guard process keeps a duplicate of. One entry accompanies each
+    /// descriptor that is passed to it.
     package struct Entry: Sendable {
         package var slot: UInt32
         package var generation: UInt64
@@ -27,23 +30,26 @@ package final class DescriptorStore: Sendable {
     private let currentGuard = Atomic<UInt64>(0)
     private let storedAddresses = Lock<Set<IPAddress>>([])
 
-    /// Creates the store. The guard also gets a duplicate of the socket of `resetFilter`, so that closing it does not
-    /// delay this process's exit.
+    /// Creates the store through which client sockets are passed to the guard process. The guard also gets a duplicate
+    /// of the socket of `resetFilter`, so that the kernel's slow close of it does not delay this process's exit.
     package init(_ resetFilter: ResetFilter? = nil) throws(SystemError) {
         table = try DescriptorStoreTable(capacity: Self.capacity)
         self.resetFilter = resetFilter
     }
 
-    /// A number that identifies the guard that currently accepts connections, or 0 while there is none.
+    /// A number that identifies the guard process that currently accepts duplicates of client sockets, or 0 while there
+    /// is none. It changes when a new guard connects.
     package var guardGeneration: UInt64 { currentGuard.load(ordering: .acquiring) }
 
-    /// The virtual addresses whose connections are stored.
+    /// The virtual addresses whose client sockets are duplicated into the guard process, so that they survive if the
+    /// gateway is killed.
     package var addresses: Set<IPAddress> {
         get { storedAddresses.withLock { $0 } }
         set { storedAddresses.withLock { $0 = newValue } }
     }
 
-    /// Opens a channel for a new guard, and returns the descriptors that must be passed to that guard.
+    /// Opens the channel over which a new guard process receives client sockets, and returns the descriptors that must
+    /// be passed to that guard.
     package func connect() throws(SystemError) -> DescriptorStoreEndpoint {
         let ends = try GuardChannel.pair()
         let endpoint = DescriptorStoreEndpoint(
@@ -53,13 +59,15 @@ package final class DescriptorStore: Sendable {
         return endpoint
     }
 
-    /// Closes the channel after the guard has exited or was handed to a new process.
+    /// Closes the channel for client sockets after the guard process has exited or was adopted by the new process of an
+    /// upgrade.
     package func disconnect() {
         currentGuard.store(0, ordering: .releasing)
         channel.withLock { $0 = nil }
     }
 
-    /// Passes the descriptors to the guard with SCM_RIGHTS. Returns false if the guard cannot accept them now.
+    /// Passes duplicates of client sockets to the guard process with SCM_RIGHTS, so that they survive if the gateway is
+    /// killed. Returns false if the guard cannot accept them now.
     package func store(_ descriptors: [Int32], _ entries: [Entry]) -> Bool {
         var writer = BinaryWriter(reserving: entries.count * 12)
         for entry in entries {
@@ -82,7 +90,8 @@ package final class DescriptorStore: Sendable {
     }
 }
 
-/// The descriptors that a guard needs for its side of the `DescriptorStore`.
+/// The descriptors that a guard process needs to receive and track duplicates of the gateway's client sockets (see
+/// `DescriptorStore`).
 package final class DescriptorStoreEndpoint {
     private let channel: FileDescriptor
     private let table: DescriptorStoreTable
@@ -94,7 +103,7 @@ package final class DescriptorStoreEndpoint {
         self.resetFilter = resetFilter
     }
 
-    /// The channel, the shared table and the optional reset filter socket. They are valid for the lifetime of this
-    /// object.
+    /// The descriptors to pass to the guard process: the channel for client sockets, the shared-memory table and the
+    /// optional `ResetFilter` socket. They are valid for the lifetime of this object.
     package var descriptors: [Int32] { [channel.raw, table.raw] + (resetFilter.map { [$0.socket] } ?? []) }
 }

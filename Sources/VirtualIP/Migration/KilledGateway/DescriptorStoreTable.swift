@@ -3,11 +3,12 @@ import Glibc
 import Posix
 import Synchronization
 
-/// A shared-memory table in which a gateway records the state of the connections that its guard stores. Only the
-/// gateway writes, and only when a connection is idle. The guard detects a busy connection by comparing the kernel's
-/// byte count with the recorded one.
+/// A shared-memory table in which a gateway records the state of the client connections whose sockets its guard process
+/// has duplicates of. Only the gateway writes, and only when a connection is idle. The guard detects a busy connection
+/// by comparing the kernel's byte count with the recorded one.
 package final class DescriptorStoreTable: @unchecked Sendable {
-    /// The table entry of one connection. Its generation is zero if the slot is unused.
+    /// The state of one client connection in the memory that the gateway shares with its guard process. Its generation
+    /// is zero if the slot is unused.
     private struct Entry: ~Copyable {
         let generation: Atomic<UInt64>
         let consumed: Atomic<UInt64>
@@ -31,7 +32,7 @@ package final class DescriptorStoreTable: @unchecked Sendable {
         try self.init(memory: memory)
     }
 
-    /// Maps a table whose memfd another process has passed.
+    /// Maps the shared-memory connection table from a memfd that another process has passed.
     package init(memory: consuming FileDescriptor) throws(SystemError) {
         var status = stat()
         guard fstat(memory.raw, &status) == 0 else { throw SystemError("map shared memory") }
@@ -46,16 +47,17 @@ package final class DescriptorStoreTable: @unchecked Sendable {
 
     deinit { munmap(entries, capacity * MemoryLayout<Entry>.stride) }
 
-    /// The table's memfd, for passing to the guard.
+    /// The memfd of the shared connection table, for passing to the guard process.
     package var raw: Int32 { descriptor.raw }
 
-    /// Records that the connection is idle after `consumed` bytes in total have been read from its socket.
+    /// Records that the connection in `slot` is idle after `consumed` bytes in total have been read from its socket. If
+    /// the gateway is killed before it reads more, the guard process can preserve the connection.
     package func markIdle(_ slot: Int, generation: UInt64, consumed: UInt64) {
         entries[slot].consumed.store(consumed, ordering: .relaxed)
         entries[slot].generation.store(generation, ordering: .releasing)
     }
 
-    /// Withdraws the connection in `slot` from the descriptor store.
+    /// Marks `slot` as unused, so that the guard process closes its duplicate of that connection's socket.
     package func clear(_ slot: Int) { entries[slot].generation.store(0, ordering: .releasing) }
 
     package func generation(_ slot: Int) -> UInt64 { entries[slot].generation.load(ordering: .acquiring) }

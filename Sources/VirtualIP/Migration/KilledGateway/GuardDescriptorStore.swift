@@ -7,8 +7,8 @@ import Synchronization
 /// connections outlive the gateway process. A dedicated thread receives them and closes those that the gateway has
 /// closed.
 package final class GuardDescriptorStore: Sendable {
-    /// How often the guard closes its duplicates of sockets that the gateway has closed. Such a socket lingers until
-    /// then, but its FIN is sent at once.
+    /// How often the guard process closes its duplicates of client sockets that the gateway has closed. Such a socket
+    /// lingers until then, but its FIN is sent at once.
     private static let sweepMilliseconds: Int32 = 100
 
     private struct StoredSocket {
@@ -44,7 +44,8 @@ package final class GuardDescriptorStore: Sendable {
         }
     }
 
-    /// Stores all descriptors that are waiting on the channel. Returns false if the gateway has closed the channel.
+    /// Adds the client sockets that the gateway has passed to `stored`, keyed by slot. Returns false if the gateway has
+    /// closed the channel.
     private func receiveDescriptors(_ stored: inout [UInt32: StoredSocket]) -> Bool {
         while true {
             switch channel.receive() {
@@ -75,10 +76,12 @@ package final class GuardDescriptorStore: Sendable {
         }
     }
 
-    /// Immediately closes the duplicates of the connections that the gateway has withdrawn from the store.
+    /// Closes the guard process's duplicates of the client sockets that the gateway has closed or moved away, without
+    /// waiting for the periodic sweep.
     package func sweepNow() { stored.withLock { sweep(&$0) } }
 
-    /// The number of stored connections, including busy ones.
+    /// The number of client sockets of which the guard process holds duplicates, including busy ones. Reading it first
+    /// receives any that are waiting on the channel.
     package var count: Int {
         stored.withLock { stored in
             _ = receiveDescriptors(&stored)
@@ -107,7 +110,7 @@ package final class GuardDescriptorStore: Sendable {
                 if matchesAddress, isIdle(connection.descriptor, slot) {
                     idle.append(connection.descriptor)
                 } else {
-                    // The address is no longer assigned here, so sending the RST from it needs IP_TRANSPARENT.
+                    // The virtual address is no longer assigned here, so sending an RST from it needs IP_TRANSPARENT.
                     try? Socket.setTransparent(connection.descriptor, isIPv4: local?.ip.isIPv4 != false)
                     Socket.abort(connection.descriptor)
                     close(connection.descriptor)
@@ -124,7 +127,8 @@ package final class GuardDescriptorStore: Sendable {
         (0..<3).contains { _ in clinux_consumed_bytes(descriptor) == table.consumed(Int(slot)) }
     }
 
-    /// Stops the thread. The stored connections stay open as long as another process has descriptors for them.
+    /// Stops the thread that receives the gateway's client sockets. The connections stay open as long as another
+    /// process has descriptors for them.
     package func stop() {
         isStopping.store(true, ordering: .releasing)
         shutdown(channel.raw, Int32(SHUT_RDWR))

@@ -2,7 +2,8 @@ import CLinux
 import Glibc
 import Posix
 
-/// The UDP sockets, one per address family, on which a guard sends release notices and receives replies.
+/// The UDP sockets, one per address family, on which a guard process tells other nodes that it has released the virtual
+/// addresses, and receives their replies.
 final class GuardNoticeSocket: Sendable {
     private let ipv4: FileDescriptor
     /// The IPv6 socket, or nil if the machine has no IPv6.

@@ -34,15 +34,16 @@ enum LocalOrphanTransfer {
     fileprivate static func isTrustedPeer(_ raw: Int32) -> Bool { [0, geteuid()].contains(clinux_peer_uid(raw)) }
 }
 
-/// The socket on which a killed gateway's guard offers the orphaned connections to a restarted gateway on the same
-/// machine.
+/// The Unix socket on which a killed gateway's guard process offers the surviving client connections to a restarted
+/// gateway on the same machine.
 final class LocalOrphanServer: Sendable {
     private static let sendTimeoutMilliseconds: Int32 = 1000
 
     private let listener: FileDescriptor
     private let client = Lock<GuardChannel?>(nil)
 
-    /// Starts listening for a restarted gateway. Throws if another guard is already listening for this interface.
+    /// Starts listening for a restarted gateway that wants its killed predecessor's connections. Throws if another
+    /// guard process is already listening for this interface.
     init(of interface: String) throws(SystemError) {
         let socket = try LocalOrphanTransfer.open()
         let name = LocalOrphanTransfer.name(interface)
@@ -57,11 +58,11 @@ final class LocalOrphanServer: Sendable {
         listener = socket
     }
 
-    /// The descriptors to poll for readability.
+    /// The listening socket and any restarted gateway's connection to it, which the caller must poll for readability.
     var descriptors: [Int32] { [listener.raw] + client.withLock { $0.map { [$0.raw] } ?? [] } }
 
-    /// Accepts pending connections and returns whether a gateway has requested the orphans. Only the most recent client
-    /// is kept.
+    /// Accepts pending Unix connections and returns whether a restarted gateway has requested its killed predecessor's
+    /// client connections. Only the most recent peer is kept.
     func pollForRequest() -> Bool {
         while true {
             let raw = clinux_accept(listener.raw, nil, nil)
@@ -82,7 +83,8 @@ final class LocalOrphanServer: Sendable {
         }
     }
 
-    /// Passes the descriptors to the requesting gateway with SCM_RIGHTS. Returns false if it does not accept them.
+    /// Passes a killed gateway's client sockets to the restarted gateway with SCM_RIGHTS. Returns false if it does not
+    /// accept them.
     func sendDescriptors(_ descriptors: [Int32]) -> Bool {
         descriptors.chunks(of: Int(CLINUX_MAX_DESCRIPTORS)).allSatisfy {
             send(LocalOrphanTransfer.response, passing: Array($0))
@@ -108,10 +110,11 @@ final class LocalOrphanServer: Sendable {
     }
 }
 
-/// A restarted gateway's connection to the previous guard on this machine, which holds the killed gateway's orphaned
-/// connections.
+/// A restarted gateway's connection to its killed predecessor's guard process, which still holds that gateway's client
+/// sockets.
 package struct LocalOrphanClient: ~Copyable {
-    /// The time after which the previous guard has certainly exited.
+    /// How long a restarted gateway waits for its killed predecessor's connections. By then, the guard process that
+    /// kept them has exited.
     package static let timeout = OrphanExporter.timeout + .seconds(1)
 
     package struct RecoveredConnections {
@@ -133,8 +136,8 @@ package struct LocalOrphanClient: ~Copyable {
         return nil
     }
 
-    /// Requests the orphans on the first call, and returns them once all have arrived. Call it repeatedly after this
-    /// node has claimed the addresses.
+    /// Asks the killed gateway's guard process for the surviving client connections on the first call, and returns them
+    /// once all have arrived. Call it repeatedly after this node has claimed the virtual addresses.
     package mutating func receive() -> RecoveredConnections? {
         if !hasSentRequest {
             hasSentRequest = true

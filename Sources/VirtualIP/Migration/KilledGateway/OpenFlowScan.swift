@@ -8,8 +8,8 @@ final class OpenFlowScan: Sendable {
     private let firstScan = Lock<Set<ConnectionRecord.Flow>>([])
     private let thread = Lock<Thread?>(nil)
 
-    /// Starts the scan. Create it while the addresses are still assigned, because the kernel forgets the connections
-    /// that it resets.
+    /// Starts listing the TCP connections to `addresses` on another thread. Call it while the addresses are still
+    /// assigned, because the kernel forgets the connections that it resets.
     init(to addresses: Set<IPAddress>) {
         self.addresses = addresses
         do throws(SystemError) {
@@ -21,8 +21,8 @@ final class OpenFlowScan: Sendable {
         } catch { Log.warning("guard: cannot list closing connections: \(error)") }
     }
 
-    /// Returns the flows of the first scan and of a second one, which finds clients that connected in between. Call it
-    /// once, after the addresses have become unreachable.
+    /// Waits for the background scan of TCP connections, scans again for clients that connected since, and returns the
+    /// 4-tuples from both. Call it once, after the virtual addresses have become unreachable.
     func finish() -> Set<ConnectionRecord.Flow> {
         thread.withLock { $0.take() }?.join()
         return firstScan.withLock { $0 }.union(scan())

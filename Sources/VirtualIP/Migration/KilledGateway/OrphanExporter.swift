@@ -8,12 +8,14 @@ import Synchronization
 ///
 /// The connections go to exactly one node, because two machines must never continue the same connection.
 final class OrphanExporter: Sendable {
-    /// How long the guard waits for the next holder. Another node asks within milliseconds, but restarting a gateway
-    /// takes longer. After this time the connections are lost, and clients get an RST when they next send.
+    /// How long a killed gateway's guard process waits for another gateway to fetch the client connections. Another
+    /// node asks within milliseconds, but restarting a gateway takes longer. After this time the connections are lost,
+    /// and clients get an RST when they next send.
     static let timeout = Nanoseconds.seconds(10)
 
     private let socket: GuardNoticeSocket
-    /// The listener for a restarted gateway, or nil if another guard is already listening.
+    /// The socket on which a restarted gateway on this machine can fetch the killed one's connections, or nil if
+    /// another guard process is already listening.
     private let localServer: LocalOrphanServer?
     private let node: NodeID
     private let term: Term
@@ -21,11 +23,12 @@ final class OrphanExporter: Sendable {
     private let onTaken: @Sendable () -> Void
     private let thread = Lock<Thread?>(nil)
 
-    /// Starts the export. Call it only after the addresses are removed from the interface.
+    /// Starts offering a killed gateway's client connections to the next gateway that holds `addresses`. Call it only
+    /// after the addresses are removed from the interface.
     ///
     /// - Parameters:
-    ///   - open: A scan that was started while `addresses` were still assigned.
-    ///   - term: The term in which the addresses were held.
+    ///   - open: A scan of the TCP connections that was started while `addresses` were still assigned.
+    ///   - term: The Raft term in which the addresses were held.
     ///   - onTaken: Called when another node has restored the connections.
     init(
         _ store: GuardDescriptorStore, of addresses: Set<IPAddress>, open: OpenFlowScan, on interface: String,
@@ -53,7 +56,7 @@ final class OrphanExporter: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// Blocks until the connections have been taken over or the timeout has elapsed.
+    /// Blocks until another gateway has taken over the killed gateway's client connections or `timeout` has elapsed.
     func wait() { thread.withLock { $0.take() }?.join() }
 
     private func serve(_ captured: CapturedSockets, _ list: OrphanList) {

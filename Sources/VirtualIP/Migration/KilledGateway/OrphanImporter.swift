@@ -1,22 +1,25 @@
 import Posix
 import Raft
 
-/// Fetches the connections that killed gateways left with their guards, on this machine or another.
+/// Fetches the client connections of a killed gateway from its guard process, which kept their sockets open, on this
+/// machine or another.
 struct OrphanImporter: ~Copyable {
     enum ImportResult {
-        /// The orphaned connections of a gateway on another machine.
+        /// The client connections that a killed gateway on another machine left behind.
         case list(OrphanList)
-        /// The orphaned connections of this machine's previous gateway.
+        /// The client connections that this machine's previous gateway process left behind when it was killed.
         case connections(LocalOrphanClient.RecoveredConnections)
-        /// The fetch was abandoned, and no connections will arrive.
+        /// Fetching a killed gateway's client connections was abandoned, so none will arrive.
         case unavailable
     }
 
     private var pending: RemoteOrphanFetch?
-    /// The connection to a guard on this machine whose gateway was killed before this process started.
+    /// The connection to the guard process of this machine's killed previous gateway, from which that gateway's client
+    /// sockets are fetched.
     private var previousGuard: LocalOrphanClient?
     private let previousGuardDeadline: Instant
-    /// The last release notice, which is kept to ignore its retransmissions.
+    /// The last notice that another node's gateway was killed, which is kept so that its UDP retransmissions do not
+    /// restart the fetch.
     private var lastNotice: AddressReleaseNotice?
 
     init(on interface: String) {
@@ -37,7 +40,7 @@ struct OrphanImporter: ~Copyable {
 
     mutating func handle(_ message: OrphanMessage, at now: Instant) { pending?.handle(message, at: now) }
 
-    /// Advances the pending fetches and passes each complete result to `deliver`.
+    /// Continues fetching the client connections of killed gateways, and passes each complete result to `deliver`.
     mutating func turn(_ view: MigrationView?, at now: Instant, _ deliver: (ImportResult) -> Void) {
         if previousGuard != nil, view?.heldAddresses.isEmpty == false, let recovered = previousGuard?.receive() {
             previousGuard = nil
@@ -55,7 +58,8 @@ struct OrphanImporter: ~Copyable {
     }
 }
 
-/// Fetches the orphaned connections from one remote guard over UDP, once this node holds their addresses.
+/// Fetches a killed gateway's client connections over UDP from its guard process on another machine, once this node
+/// holds their virtual addresses.
 private struct RemoteOrphanFetch {
     enum Progress {
         case waiting
@@ -64,14 +68,16 @@ private struct RemoteOrphanFetch {
     }
 
     static let timeout = Nanoseconds.seconds(5)
-    /// How long the guard may leave a request unanswered. It may be busy capturing many connections with TCP_REPAIR.
+    /// How long a killed gateway's guard process may leave a request for its connections unanswered. It may be busy
+    /// capturing many of them with TCP_REPAIR.
     private static let responseTimeout = Nanoseconds.seconds(2)
 
     private let notice: AddressReleaseNotice
     private let key: NoticeSigningKey
     private let sender: GuardNoticeListener.ReplyAddress
     private let deadline: Instant
-    /// The time by which the guard must respond, or nil before the first request.
+    /// The time by which the remote guard process must send the next chunk of its connection list, or nil before the
+    /// first request.
     private var responseDeadline: Instant?
     private var reassembler: OrphanListReassembler
 
@@ -114,8 +120,8 @@ private struct RemoteOrphanFetch {
         return .waiting
     }
 
-    /// Tells the guard that the connections were restored. The message is sent three times, because datagrams can be
-    /// lost.
+    /// Tells the killed gateway's guard process that its client connections were restored here. The message is sent
+    /// three times, because datagrams can be lost.
     func acknowledge(by view: MigrationView?) {
         guard let view else { return }
         for _ in 0..<3 { send(.acknowledgement(holder: view.raft.id)) }

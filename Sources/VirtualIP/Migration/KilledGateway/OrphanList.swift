@@ -6,12 +6,13 @@ package struct OrphanList: Equatable, Sendable {
 
     /// The TCP_REPAIR images of the idle connections, which can be resumed.
     package var images: [TCPConnectionImage]
-    /// The other connections, whose clients must be reset. The kernel closes some of the gateway's sockets only after
-    /// the addresses are removed, so its own FIN or RST never arrives.
+    /// The killed gateway's connections that cannot be resumed, and whose clients must be reset. The kernel closes some
+    /// of its sockets only after the virtual addresses are removed, so their FIN or RST never arrives.
     package var ended: [ConnectionRecord.Flow]
 
-    /// Creates the list from the idle connections and `open`, the flows of all connections. At most
-    /// `ConnectionRecordTable.capacity` clients are reset actively; the rest notice only when they send something.
+    /// Lists a killed gateway's connections: the idle ones in `images` can be resumed, and the rest of `open` must be
+    /// reset. At most `ConnectionRecordTable.capacity` clients are reset actively; the others notice only when they
+    /// send something.
     package init(_ images: [TCPConnectionImage], open: Set<ConnectionRecord.Flow>) {
         self.images = images
         ended = Array(open.subtracting(images.lazy.map(\.flow)).prefix(ConnectionRecordTable.capacity))

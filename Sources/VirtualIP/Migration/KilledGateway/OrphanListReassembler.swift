@@ -14,13 +14,14 @@ package struct OrphanListReassembler: Sendable {
     private var bytes: [UInt8] = []
     private var isReceived: [Bool] = []
     private var firstMissingChunk = 0
-    /// The index after the last chunk that was requested.
+    /// The index just past the last UDP chunk that was requested. Once all chunks before it have arrived, the next ones
+    /// are requested.
     private var requestedEnd = 0
     package private(set) var nextDeadline: Instant
 
     package init(at now: Instant) { nextDeadline = now }
 
-    /// The encoded list, or nil until all chunks have arrived.
+    /// The encoded list of a killed gateway's connections, or nil until all its UDP chunks have arrived.
     package var completeList: [UInt8]? { !isReceived.isEmpty && firstMissingChunk == isReceived.count ? bytes : nil }
 
     package mutating func nextRequest(at now: Instant) -> ChunkRequest? {
@@ -31,7 +32,8 @@ package struct OrphanListReassembler: Sendable {
             offset: UInt32(firstMissingChunk * OrphanMessage.chunkBytes), count: OrphanMessage.chunksPerRequest)
     }
 
-    /// Stores a chunk. A chunk whose offset, size or total is inconsistent is ignored.
+    /// Stores one UDP chunk of a killed gateway's encoded connection list. A chunk whose offset, size or total is
+    /// inconsistent is ignored.
     package mutating func insert(offset: UInt32, total: UInt32, _ chunk: [UInt8], at now: Instant) {
         let (offset, total) = (Int(offset), Int(total))
         guard 1...Self.maxBytes ~= total else { return }
@@ -47,7 +49,7 @@ package struct OrphanListReassembler: Sendable {
         bytes.replaceSubrange(offset..<offset + chunk.count, with: chunk)
         isReceived[index] = true
         while firstMissingChunk < isReceived.count, isReceived[firstMissingChunk] { firstMissingChunk += 1 }
-        // The current window is complete, so request the next one immediately.
+        // All requested chunks have arrived, so request the next ones immediately.
         if firstMissingChunk >= requestedEnd { nextDeadline = now }
     }
 }

@@ -7,12 +7,13 @@ import Raft
 /// Like an `AddressReleaseNotice`, the message is signed with the killed gateway's key.
 package struct OrphanMessage: Equatable, Sendable {
     package enum Content: Equatable, Sendable {
-        /// `holder`, which leads in `term` and holds the addresses, requests up to `count` chunks from byte `offset`
-        /// on.
+        /// The node `holder`, which leads in `term` and now holds the virtual addresses, requests up to `count` chunks
+        /// of the killed gateway's connection list from byte `offset` on.
         case request(holder: NodeID, term: Term, offset: UInt32, count: UInt32)
-        /// A chunk that starts at byte `offset` of an encoded list of `total` bytes.
+        /// The chunk at byte `offset` of a killed gateway's encoded connection list, which is `total` bytes long.
         case chunk(offset: UInt32, total: UInt32, [UInt8])
-        /// The next holder has received and restored all connections.
+        /// The node `holder`, which took over the virtual addresses, has received and restored the killed gateway's
+        /// connections.
         case acknowledgement(holder: NodeID)
     }
 
@@ -22,7 +23,7 @@ package struct OrphanMessage: Equatable, Sendable {
     package static let maxDatagramBytes = chunkBytes + 128
     private static let format: UInt8 = 0xb1
 
-    /// The node whose gateway was killed. `term` is the term in which it held the addresses.
+    /// The node whose gateway process was killed, and whose client connections are being handed over.
     package var node: NodeID
     package var term: Term
     package var content: Content

@@ -6,7 +6,8 @@ import Synchronization
 /// Exports open client connections to the next holder of their addresses. The thread that moves the addresses uses it
 /// while all inbound traffic to them is blocked.
 package final class ConnectionExporter: Sendable {
-    /// How long to wait for the next holder to restore the connections, in addition to `timeoutPerConnection` for each.
+    /// How long to wait for the node that takes over the virtual addresses to restore their client connections, in
+    /// addition to `timeoutPerConnection` for each.
     private static let baseTimeout = Nanoseconds.milliseconds(300)
     private static let timeoutPerConnection = Nanoseconds.microseconds(500)
     private static let pollMilliseconds: Int32 = 1
@@ -14,7 +15,8 @@ package final class ConnectionExporter: Sendable {
     private struct PendingOffer {
         var move: UInt64
         var nextHolder: NodeID
-        /// The number of connections that the next holder restored, or nil until it has acknowledged the offer.
+        /// The number of offered client connections that the receiving node restored, or nil until it has acknowledged
+        /// them.
         var restoredCount: Int?
     }
 
@@ -35,8 +37,8 @@ package final class ConnectionExporter: Sendable {
         rebuilder?.pendingResets(to: addresses) ?? []
     }
 
-    /// Captures the connections with TCP_REPAIR. A connection is dropped silently if it cannot be moved, because the
-    /// client has just closed it or has not read what it was sent.
+    /// Captures the client connections that are moving to another node with TCP_REPAIR. A connection is dropped
+    /// silently if it cannot be moved, because the client has just closed it or has not read what it was sent.
     package func export(_ departing: DepartingConnections) -> ExportedConnections {
         var exported = ExportedConnections(departing.addresses)
         for socket in departing.take() {
@@ -80,13 +82,14 @@ package final class ConnectionExporter: Sendable {
         return false
     }
 
-    /// Keeps records of the exported connections, so that they can be rebuilt if `nextHolder` dies before it shares
-    /// them.
+    /// Keeps the TCP state of the exported connections, so that this node can rebuild them if `nextHolder` dies before
+    /// it has sent that state to its peers.
     package func retainRecords(_ exported: ExportedConnections, at nextHolder: NodeID) {
         rebuilder?.handedOver(exported.images, to: nextHolder)
     }
 
-    /// Cancels the offer, whether or not it was acknowledged, because the connections stay on this node.
+    /// Tells `nextHolder` to discard the connections that were offered to it, whether or not it acknowledged them,
+    /// because they stay on this node.
     package func withdraw(_ exported: ExportedConnections, from nextHolder: NodeID) {
         rebuilder?.stayed(at: Set(exported.addresses))
         host.send(.withdrawn(move: exported.move), to: [nextHolder])
@@ -99,7 +102,8 @@ package final class ConnectionExporter: Sendable {
         stats.addMovedAway(exported.images.count)
     }
 
-    /// Handles the next holder's acknowledgement of an offer. Called on the consensus thread.
+    /// Records that `node` has restored `restoredCount` of the client connections that were offered to it in the
+    /// migration `move`. Called on the consensus thread.
     func handleAcknowledgement(move: UInt64, by node: NodeID, restoredCount: Int) {
         pendingOffer.withLock { pendingOffer in
             guard pendingOffer?.move == move, pendingOffer?.nextHolder == node else { return }

@@ -13,15 +13,16 @@ package final class DepartingConnections: Sendable {
     private let pendingRequests = Atomic(0)
     private let pendingWorkers: Atomic<Int>
 
-    /// Creates a collection for a move to another node. `workers` is the number of workers that will report their
-    /// in-flight requests.
+    /// Starts collecting the client connections that move to another node with `addresses`. `workers` is the number of
+    /// workers that will report their in-flight requests.
     package init(addresses: Set<IPAddress>, workers: Int) {
         self.addresses = addresses
         isUpgrade = false
         pendingWorkers = Atomic(workers)
     }
 
-    /// Creates a collection for an upgrade, in which all connections move to a new process on this machine.
+    /// Starts collecting the client connections for an in-place upgrade, in which all of them move to a new process on
+    /// this machine.
     package init() {
         addresses = []
         isUpgrade = true
@@ -32,18 +33,21 @@ package final class DepartingConnections: Sendable {
         for socket in sockets.withLock({ $0 }) { _ = FileDescriptor(owning: socket.descriptor) }
     }
 
-    /// Whether all requests that were in flight when the move was announced have completed.
+    /// Whether all requests have completed that were in flight when the workers were told that their connections are
+    /// moving.
     package var isDrained: Bool {
         pendingWorkers.load(ordering: .acquiring) == 0 && pendingRequests.load(ordering: .acquiring) == 0
     }
 
-    /// The number of sockets that the workers have detached and that have not been taken yet.
+    /// The number of client sockets that the workers have given up for migration and that `take` has not returned yet.
     package var count: Int { sockets.withLock { $0.count } }
 
-    /// The descriptors of the detached sockets, for inspection only. The caller must not close them.
+    /// The client sockets that the workers have given up for migration, for inspection only. The caller must not close
+    /// them.
     package var descriptors: [Int32] { sockets.withLock { $0.map(\.descriptor) } }
 
-    /// Removes and returns all sockets collected so far. The caller must close them.
+    /// Removes and returns the client sockets that the workers have given up for migration so far. The caller must
+    /// close them.
     package func take() -> [DetachedSocket] {
         sockets.withLock { sockets in
             defer { sockets = [] }
@@ -53,7 +57,8 @@ package final class DepartingConnections: Sendable {
 
     package func add(_ socket: DetachedSocket) { sockets.withLock { $0.append(socket) } }
 
-    /// Records one worker's number of in-flight requests. Each worker calls this exactly once.
+    /// Records how many in-flight requests one worker must finish before its connections can move. Each worker calls
+    /// this exactly once.
     package func addInFlight(_ requests: Int) {
         pendingRequests.add(requests, ordering: .acquiringAndReleasing)
         pendingWorkers.subtract(1, ordering: .acquiringAndReleasing)

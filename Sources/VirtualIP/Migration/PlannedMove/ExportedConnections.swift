@@ -2,7 +2,7 @@ import Posix
 
 /// Connections that were captured with TCP_REPAIR for a move to another node.
 package struct ExportedConnections {
-    /// A random ID by which both nodes identify the move.
+    /// A random ID by which the sending and the receiving node identify this migration of connections.
     let move = UInt64.random(in: 1 ... .max)
     let addresses: [IPAddress]
     private var captured: [(socket: TCPRepairSocket, unread: [UInt8])] = []
@@ -17,8 +17,8 @@ package struct ExportedConnections {
         images.append(image)
     }
 
-    /// Disconnects the sockets silently. Closing them would not be enough, because the guard may briefly still hold
-    /// duplicates.
+    /// Disconnects the exported sockets without a FIN or RST. Closing them would not be enough, because the guard
+    /// process may briefly still hold duplicates.
     func abandon() {
         for (socket, _) in captured { socket.abandon() }
     }

@@ -14,9 +14,11 @@ package struct ImportedConnections {
         var waiting: [IPAddress: [TCPRepairSocket]] = [:]
     }
 
-    /// How long restored connections wait for their address before they are dropped.
+    /// How long connections imported from another node wait for this node to hold their virtual address before they are
+    /// dropped.
     private static let addressTimeout = Nanoseconds.seconds(3)
-    /// A node's report that arrives within this time after an offer may describe the state before the offer.
+    /// A peer's report of the virtual addresses that it holds may be this old on arrival. One that arrives this soon
+    /// after connections were offered therefore does not show that their address went elsewhere.
     private static let maxReportAge = Nanoseconds.milliseconds(100)
     private static let maxConnections = 200_000
     private static let maxMoves = 64
@@ -27,8 +29,8 @@ package struct ImportedConnections {
 
     package var isEmpty: Bool { moves.allSatisfy(\.waiting.isEmpty) }
 
-    /// Restores the connections of a move. Earlier offers for the same addresses are discarded, because the sender of
-    /// the new offer still held those addresses.
+    /// Restores with TCP_REPAIR the client connections that `node` offers in the migration `moveID`. Earlier offers for
+    /// the same virtual addresses are discarded, because the sender of the new offer still held those addresses.
     package mutating func add(
         _ images: [TCPConnectionImage], to addresses: Set<IPAddress>, of moveID: UInt64, by node: NodeID,
         at now: Instant
@@ -50,12 +52,12 @@ package struct ImportedConnections {
         return moves.count - 1
     }
 
-    /// Returns how many connections of a move were restored.
+    /// Returns how many of the client connections that `node` offered in the migration `moveID` were restored here.
     package func count(of moveID: UInt64, by node: NodeID) -> Int {
         moves.first { $0.moveID == moveID && $0.node == node }?.count ?? 0
     }
 
-    /// Discards the connections of a move, because they stay on `node`.
+    /// Discards the client connections that `node` offered in the migration `moveID`, because they stay on that node.
     mutating func drop(_ moveID: UInt64, by node: NodeID) {
         moves.removeAll { $0.moveID == moveID && $0.node == node }
     }
@@ -70,11 +72,11 @@ package struct ImportedConnections {
         return arrived
     }
 
-    /// Drops the connections whose addresses did not arrive in time or went to another node.
+    /// Drops the imported connections whose virtual addresses did not arrive in time or went to another node.
     ///
-    /// - Parameter isHeldElsewhere: Returns whether any peer except the offering one has held the address since the
+    /// - Parameter isHeldElsewhere: Returns whether a peer other than the offering one has held the address since the
     ///   given time.
-    /// - Returns: The dropped flows.
+    /// - Returns: The 4-tuples of the dropped connections.
     package mutating func expire(
         at now: Instant, _ isHeldElsewhere: (IPAddress, _ but: NodeID, _ since: Instant) -> Bool
     ) -> [ConnectionRecord.Flow] {

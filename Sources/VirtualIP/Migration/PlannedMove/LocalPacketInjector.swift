@@ -3,7 +3,7 @@ import Glibc
 import Posix
 
 /// Injects packets for local addresses into this machine's IP stack through raw sockets (raw(7)). They arrive on the
-/// loopback interface, and so bypass the gate on the real one. No call blocks.
+/// loopback interface, and so bypass the nftables gate on the real one. No call blocks.
 struct LocalPacketInjector: ~Copyable, Sendable {
     /// The raw sockets. A descriptor is negative if its socket could not be opened.
     private let ipv4, ipv6: Int32
@@ -23,7 +23,7 @@ struct LocalPacketInjector: ~Copyable, Sendable {
         return socket(family, type, Int32(IPPROTO_RAW))
     }
 
-    /// Injects a packet on a best-effort basis, ignoring errors.
+    /// Injects a packet into this machine's own IP stack on a best-effort basis, ignoring errors.
     borrowing func deliver(_ packet: PacketRelayBuffer.Packet) {
         guard let target = TCPPacket(packet)?.destination else { return }
         let raw =

@@ -3,9 +3,10 @@ import Posix
 /// A message between two nodes that migrates open client connections from one to the other.
 package enum MigrationMessage: Equatable, Sendable {
     case offer(MigrationOffer)
-    /// Acknowledges the last offer of a move. The sender will resume `count` connections once it holds their addresses.
+    /// Confirms that all batches of the connection migration `move` have arrived. The sender will resume `count`
+    /// connections once it holds their virtual addresses.
     case acknowledgement(move: UInt64, count: Int)
-    /// Cancels a move, whose connections stay with the sender.
+    /// Cancels the connection migration `move`, whose client connections stay with the sender.
     case withdrawn(move: UInt64)
     /// An encoded `ConnectionRecordBatch` for rebuilding the sender's connections if its machine dies. It stays encoded
     /// so that the receiving thread can leave the decoding to another.

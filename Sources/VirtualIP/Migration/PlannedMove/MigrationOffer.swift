@@ -2,21 +2,23 @@ import Posix
 
 /// One batch of the connections that a node hands to the next holder of their addresses in a planned move.
 package struct MigrationOffer: Equatable, Sendable {
-    /// The maximum encoded size of the connections in one offer. An offer with a single connection may exceed it.
+    /// The maximum encoded size of the connections in one migration message to another node. A message with a single
+    /// connection may exceed it.
     package static let maxBytes = 128 << 10
     private static let maxConnections = 4096
 
     package var move: UInt64
-    /// All virtual addresses that are part of the move.
+    /// All virtual addresses that are moving to the receiving node together with their client connections.
     package var addresses: [IPAddress]
     package var images: [TCPConnectionImage]
-    /// The connections that do not move and whose clients the next holder must reset: they are still busy, or were
-    /// closed and the RST may have been lost. Only the last offer of a move lists them.
+    /// The connections that do not migrate and whose clients the receiving node must reset: they are still busy, or
+    /// were closed and the RST may have been lost. Only the last batch of a migration lists them.
     package var toReset: [ConnectionRecord] = []
     package var isLast: Bool
 
-    /// Splits `images` into one or more offers. At most `ConnectionRecordBatch.maxRecords` clients are reset actively;
-    /// the rest notice only when they send something. A client that has reconnected from the same port is not reset.
+    /// Splits the connections in `images` into messages for the node that takes over `addresses`. That node actively
+    /// resets at most `ConnectionRecordBatch.maxRecords` of the clients in `toReset`; the rest notice only when they
+    /// send something. A client that has reconnected from the same port is not reset.
     package static func split(
         move: UInt64, of addresses: [IPAddress], _ images: [TCPConnectionImage], toReset: [ConnectionRecord.Flow] = []
     ) -> [MigrationOffer] {

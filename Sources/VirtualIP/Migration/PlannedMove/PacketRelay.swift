@@ -8,11 +8,13 @@ import Synchronization
 ///
 /// Its packet socket sees each packet before the kernel gate drops it. The relay never responds to a packet itself.
 package final class PacketRelay: Sendable {
-    /// How long packets are buffered and forwarded. This is longer than a move blocks them.
+    /// How long packets for a virtual address that is moving away are buffered and forwarded to its new holder. This is
+    /// longer than the move blocks them.
     package static let duration = Nanoseconds.seconds(1)
 
     private struct State {
-        /// The addresses whose packets are buffered. Empty while the relay is idle.
+        /// The virtual addresses that are moving away and whose packets are buffered for their new holder. Empty while
+        /// the relay is idle.
         var addresses: Set<IPAddress> = []
         var scope = PacketRelayBuffer.Scope.newConnections
         var awaitsConnections = false
@@ -42,9 +44,9 @@ package final class PacketRelay: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// Starts buffering packets for `addresses`, in addition to any current ones. A nil `scope` keeps the current
-    /// scope, which is initially new connections. With `awaitsConnections`, segments of established connections are
-    /// forwarded only after `connectionsRestored`.
+    /// Starts buffering packets for the virtual `addresses`, in addition to any current ones, in order to forward them
+    /// to the node that takes them over. A nil `scope` keeps the current scope, which is initially new connections.
+    /// With `awaitsConnections`, segments of established connections are forwarded only after `didRestoreConnections`.
     package func start(
         _ addresses: Set<IPAddress>, _ scope: PacketRelayBuffer.Scope? = nil, awaitsConnections: Bool = false
     ) {
@@ -76,19 +78,21 @@ package final class PacketRelay: Sendable {
         if hasWork { wake.signal() }
     }
 
-    /// Signals that the next holder has restored the open connections, so their segments can be forwarded.
+    /// Signals that the node taking over the virtual addresses has restored the open connections, so their buffered
+    /// segments can be forwarded.
     package func connectionsRestored() {
         state.withLock { $0.awaitsConnections = false }
         wake.signal()
     }
 
-    /// Tells the thread to stop once the current relay period is over. Does not wait for it.
+    /// Tells the packet relay thread to exit once it has finished forwarding for the current address move. Does not
+    /// wait for it.
     package func stop() {
         stopWithoutWaiting()
         thread.withLock { $0.take() }?.join()
     }
 
-    /// Detaches the thread, which exits once the current relay period is over.
+    /// Detaches the packet relay thread, which exits once it has finished forwarding for the current address move.
     func stopWithoutWaiting() {
         requestStop()
         thread.withLock { $0.take() }?.detach()
@@ -107,8 +111,8 @@ package final class PacketRelay: Sendable {
             var polls = [socket.raw, wake.raw].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
             _ = poll(&polls, nfds_t(polls.count), remaining == .zero ? -1 : Int32(remaining.milliseconds.rounded(.up)))
             if polls[1].revents != 0 { wake.clear() }
-            // Reload the state on every wakeup, because a packet may arrive before the wake event of a new relay
-            // period.
+            // Reload the shared state on every wakeup, because a packet may arrive before the wake event that announces
+            // new addresses to relay.
             let state = state.withLock { state in
                 defer { Self.finishReturning(&state) }
                 return state
@@ -126,13 +130,14 @@ package final class PacketRelay: Sendable {
         }
     }
 
-    /// Creates an empty buffer for a new relay period. The link's MAC address or MTU may have changed since the last
-    /// one.
+    /// Creates an empty packet buffer for the next address move. The link's MAC address and MTU are read again, because
+    /// they may have changed.
     private func makeBuffer() -> PacketRelayBuffer {
         PacketRelayBuffer(localMAC: socket.macAddress, mtu: Self.mtu(socket.raw, interface))
     }
 
-    /// Stops buffering for the addresses that stay on this machine, and ends the relay period if no others remain.
+    /// Stops buffering packets for the virtual addresses whose move was cancelled, and stops relaying altogether if no
+    /// others remain.
     private static func finishReturning(_ state: inout State) {
         if state.returning.isEmpty { return }
         let others = state.addresses.subtracting(state.returning)
@@ -140,7 +145,8 @@ package final class PacketRelay: Sendable {
         if others.isEmpty { state.endsAt = .now() } else { state.addresses = others }
     }
 
-    /// Returns the time left in the current relay period, zero if the relay is idle, or nil if the thread should exit.
+    /// Stops capturing and resets `relayBuffer` once the time for relaying packets has run out. Returns the time left,
+    /// zero if the relay is idle, or nil if the thread should exit.
     private func timeLeft(_ relayBuffer: inout PacketRelayBuffer) -> Nanoseconds? {
         state.withLock { state -> Nanoseconds? in
             guard !state.addresses.isEmpty else { return state.isStopping ? nil : .zero }

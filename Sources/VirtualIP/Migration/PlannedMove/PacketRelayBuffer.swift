@@ -9,9 +9,10 @@ package struct PacketRelayBuffer: Sendable {
     package typealias MACAddress = [UInt8]
 
     package enum Scope: Sendable {
-        /// Only SYNs are buffered.
+        /// Only SYNs are buffered for the node that takes over the virtual address.
         case newConnections
-        /// All segments are buffered, because the next holder resumes the open connections.
+        /// All TCP segments are buffered, because the node that takes over the virtual address also resumes the open
+        /// connections.
         case everything
     }
 
@@ -49,23 +50,26 @@ package struct PacketRelayBuffer: Sendable {
 
     package var addresses: Set<IPAddress> = []
     package var scope = Scope.newConnections
-    /// Whether segments of established connections stay buffered because the next holder has not restored the
-    /// connections yet.
+    /// Whether segments of established connections stay buffered because the node that takes over their virtual address
+    /// has not restored the connections yet.
     package var awaitsConnections = false
     private let localMAC: MACAddress
     private let mtu: Int
     private var buffered: [BufferedPacket] = []
     private var bufferedBytes = 0
-    /// The MAC address of the machine that announced each address.
+    /// For each moving virtual address, the MAC address of the machine that has announced it, to which its packets are
+    /// forwarded.
     private var nextHolders: [IPAddress: MACAddress] = [:]
 
-    /// Creates an empty buffer. Announcements from `localMAC` are this machine's own and are ignored.
+    /// Creates an empty packet buffer. ARP and neighbour advertisements from `localMAC` are this machine's own, so they
+    /// do not mark a forwarding target.
     package init(localMAC: MACAddress, mtu: Int) {
         self.localMAC = localMAC
         self.mtu = mtu
     }
 
-    /// Handles a packet from the MAC address `sender`, and returns the packets to forward now.
+    /// Buffers a TCP segment for a moving virtual address, or learns the address's new holder from an ARP or neighbour
+    /// advertisement by the MAC address `sender`. Returns the packets to forward now.
     package mutating func handlePacket(_ bytes: [UInt8], protocolNumber: Int32, from sender: MACAddress) -> [Forward] {
         switch protocolNumber {
         case ETH_P_IP: return handleSegment(Packet(bytes, .ipv4))
@@ -100,7 +104,8 @@ package struct PacketRelayBuffer: Sendable {
         return flush { $0.address == address }
     }
 
-    /// Records that the next holder has restored the open connections, and returns the packets to forward now.
+    /// Records that the node taking over the virtual addresses has restored the open connections, and returns the
+    /// buffered packets to forward to it now.
     package mutating func connectionsRestored() -> [Forward] {
         awaitsConnections = false
         return flush { _ in true }
@@ -116,7 +121,8 @@ package struct PacketRelayBuffer: Sendable {
         return returning.filter(\.isSYN).flatMap { resegment($0.packet) }
     }
 
-    /// Removes and returns the selected packets that may be forwarded now and whose next holder is known.
+    /// Removes and returns the buffered packets that match `isSelected` and can be forwarded now, which requires that
+    /// another machine has announced their virtual address.
     private mutating func flush(_ isSelected: @escaping (BufferedPacket) -> Bool) -> [Forward] {
         let isDue = { [nextHolders, awaitsConnections] (buffered: BufferedPacket) in
             isSelected(buffered) && nextHolders[buffered.address] != nil && (buffered.isSYN || !awaitsConnections)

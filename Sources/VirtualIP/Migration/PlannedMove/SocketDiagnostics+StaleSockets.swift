@@ -19,8 +19,8 @@ extension SocketDiagnostics {
     private static let closedStates: Set<UInt8> = [5, 6]
     /// TCP_FIN_WAIT1, TCP_LAST_ACK and TCP_CLOSING, in which the client has not acknowledged the FIN.
     private static let closingStates: Set<UInt8> = [4, 9, 11]
-    /// A closing socket counts as stale after this long without an ACK. The client is probed meanwhile, so it would
-    /// have responded if it still used the connection.
+    /// A closing socket counts as stale after this long without an ACK. The client is sent TCP probes meanwhile, so it
+    /// would have responded if it still used the connection.
     private static let ackTimeoutMilliseconds: UInt32 = 500
 
     fileprivate struct SocketInfo {
@@ -41,7 +41,8 @@ extension SocketDiagnostics {
         guard let info = try response(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST),
             Self.isStale(info, fate)
         else { return }
-        // Use the returned ID, whose cookie ensures that a newer socket with the same 4-tuple is not destroyed.
+        // Use the socket ID that sock_diag returned, whose cookie ensures that a newer socket with the same 4-tuple is
+        // not destroyed.
         request.id = info.message.id
         request.sdiag_family = info.message.idiag_family
         _ = try response(to: request, SOCK_DESTROY, flags: NLM_F_REQUEST | NLM_F_ACK)

@@ -8,22 +8,22 @@ import VirtualIP
 /// 1. In-flight requests get `timeout` to finish. Clients notice nothing yet.
 /// 2. New connections are held back, and the workers release each connection that is between two requests.
 /// 3. All packets for the addresses are dropped, because anything this kernel acknowledged from now on would be lost.
-/// 4. The connections are exported from the kernel and recreated on the next holder, which does not use them yet.
-/// 5. Leadership is handed over, or the addresses are released to their borrower or lender. The next holder claims the
-/// addresses and resumes the connections.
+/// 4. The connections are exported from the kernel and recreated on the target node, which does not use them yet.
+/// 5. Leadership is handed over, or the addresses are released to the node that borrows them or lent them. The target
+/// node claims the addresses and resumes the connections.
 ///
 /// The move can be rolled back until step 5, but not afterwards, because two nodes must never serve the same
-/// connection. A later failure ends in a reset by the next holder's kernel. After step 5 this kernel discards the
+/// connection. A later failure ends in a reset by the target node's kernel. After step 5 this kernel discards the
 /// connections. If the addresses may return within milliseconds, it discards them before the addresses leave, because
 /// it could not import them again otherwise.
 extension AddressMover {
-    /// Moves `addresses` to `nextHolder` together with their open connections.
+    /// Moves the virtual `addresses` to the node `nextHolder` together with their open client connections.
     ///
     /// - Parameters:
-    ///   - commit: Performs the handover of the addresses, or makes the decision for it.
-    ///   - finish: Performs the rest of the handover after this kernel has discarded the connections.
-    /// - Returns: False if the migration did not start or was rolled back before the handover. The caller must then
-    ///   move the addresses without the connections.
+    ///   - commit: Hands the addresses to that node, or decides to do so. If it refuses, the migration is rolled back.
+    ///   - finish: Completes the move of the addresses after this kernel has discarded the connections.
+    /// - Returns: False if the migration did not start or was rolled back before `commit`. The caller must then move
+    ///   the addresses without the connections.
     func migrateConnections(
         _ addresses: Set<IPAddress>, to nextHolder: NodeID?, _ commit: (NodeID) -> HandoverOutcome,
         finish: () -> Void = {}
@@ -62,17 +62,17 @@ extension AddressMover {
         return true
     }
 
-    /// Waits until the workers have released all connections and clients have acknowledged all data. Returns false on
-    /// timeout.
+    /// Waits until the workers have released all client connections that are about to migrate, and the clients have
+    /// acknowledged all data. Returns false on timeout.
     private func waitUntilIdle(_ departing: DepartingConnections) -> Bool {
         waitForConnectionCount(departing.addresses, until: .now() + Self.maxHoldTime) { open in
             departing.count >= open && departing.descriptors.allSatisfy(Socket.isAllAcknowledged)
         }
     }
 
-    /// Returns the connections that were not exported and cannot continue on the next holder. The next holder must
-    /// reset them: no packet leaves this machine any more, so their clients would otherwise wait for a response
-    /// forever.
+    /// Returns the client TCP connections to `addresses` that could not be exported for migration. The node that takes
+    /// over the addresses must reset them: no packet leaves this machine any more, so their clients would otherwise
+    /// wait for a response forever.
     private func abandonedFlows(to addresses: Set<IPAddress>, excluding exported: ExportedConnections)
         -> [ConnectionRecord
         .Flow]
@@ -92,8 +92,8 @@ extension AddressMover {
     private func rollBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
         setHold(.newConnections, for: addresses)
         workers.endDeparture()
-        // This process may have been stopped for so long that the addresses and their connections have moved to another
-        // node.
+        // Resume the exported connections here only if this node still holds their virtual addresses. The process may
+        // have been stopped for so long that they have moved to another node.
         if addresses.isSubset(of: view.current?.heldAddresses ?? []) {
             workers.adoptConnections(exported.resumeLocally())
         }

@@ -6,23 +6,24 @@ import Raft
 import Synchronization
 import VirtualIP
 
-/// Moves virtual addresses to another node without failing a request. A leader's addresses move with leadership. With
-/// spread addresses, it also moves those that the leader lends and those that a borrower returns.
+/// Moves virtual addresses to another node without failing a request. A leader's addresses move with leadership. If
+/// addresses are spread over the nodes, this also moves those that the leader lends and those that a borrower returns.
 ///
 /// Client connections are migrated (`migrateConnections`) if the kernel supports that. Otherwise:
 /// 1. The next response on each connection announces the close, and in-flight requests get `timeout` to finish.
 /// 2. New connections are held back, idle ones are closed, and remaining requests get `maxHoldTime` to finish.
-/// 3. Leadership is handed over, or the loan starts or ends. The other node claims the addresses and receives the held
-/// connections (`PacketRelay`).
+/// 3. Leadership is handed over, or the loan of the addresses starts or ends. The other node claims the addresses and
+/// receives the held connections (`PacketRelay`).
 ///
-/// Without the kernel gate, connections cannot be held back and step 2 is skipped.
+/// Without the in-kernel packet filter for the addresses, connections cannot be held back and step 2 is skipped.
 final class AddressMover: Sendable {
-    /// The longest time for which new connections are held back. It is well below the one second after which a client
-    /// retransmits its SYN.
+    /// The longest time for which new client connections are held back while a virtual address moves to another node.
+    /// It is well below the one second after which a client retransmits its SYN.
     static let maxHoldTime = Nanoseconds.milliseconds(500)
-    /// The time to wait for the guard to execute an order to hold back packets.
+    /// The time to wait for the guard process, which manages the virtual addresses, to start or stop holding back their
+    /// incoming packets.
     private static let holdOrderTimeout = Nanoseconds.milliseconds(100)
-    /// The time to wait for a handover to succeed or be abandoned.
+    /// The time to wait for leadership or virtual addresses to pass to another node.
     private static let handoverTimeout = Nanoseconds.seconds(1)
     private static let pollIntervalMilliseconds: Int32 = 1
 
@@ -30,7 +31,8 @@ final class AddressMover: Sendable {
     let workers: WorkerPool
     let view: SharedClusterView
     let timeout: Nanoseconds
-    /// Exports connections to the next holder. Nil if connection migration is disabled or unsupported.
+    /// Exports client connections to the node that takes over their virtual address. Nil if connection migration is
+    /// disabled or unsupported.
     let exporter: ConnectionExporter?
     private let isMoving = Atomic(false)
     let departures = AddressDepartureCoordinator()
@@ -47,8 +49,8 @@ final class AddressMover: Sendable {
     }
 
     /// Starts handing leadership to `target`, or to the most up-to-date voter, on a new thread, and returns
-    /// immediately. `done` is called when the handover has succeeded or failed. No handover starts while another move
-    /// is in progress.
+    /// immediately. `done` is called when the transfer has succeeded or failed. Nothing starts while another move of
+    /// the virtual addresses is in progress.
     func handOver(to target: NodeID?, done: @escaping @Sendable () -> Void = {}) {
         guard !isMoving.exchange(true, ordering: .acquiringAndReleasing) else {
             Log.info("members: a leadership transfer is already in progress")
@@ -74,8 +76,8 @@ final class AddressMover: Sendable {
         isMoving.store(false, ordering: .releasing)
     }
 
-    /// Prepares the node for shutdown: a leader hands over leadership, and a follower returns its borrowed addresses.
-    /// Blocks until the move has succeeded or failed.
+    /// Prepares the node for shutdown: a leader hands over leadership, and a follower returns the virtual addresses
+    /// that it has borrowed. Blocks until the move has succeeded or failed.
     func handOverBeforeShutdown() {
         let deadline = Instant.now() + timeout + Self.maxHoldTime + Self.handoverTimeout
         let isFree = wait(until: deadline) { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
@@ -83,8 +85,8 @@ final class AddressMover: Sendable {
         isFollower ? returnBorrowedAddresses() : move(to: nil)
     }
 
-    /// Returns the addresses that this node has borrowed, and blocks until another node holds them or the wait times
-    /// out.
+    /// Gives the virtual addresses that this node has borrowed back to the leader, and blocks until another node holds
+    /// them or the wait times out.
     private func returnBorrowedAddresses() {
         let addresses = Set(view.current?.heldAddresses ?? [])
         guard !addresses.isEmpty, isFollower else { return }
@@ -105,8 +107,8 @@ final class AddressMover: Sendable {
         leave()
     }
 
-    /// Starts the departure that `departures` requests, on a new thread. The clients of its addresses are migrated or
-    /// drained, and the addresses are then ready to be released.
+    /// Starts the pending move of virtual addresses to another node, if there is one, on a new thread. Their client
+    /// connections are migrated or drained, and the addresses are then ready to be released.
     func startPendingDeparture() {
         guard let departure = departures.start() else { return }
         guard !isMoving.exchange(true, ordering: .acquiringAndReleasing) else { return departures.finish() }
@@ -141,7 +143,8 @@ final class AddressMover: Sendable {
         _ = wait(until: .now() + Self.handoverTimeout) { departures.haveLeft }
     }
 
-    /// Prevents moves from starting. Returns false if a move is already in progress.
+    /// Keeps leadership transfers and moves of virtual addresses from starting until `releaseReservation`, as an
+    /// in-place upgrade requires. Returns false if one is already in progress.
     func tryReserve() -> Bool { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
 
     func releaseReservation() { isMoving.store(false, ordering: .releasing) }
@@ -172,8 +175,8 @@ final class AddressMover: Sendable {
 
     private var isFollower: Bool { view.current?.raft.role != .leader }
 
-    /// Drains the clients of `addresses` before a move without connection migration. Returns when all connections have
-    /// closed or the timeouts have expired.
+    /// Drains the clients of the virtual `addresses` before these move to another node without their connections.
+    /// Returns when all connections have closed or the timeouts have expired.
     private func drainClients(_ addresses: Set<IPAddress>) {
         workers.retire(addresses, closesIdle: false)
         let isFree = waitForNoConnections(addresses, until: .now() + timeout)
@@ -187,7 +190,8 @@ final class AddressMover: Sendable {
         Log.warning("vip: some requests did not finish within \(timeout); the move closes their connections")
     }
 
-    /// Sets which packets for `addresses` are held back. Returns whether the setting took effect in time.
+    /// Sets which incoming packets for the virtual `addresses` are held back during their move to another node. Returns
+    /// whether the setting took effect in time.
     @discardableResult
     func setHold(_ hold: IngressBlock, for addresses: Set<IPAddress>) -> Bool {
         raft.perform { $0.setHold(hold, for: addresses) }
@@ -227,6 +231,6 @@ final class AddressMover: Sendable {
 
 enum HandoverOutcome {
     case started
-    /// The handover was refused, and nothing has changed.
+    /// The transfer of leadership or virtual addresses to another node was refused, and nothing has changed.
     case refused
 }

@@ -4,14 +4,15 @@ import Posix
 import Synchronization
 import VirtualIP
 
-/// Publishes this node's problems with virtual addresses, both for `gwnode status` and for the choice of the holder.
+/// Publishes this node's problems with virtual addresses, both for `gwnode status` and so that the cluster can move the
+/// addresses to a node that is able to hold them.
 final class AddressProblemReporter: Sendable {
     private static let subjectPrefix = "virtual address "
 
     private let node: String
     private let reportExtension: LocalReportExtension
-    /// The addresses that this node failed to claim on its last attempt. They are remembered because another node may
-    /// be able to hold them.
+    /// The virtual addresses that this node failed to claim on its last attempt. Their number is reported to the peers,
+    /// because another node may be able to hold them.
     private let refused = Lock<Set<IPAddress>>([])
 
     init(node: String, _ reportExtension: LocalReportExtension) {
@@ -19,7 +20,8 @@ final class AddressProblemReporter: Sendable {
         self.reportExtension = reportExtension
     }
 
-    /// Replaces the reported problems with the complete current list. May be called from any thread.
+    /// Replaces the virtual address problems shown in the cluster status with the complete current list. May be called
+    /// from any thread.
     func report(_ addressProblems: [AddressProblem]) {
         refused.withLock { $0.formUnion(addressProblems.refused) }
         let problems = addressProblems.map(describe)
@@ -27,7 +29,7 @@ final class AddressProblemReporter: Sendable {
         publish()
     }
 
-    /// Clears the failed claims of addresses that this node now holds or that are no longer configured.
+    /// Forgets earlier failures to claim virtual addresses that this node now holds or that are no longer configured.
     func update(held: [IPAddress], configured: [IPAddress]) {
         let hasChanged = refused.withLock { refused in
             let before = refused

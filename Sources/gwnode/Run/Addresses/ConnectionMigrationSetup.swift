@@ -12,11 +12,13 @@ struct ConnectionMigrationSetup {
     /// The network interface whose connections migrate with its virtual addresses. Nil if connections close when
     /// addresses move.
     private let interface: String?
-    /// Stores the descriptors of idle connections in the guard, so that they survive if this process is killed.
+    /// Stores the descriptors of idle client connections in the separate guard process, so that the connections survive
+    /// if this process is killed.
     let descriptorStore: DescriptorStore?
-    /// Stops the kernel from resetting connections while they are being rebuilt on this node.
+    /// Stops the kernel from resetting the client connections of a dead node while this node is rebuilding them.
     private let resetFilter: ResetFilter?
-    /// Shares connection records with other nodes, so that they can rebuild the connections if this machine dies.
+    /// Shares the TCP state of client connections with other nodes, so that they can rebuild the connections if this
+    /// machine dies.
     let sharing: ConnectionRecordPublisher?
 
     init(_ configuration: NodeConfiguration) throws(StartupError) {
@@ -49,7 +51,8 @@ struct ConnectionMigrationSetup {
         }
     }
 
-    /// Creates the connection migration service. Returns nil if migration is disabled or unsupported.
+    /// Creates the service that migrates open client connections between nodes. Returns nil if migration is disabled or
+    /// unsupported.
     func makeMigration(
         _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ view: SharedClusterView
     ) throws(StartupError) -> ConnectionMigration? {

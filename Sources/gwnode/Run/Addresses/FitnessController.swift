@@ -14,14 +14,15 @@ final class FitnessController {
     private let node: NodeConfiguration
     private let view: SharedClusterView
     private let dataPlane: DataPlaneState
-    /// Passes the set of unfit nodes to the consensus thread, which then avoids them as leaders and borrowers.
+    /// Tells the consensus thread which nodes serve clients worse than others, so that it avoids making them leader or
+    /// lending them virtual addresses.
     private let avoid: (Set<NodeID>) -> Void
     private let mover: AddressMover
     private let addressProblems: AddressProblemReporter
     let succession: SuccessionController
     private var evaluator = FitnessEvaluator()
-    /// The evaluator used for problem reports. Its comparison includes witnesses: they cannot take over, but they show
-    /// that an upstream is reachable.
+    /// Compares how well the nodes can serve clients, for problem reports only. It includes witness nodes, which cannot
+    /// take over the virtual addresses but show that an upstream is reachable.
     private var reportingEvaluator = FitnessEvaluator()
     private var avoided: Set<NodeID> = []
     private var nextEvaluation = Instant.zero
@@ -42,7 +43,8 @@ final class FitnessController {
         self.avoid = avoid
     }
 
-    /// Re-evaluates the nodes' fitness. Call after every event and periodically.
+    /// Re-evaluates how well each node can serve clients, and hands leadership to a better node if necessary. Call
+    /// after every event and periodically.
     func update() {
         let now = Instant.now()
         guard let view = view.current else { return }
@@ -73,7 +75,7 @@ final class FitnessController {
             "vip: moving the virtual addresses to \(fitness.name(nextHolder)), which can serve clients better: "
                 + "here, \(shortcomings)",
             [.event("addresses-handed-over"), .node(nextHolder.number), .reason("\(shortcomings)")])
-        // If the handover fails, it is retried after this delay.
+        // Postpone the next evaluation, so that a failed leadership transfer is retried only after this delay.
         nextEvaluation = now + FitnessEvaluator.gracePeriod
         mover.handOver(to: nextHolder)
     }

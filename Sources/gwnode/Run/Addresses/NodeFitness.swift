@@ -6,8 +6,8 @@ import Raft
 import State
 import VirtualIP
 
-/// This node's view of how well each node can serve clients. Nodes of the first release do not report their fitness and
-/// are left out.
+/// This node's view of how well each node can serve clients. Nodes that run the first gwnode release do not report the
+/// necessary data and are left out.
 struct NodeFitness {
     private(set) var nodes: [NodeID: NodeImpairments] = [:]
     /// The voters that are not drained and have health-checked the backends.
@@ -17,7 +17,8 @@ struct NodeFitness {
     private let eligibility: LeaderEligibility
     private let directory: MemberDirectory
 
-    /// Collects the nodes' fitness. `reach` must have been computed from the state in `view`.
+    /// Collects what keeps each reachable node from serving clients: closed ports, unreachable upstreams and failed
+    /// claims of virtual addresses. `reach` must have been computed from the state in `view`.
     init(
         of view: ClusterView, _ reach: UpstreamReachability, _ node: NodeConfiguration, _ dataPlane: DataPlaneState,
         at now: Instant

@@ -4,8 +4,8 @@ import Posix
 import Raft
 import State
 
-/// Moves leadership away from witnesses and outdated nodes, as `LeaderEligibility` decides. Confined to the control
-/// thread.
+/// Moves leadership away from witnesses, which cannot hold virtual addresses, and from nodes below the cluster's
+/// feature level. Confined to the control thread.
 final class SuccessionController {
     /// A failed leadership transfer is retried after this interval, or immediately in a new term.
     private static let retryInterval = Nanoseconds.seconds(2)
@@ -29,8 +29,8 @@ final class SuccessionController {
         if let lastAttempt, lastAttempt.term == view.raft.term, now - lastAttempt.at < Self.retryInterval { return }
         let reachable = Set(view.reachable(at: now))
         if let successor = current.successor(ofWitness: view.raft, view.state, reachable: reachable) {
-            // Until the previous leader's lease has expired, Raft would step down without telling the successor to
-            // campaign.
+            // Delay the leadership transfer until the previous leader's lease has expired. Before that, Raft would step
+            // down without telling the successor to campaign.
             guard let lease = view.raft.lease, now >= lease.claimableFrom else { return }
             lastAttempt = (view.raft.term, now)
             Log.info("members: this node cannot hold virtual addresses; asking node \(successor) to lead")
@@ -57,7 +57,7 @@ extension LeaderEligibility {
 }
 
 extension ClusterView {
-    /// The peers that are connected and have reported recently.
+    /// Returns the peers that are connected and have sent a status report recently.
     func reachable(at now: Instant) -> [NodeID] {
         connected.filter { id in lastReports[id].map { now - $0.at < StatusSources.reportTimeout } ?? false }
     }

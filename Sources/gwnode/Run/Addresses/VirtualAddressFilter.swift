@@ -36,7 +36,8 @@ final class VirtualAddressFilter {
         serve(accepted, ports)
     }
 
-    /// Filters the addresses again if the membership has changed. Call after every event.
+    /// Checks the virtual addresses for conflicts with members' own addresses again if the membership has changed. Call
+    /// after every event.
     func update() {
         guard let configured, !configured.addresses.isEmpty else { return }
         let directory = MemberDirectory(of: view.current, node)

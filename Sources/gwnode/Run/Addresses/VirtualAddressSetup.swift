@@ -5,10 +5,12 @@ import Proxy
 import Raft
 import VirtualIP
 
-/// Creates the components that hold this node's virtual addresses and receive release notices from other nodes.
+/// Creates the components that hold this node's virtual addresses and that learn when another node has released its
+/// own.
 enum VirtualAddressSetup {
-    /// Creates the address controller for the configured provider. `onChange` is called from another thread when the
-    /// controller needs a turn. `reportProblems` may be called from any thread.
+    /// Creates the controller that claims and releases virtual addresses with the configured provider. `onChange` is
+    /// called from another thread to wake the consensus thread, which drives the controller. `reportProblems` may be
+    /// called from any thread.
     static func makeController(
         _ configuration: NodeConfiguration, _ workers: WorkerPool, _ descriptorStore: DescriptorStore?,
         inheriting inherited: GuardHandoff?,
@@ -38,8 +40,9 @@ enum VirtualAddressSetup {
         }
     }
 
-    /// Creates the controller for the netlink provider. It uses a guard process, and falls back to managing addresses
-    /// in this process if no guard can run. An error that the guard would also hit is thrown by the fallback.
+    /// Creates the controller that adds and removes virtual addresses through netlink. It delegates to a separate guard
+    /// process, and falls back to doing the work in this process if the guard cannot start. Only the fallback's errors
+    /// are thrown in that case.
     private static func makeNetlinkController(
         _ interface: String, _ descriptorStore: DescriptorStore?, inheriting inherited: GuardHandoff?,
         _ onChange: @escaping @Sendable () -> Void, _ reportProblems: @escaping @Sendable ([AddressProblem]) -> Void
@@ -66,8 +69,9 @@ enum VirtualAddressSetup {
         }
     }
 
-    /// Opens the socket for release notices from other nodes' guards. Logs a warning and returns nil if the port is in
-    /// use; a failover then has to wait for the old lease to expire.
+    /// Opens the socket on which other nodes' guard processes announce that they have released their virtual addresses.
+    /// Logs a warning and returns nil on failure, such as a port in use; a failover then has to wait for the old
+    /// leader's lease to expire.
     static func makeNoticeListener(
         on address: SocketAddress, inheriting inherited: Int32?, _ view: SharedClusterView,
         _ raft: RaftNode<ClusterHost>, _ migration: ConnectionMigration?

@@ -12,8 +12,8 @@ import TLS
 /// enough state for the next leader to resume the order. Confined to the control thread.
 final class CertificateController {
     private static let proposalTimeout = Nanoseconds.seconds(2)
-    /// The minimum interval before the same change is proposed again. The first proposal may just not have been applied
-    /// yet.
+    /// The minimum interval before the same certificate change is proposed to Raft again. The first proposal may just
+    /// not have been applied yet.
     private static let retryInterval = Nanoseconds.seconds(1)
     /// The time to wait for all nodes to serve an ACME challenge. A node that hangs or is down must not block all
     /// orders.
@@ -35,7 +35,10 @@ final class CertificateController {
     private var lastChange: CertificateChange.Change?
     private var nextJobStart = Instant.zero
 
-    /// - Parameter wake: Schedules a call to `update`. It may be called from any thread.
+    /// Creates the controller that obtains ACME certificates.
+    ///
+    /// - Parameter wake: Schedules a call to `update` when the ACME server has responded. It may be called from any
+    ///   thread.
     init(
         view: SharedClusterView, reportExtension: LocalReportExtension, keys: EncryptionKeyController,
         lookUp: @escaping HostResolver.LookUp,
@@ -63,7 +66,8 @@ final class CertificateController {
         guard let view = view.current, let configuration else { return }
         let state = view.state.certificates
         keys.update(view, isNeeded: !managedNames.isEmpty || state != ManagedCertificates())
-        // Once the entry that announces this leader is applied, so are all entries of earlier leaders.
+        // Work on certificates only as a leader whose own election entry is applied, because all entries of earlier
+        // leaders are then applied too.
         guard view.raft.role == .leader, view.raft.hasQuorum, view.state.leader?.term == view.raft.term,
             let key = keys.key, keys.isKeyOnMajority(view)
         else { return job = nil }
@@ -92,14 +96,14 @@ final class CertificateController {
             return try CertificateJob(
                 name, number: jobCount, term: view.raft.term, state, key, challenges: configuration.supportedChallenges)
         } catch {
-            // Do not start another job until the failure has had time to replicate.
+            // Do not start on another certificate until this failure has had time to replicate.
             nextJobStart = .now() + Self.retryInterval
             _ = submit(makeFailureChange(.tlsError(error), name.name, view), view)
             return nil
         }
     }
 
-    /// Performs the current job's next step. Returns false if the job has to wait.
+    /// Performs the next step in obtaining the current ACME certificate. Returns false if that step has to wait.
     private func advance(_ view: ClusterView) -> Bool {
         guard let job else { return false }
         let (state, name) = (view.state.certificates, job.managedName.name)
@@ -160,8 +164,8 @@ final class CertificateController {
         return false
     }
 
-    /// Returns whether all nodes serve the challenge, or the wait has timed out. The CA may contact any node, and a
-    /// restarting node serves clients before it is connected to its peers.
+    /// Returns whether all nodes serve the ACME challenge, or the timeout that the first call started has expired. The
+    /// CA may contact any node, and a restarting node serves clients before it is connected to its peers.
     private func isServedByAllNodes(_ challenge: ACMEChallenge, _ view: ClusterView) -> Bool {
         let now = Instant.now()
         let deadline = job?.challengeDeadline ?? now + Self.challengeTimeout
@@ -188,8 +192,8 @@ final class CertificateController {
         if !leftovers.isEmpty { _ = submit(.remove(leftovers), view) }
     }
 
-    /// Proposes a certificate change. Always returns false, because the job must wait until the change appears in the
-    /// replicated state.
+    /// Proposes a certificate change to Raft. Always returns false, meaning that the ACME order must wait until the
+    /// change appears in the replicated state.
     private func submit(_ change: CertificateChange.Change, _ view: ClusterView) -> Bool {
         guard Instant.now() >= nextProposal || change != lastChange else { return false }
         (lastChange, nextProposal) = (change, .now() + Self.retryInterval)
@@ -201,8 +205,8 @@ final class CertificateController {
     }
 }
 
-/// Marks a proposal as in flight. The control thread sets the flag, and the thread that completes the proposal clears
-/// it.
+/// Marks a Raft proposal as in flight, so that no second one starts. The control thread sets the flag, and the thread
+/// that completes the proposal clears it.
 private final class ProposalFlag: Sendable {
     private let flag = Atomic(false)
 
@@ -222,7 +226,8 @@ private final class ACMEResponseInbox: Sendable {
         wake()
     }
 
-    /// Removes and returns the response for `job`, or nil if none has arrived.
+    /// Removes and returns the ACME server's response for the certificate job with the number `job`, or nil if none has
+    /// arrived.
     func take(_ job: UInt64) -> Result<HTTPClientResponse, HTTPClientError>? {
         response.withLock { response in
             guard let stored = response, stored.job == job else { return nil }

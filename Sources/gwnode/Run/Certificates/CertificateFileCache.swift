@@ -4,15 +4,17 @@ import TLS
 /// Caches values loaded from certificate and key files, and reloads them when the files change. If changed files are
 /// unusable, the last good value stays in use.
 ///
-/// Each source names its files and has its own entry. One source never falls back to the value of another, so a
-/// stricter configuration with unusable files does not leave a laxer one in effect.
+/// A source is a setting that names files, and has its own entry. One source never falls back to the value of another,
+/// so a stricter configuration with unusable files does not leave a laxer one in effect.
 struct CertificateFileCache<Source: Hashable, Value> {
     struct Entry {
-        /// The fingerprints of the files at the last load, whether or not it succeeded.
+        /// The fingerprints of the certificate and key files at the last load, whether or not it succeeded. A different
+        /// fingerprint triggers a reload.
         fileprivate var fingerprints: [FileFingerprint]
-        /// The value from the last successful load, or nil if no load has succeeded yet.
+        /// The value from the last successful load of the certificate and key files, or nil if no load has succeeded
+        /// yet.
         fileprivate(set) var value: Value?
-        /// The error of the last load, or nil if the current files are usable.
+        /// The error from the last load of the certificate and key files, or nil if they are usable.
         fileprivate(set) var problem: TLSError?
     }
 
@@ -23,6 +25,8 @@ struct CertificateFileCache<Source: Hashable, Value> {
     private let paths: (Source) -> [String]
     private let read: (Source) throws(TLSError) -> Value
 
+    /// Creates an empty cache of certificate and key files. A source is a setting that names such files.
+    ///
     /// - Parameters:
     ///   - paths: Returns the paths of the files that a source names.
     ///   - read: Loads and validates the files of a source.
@@ -31,13 +35,15 @@ struct CertificateFileCache<Source: Hashable, Value> {
         self.read = read
     }
 
-    /// Loads the sources that are new, and evicts the entries that are not in `sources`.
+    /// Sets which certificate and key files are cached: loads those of new `sources`, and evicts the entries of all
+    /// sources that are not listed.
     mutating func setSources(_ sources: Set<Source>) {
         entries = entries.filter { sources.contains($0.key) }
         for source in sources where entries[source] == nil { load(source) }
     }
 
-    /// Reloads the files that have changed, checking at most once per second. Returns whether any had changed.
+    /// Reloads the certificate and key files that have changed, checking at most once per second. Returns whether any
+    /// had changed.
     mutating func refresh() -> Bool {
         guard Instant.now() >= nextRefresh else { return false }
         nextRefresh = .now() + Self.refreshInterval
@@ -46,7 +52,7 @@ struct CertificateFileCache<Source: Hashable, Value> {
         return !changed.isEmpty
     }
 
-    /// Reloads all files, whether or not they have changed.
+    /// Reloads all cached certificate and key files, whether or not they have changed.
     mutating func reload() {
         for source in entries.keys { load(source) }
     }

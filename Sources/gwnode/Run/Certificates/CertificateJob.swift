@@ -20,11 +20,12 @@ struct CertificateJob {
     private let key: PrivateKey
     var isRequestInFlight = false
     var challengeDeadline: Instant?
-    /// The change that records this job's failure in the replicated state. It is cached so that retries propose the
-    /// same record.
+    /// The Raft change that records this failure to obtain a certificate. It is cached so that repeated proposals are
+    /// identical.
     var failureChange: CertificateChange.Change?
 
-    /// Creates a job that resumes the ACME account and order from the replicated state, if they exist.
+    /// Creates a job for obtaining one certificate. It resumes the ACME account and order from the replicated state, if
+    /// they exist.
     init(
         _ managedName: ACMEManagedName, number: UInt64, term: Term, _ state: ManagedCertificates,
         _ sealingKey: SealingKey,
@@ -46,13 +47,13 @@ struct CertificateJob {
             account?.key, sealingKey, for: ACMEAccount.sealingContext(managedName.directory))
         (key, secret) = try Self.loadOrCreateKey(
             order?.key, sealingKey, for: ManagedCertificate.sealingContext(managedName.name))
-        // A stored account or order can be reused only if its key could be decrypted.
+        // An ACME account or order from the replicated state can be reused only if its private key could be decrypted.
         let knownAccount = accountSecret == account?.key ? account?.url : nil
         address = secret == order?.key ? order?.url : nil
         let external = try managedName.settings.externalAccount.map { account throws(TLSError) in
             ACMEIssuance.ExternalAccount(id: account.id, key: try ExternalAccountKey.read(account.key))
         }
-        // Reverse the order of the challenge types after each failure, because another type may succeed.
+        // Reverse the order of the ACME challenge types after each failure, because another type may succeed.
         let hasFailedOnce = (state.failures[managedName.name]?.count ?? 0) % 2 == 1
         run = ACMEIssuance(
             ACMEIssuance.Parameters(
@@ -62,7 +63,8 @@ struct CertificateJob {
             account: knownAccount, order: address, at: .now())
     }
 
-    /// Decrypts the stored key. Generates and encrypts a new key if there is none or it cannot be decrypted.
+    /// Decrypts the private key in `sealed`. Generates and encrypts a new key if there is none or it cannot be
+    /// decrypted.
     private static func loadOrCreateKey(
         _ sealed: SealedSecret?, _ sealingKey: SealingKey, for purpose: String
     ) throws(TLSError) -> (PrivateKey, SealedSecret) {
@@ -75,7 +77,8 @@ struct CertificateJob {
         CertificateOrder(name: managedName.name, directory: managedName.directory, url: address, key: secret)
     }
 
-    /// Validates an issued chain by loading it as a listener would, and returns the record to replicate.
+    /// Validates a certificate chain from the ACME server by loading it as a listener would, and returns it in the form
+    /// that is replicated to all nodes.
     func certificate(_ chain: [UInt8]) throws(TLSError) -> ManagedCertificate {
         let certificate = try ServerCertificate(chain: chain, key: key, name: managedName.name)
         guard certificate.names.contains(managedName.name), chain.count <= ManagedCertificates.Limit.chainBytes else {

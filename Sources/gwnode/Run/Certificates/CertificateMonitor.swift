@@ -13,7 +13,8 @@ struct CertificateMonitor {
     private let dataPlane: DataPlaneState
     private var logged: Set<String> = []
     private var nextCheck = Instant.zero
-    /// The expiry times of the node certificate and its CA. Raft and the admin API load these files separately.
+    /// The expiry times of this node's own TLS certificate and its CA, cached for monitoring only. Raft and the admin
+    /// API load these files separately.
     private var nodeCertificate: CertificateFileCache<NodeCertificateFiles, [CertificateExpiry]>
 
     init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState) {
@@ -30,8 +31,8 @@ struct CertificateMonitor {
         nodeCertificate.setSources(node.certificate.map { [$0] } ?? [])
     }
 
-    /// Returns whether a check is due: the node certificate's files have changed, or the check interval has passed and
-    /// a certificate may have neared its expiry.
+    /// Reloads this node's own certificate if its files have changed. Returns whether all certificates should be
+    /// checked for problems now: after such a change, and periodically because one may be nearing its expiry.
     mutating func isDue() -> Bool { nodeCertificate.refresh() || Instant.now() >= nextCheck }
 
     mutating func checkCertificates(of listeners: ListenerTLSController, _ upstreams: UpstreamTLSController) {

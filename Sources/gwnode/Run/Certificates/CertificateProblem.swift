@@ -7,12 +7,14 @@ struct CertificateProblem {
     static let subjectPrefix = "certificate"
 
     let problem: Problem
-    /// Whether the files cannot be loaded, as opposed to a certificate that is expiring.
+    /// True if the certificate or key files cannot be loaded, and false if the problem is a certificate's expiry.
     let isUnusable: Bool
-    /// Whether this process still uses the files' previous contents. A newly started process would not have them.
+    /// Whether this process still uses the contents that the certificate files had before they became unusable. A newly
+    /// started process would not have them.
     let usesPreviousFiles: Bool
 
-    /// Creates the problem for files of `owner` that cannot be loaded.
+    /// Creates the problem report for certificate or key files that cannot be loaded. `owner` names their user, such as
+    /// a listener.
     init(
         _ owner: String, _ files: String, _ error: TLSError, _ severity: Problem.Severity, effect: String,
         usesPreviousFiles: Bool

@@ -8,7 +8,8 @@ import State
 import Synchronization
 import TLS
 
-/// Passes encryption key messages from other nodes from the consensus thread to the control thread.
+/// Queues other nodes' requests for the cluster's encryption key, and their replies, on the way from the consensus
+/// thread to the control thread.
 final class EncryptionKeyInbox: Sendable {
     private static let capacity = 64
     private let messages = Lock<[(EncryptionKeyMessage, NodeID)]>([])
@@ -45,7 +46,7 @@ final class EncryptionKeyController {
 
     var key: SealingKey? { file.key }
 
-    /// Whether the connections between nodes use TLS, so that the key can be sent over them.
+    /// Whether the connections between nodes use TLS, so that the cluster's encryption key can be sent over them.
     private var hasPeerTLS: Bool { node.certificate != nil }
 
     init(
@@ -60,8 +61,8 @@ final class EncryptionKeyController {
         file.refresh()
     }
 
-    /// Returns whether a majority of voters has this node's key, so that the key survives any failure that the cluster
-    /// survives.
+    /// Returns whether a majority of voters has this node's key for encrypting secrets, so that the key survives any
+    /// failure that the cluster survives.
     func isKeyOnMajority(_ view: ClusterView) -> Bool {
         guard let key else { return false }
         let voters = view.raft.membership.voters
@@ -72,7 +73,8 @@ final class EncryptionKeyController {
         view.connected.filter { view.lastReports[$0]?.reportExtension.encryptionKeyID == key }.sorted()
     }
 
-    /// Generates, requests or hands out the key, and reports a problem if this node lacks it.
+    /// Generates the cluster's key for encrypting secrets, or exchanges it with peers, and reports a problem if this
+    /// node lacks it.
     ///
     /// - Parameter isNeeded: Whether there is, or soon will be, a secret to encrypt.
     func update(_ view: ClusterView, isNeeded: Bool) {
@@ -96,7 +98,8 @@ final class EncryptionKeyController {
         if wanted == file.key?.id { return clearProblem() }
         let holders = holders(of: wanted, view)
         guard let holder = holders.first else {
-            // If a majority has another key, the operator has deliberately replaced a lost one.
+            // No node has the expected encryption key. If a majority shares this node's key instead, the operator has
+            // deliberately replaced a lost one, so there is nothing to report.
             if isKeyOnMajority(view) { return clearProblem() }
             return reportProblem(
                 "no node has the key for the cluster's private keys",
@@ -117,7 +120,8 @@ final class EncryptionKeyController {
             command: "scp \(host):\(file.path) \(file.path)")
     }
 
-    /// Returns the ID of the key that this node should have: the key of the existing secrets, or else the leader's key.
+    /// Returns the ID of the encryption key that this node should have: the key of the existing secrets, or else the
+    /// leader's key.
     private func wantedKey(_ view: ClusterView) -> UInt64? {
         if let sealed = view.state.certificates.sealingKeyID { return sealed }
         guard let leader = view.raft.leader, leader != node.node.id else { return nil }

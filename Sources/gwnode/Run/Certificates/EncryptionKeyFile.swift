@@ -17,7 +17,7 @@ struct EncryptionKeyFile {
 
     init(path: String) { self.path = path }
 
-    /// Reloads the key if the file has changed.
+    /// Reloads the encryption key if its file has changed.
     mutating func refresh() {
         let current = FileFingerprint(path)
         guard current != fingerprint else { return }
@@ -35,7 +35,7 @@ struct EncryptionKeyFile {
         } catch { problem = ("\(error); \(error.hint)", "ls -l \(path)") }
     }
 
-    /// Writes a new key. The previous key is kept in a backup file in the same directory.
+    /// Writes a new encryption key to the key file. The previous key is kept in a backup file in the same directory.
     mutating func replace(with key: SealingKey) throws(SystemError) {
         if let previous = self.key {
             try replaceFile("\(path).\(String(previous.id, radix: 16))", with: Self.text(of: previous))

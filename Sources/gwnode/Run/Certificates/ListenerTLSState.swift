@@ -14,6 +14,8 @@ package struct ListenerTLSState {
     package let pairsOnFallback: Set<KeyPair>
     private let configuredPairs: [KeyPair]
 
+    /// Builds the TLS server context of a listener.
+    ///
     /// - Parameters:
     ///   - certificates: The configured key pairs that could be loaded.
     ///   - managed: The listener's ACME certificates, or nil if it does not use ACME. Without ACME, at least one

@@ -16,8 +16,8 @@ struct ManagedCertificateStore {
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-certificates" }
 
-    /// Applies the replicated certificates. Returns true if the certificates or the challenge to serve may have
-    /// changed.
+    /// Loads the ACME certificates from the replicated state, decrypting their private keys with `key`. Returns true if
+    /// the certificates or the ACME challenge to serve may have changed.
     mutating func update(_ state: ManagedCertificates, _ key: SealingKey?) -> Bool {
         guard state != known || key != self.key else { return false }
         let isNew = state.entries != known.entries
@@ -40,7 +40,8 @@ struct ManagedCertificateStore {
     }
 
     private static func read(_ entry: ManagedCertificate, _ name: String, _ key: SealingKey?) -> ServerCertificate? {
-        // A missing encryption key is not logged here, because `EncryptionKeyController` reports it.
+        // Skip the certificate if its private key cannot be decrypted. This is not logged here, because
+        // `EncryptionKeyController` reports a missing encryption key.
         guard let text = key?.open(entry.key, for: ManagedCertificate.sealingContext(name)) else { return nil }
         do throws(TLSError) {
             return try ServerCertificate(chain: entry.chain, key: try PrivateKey.read(text), name: name)

@@ -29,7 +29,8 @@ final class UpstreamTLSController {
 
     func reload() { files.reload() }
 
-    /// The current TLS context, or the load error, for each of the configured TLS settings.
+    /// The current TLS client context, or the load error, for each TLS setting that the upstreams use. Reading this
+    /// also updates the cache of contexts per server name.
     var securities: BackendSecurityTable {
         var securities: [TLSClientSettings: BackendSecurity] = [:]
         var clientsByServerName: [TLSClientSettings: (of: TLSClientContext, client: TLSClientContext)] = [:]
@@ -41,8 +42,8 @@ final class UpstreamTLSController {
                 if files.entries[namedSettings] != nil { continue }
                 securities[namedSettings] = security
                 guard let client = security.client else { continue }
-                // Reuse the derived context if possible, because idle backend connections are valid only while it stays
-                // the same.
+                // Reuse the cached TLS context for this server name if possible, because pooled backend connections are
+                // valid only while their context stays the same.
                 let cached = self.clientsByServerName[namedSettings].flatMap { $0.of == client ? $0.client : nil }
                 let next = cached ?? TLSClientContext(client, serverName: name)
                 clientsByServerName[namedSettings] = (client, next)

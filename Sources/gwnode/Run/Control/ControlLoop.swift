@@ -7,21 +7,23 @@ import Raft
 /// workers and targets for the health prober, and makes this node's automatic proposals.
 enum ControlLoop {
     enum Event: Sendable {
-        /// The consensus thread has published a view with relevant changes.
+        /// The consensus thread has published a cluster snapshot with a change of state, role, membership or
+        /// connectivity.
         case viewChanged
         /// The health prober's verdict on a backend has changed.
         case verdict(BackendKey, HealthVerdict)
-        /// Runs work that would take too long on the thread that posted it.
+        /// Runs work on the control thread because it would take too long on the thread that posted it.
         case perform(@Sendable () -> Void)
         case reloadCertificates
         case stop
     }
 
     static let mailboxCapacity = 16_384
-    /// The longest time between two turns, so that node reports are sent and lost proposals are retried even without
-    /// events.
+    /// The longest time between two iterations of the control loop, so that status reports are sent and lost Raft
+    /// proposals are retried even without events.
     static let tickInterval = Nanoseconds.milliseconds(250)
-    /// The sleep after a turn that handled events, which lets further events accumulate into one batch.
+    /// The sleep after a control loop iteration that handled events, which lets further events accumulate into one
+    /// batch.
     static let batchDelayMilliseconds: Int32 = 2
 
     /// Runs the control loop until it receives `Event.stop`.
@@ -62,7 +64,7 @@ enum ControlLoop {
             members.update(fitness.succession.eligibility)
             scaling.update()
             if hasChanges { notifyWatchers() }
-            // Sleep briefly, so that thousands of changes per second are batched into a few hundred turns.
+            // Sleep briefly, so that thousands of changes per second are batched into a few hundred loop iterations.
             if !events.isEmpty { _ = poll(nil, 0, batchDelayMilliseconds) }
         }
     }

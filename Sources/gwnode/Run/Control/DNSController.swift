@@ -8,7 +8,7 @@ import State
 /// Tracks the addresses of backends that are configured by DNS name. The leader resolves the names for the cluster, and
 /// followers use the replicated result. Confined to the control thread.
 final class DNSController {
-    /// The minimum interval between two log entries with DNS changes.
+    /// The minimum interval between two Raft log entries that replicate changed DNS answers.
     private static let minProposalInterval = Nanoseconds.seconds(1)
     /// The interval at which the age of the DNS answers is reported to the other nodes.
     private static let reportInterval = Nanoseconds.seconds(2)
@@ -31,16 +31,18 @@ final class DNSController {
     private var nextProposal = Instant.zero
     private var hasPendingProposal = false
     private var hasNewVerdicts = false
-    /// The resolved backends that this node should serve.
+    /// The backend addresses from DNS that this node should route to, chosen from the leader's replicated answers and
+    /// its own.
     private(set) var backends = ResolvedBackends()
-    /// The inputs from which `backends` was last computed.
+    /// The DNS answers and node role from which `backends` was last computed, kept to skip the computation while they
+    /// are unchanged.
     private var lastInputs = Inputs()
-    /// The inputs at the last time that the replicated and local answers matched, so that they need not be compared in
-    /// detail again.
+    /// The DNS answers and configuration revision at the last time that the replicated and local answers matched. While
+    /// they are unchanged, the detailed comparison is skipped.
     private var inSyncInputs: Inputs?
 
-    /// The inputs for choosing the backends. Comparing them on every update is cheap, because unchanged values share
-    /// their storage.
+    /// The values that determine which DNS answers this node uses for its backends. Comparing them on every update is
+    /// cheap, because unchanged values share their storage.
     private struct Inputs: Equatable {
         var replicated = ResolvedBackends()
         var local = ResolvedBackends()
@@ -53,7 +55,8 @@ final class DNSController {
         self.dataPlane = dataPlane
     }
 
-    /// The time at which a rate-limited DNS proposal can be made.
+    /// The time at which a postponed Raft proposal of changed DNS answers can be made, or the distant future if none is
+    /// waiting.
     var nextDeadline: Instant { hasPendingProposal && nextProposal > .now() ? nextProposal : .distantFuture }
 
     func adopt(_ configuration: GatewayConfiguration, _ revision: Revision?) {
@@ -61,11 +64,11 @@ final class DNSController {
         hasNewNames = true
     }
 
-    /// Records that a backend's health verdict has changed, so that its name may be resolved again early.
+    /// Records that a backend's health has changed, so that its DNS name may be resolved again early.
     func handleHealthChange() { hasNewVerdicts = true }
 
-    /// Updates the resolver's names and the resolved backends. Call after every event and periodically. `view` is nil
-    /// until the consensus thread's first turn.
+    /// Updates which DNS names this node resolves and which backend addresses it uses. Call after every event and
+    /// periodically. `view` is nil until the consensus thread has published its first.
     func update(_ view: ClusterView?) {
         guard let configuration = adopted?.configuration else { return }
         let now = Instant.now()
@@ -116,7 +119,7 @@ final class DNSController {
         }
         guard hasNewVerdicts else { return }
         hasNewVerdicts = false
-        // A backend that is down may have moved to another address, so resolve its name again early.
+        // A backend that is down may have moved to another address, so resolve its DNS name again early.
         let down = dataPlane.withState { Set($0.verdicts.filter { $0.value.status == .down }.keys) }
         let failing = down.isEmpty ? [] : local.names(of: configuration, among: down)
         if failing != urgent {

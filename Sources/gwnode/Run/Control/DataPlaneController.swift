@@ -20,8 +20,8 @@ final class DataPlaneController {
     private let issuerKeys: IssuerKeyController
     private let cachePeers: CachePeerTracker
     private let lastKnown: LastKnownConfiguration
-    /// The Raft state from which the newest routing table was computed. Nil if a local health verdict has changed since
-    /// then.
+    /// The Raft state from which the newest routing table was computed, kept to skip needless rebuilds. Nil forces a
+    /// rebuild after a local health check result has changed.
     private var tableInputs: (applied: LogIndex, recorded: LogIndex, hasQuorum: Bool)?
     /// The text of the current configuration, if it has not been saved to disk yet. Rapid changes are coalesced,
     /// because each save costs an fsync that would delay the write-ahead log.
@@ -40,11 +40,11 @@ final class DataPlaneController {
     /// The number of cache purges already applied to the local cache. Nil before the first update.
     private var seenPurges: UInt64?
     private var servedChallenge: ACMEChallenge?
-    /// The configuration record that was parsed last, whether or not it was valid. Its revision may never have been
-    /// committed.
+    /// The replicated configuration that was parsed last, whether or not it was valid, kept so that it is not parsed
+    /// again. Its revision may never have been committed.
     private var seenRecord: ConfigurationRecord?
-    /// The earliest time for parsing the next configuration. In a rapid series of revisions some are skipped, but never
-    /// the last one.
+    /// The earliest time for parsing the next configuration revision, which limits the parsing work. In a rapid series
+    /// of revisions some are skipped, but never the last one.
     private var nextParse = Instant.zero
     private var hasPendingParse = false
     private var quorumDeadline = Instant.zero
@@ -107,8 +107,8 @@ final class DataPlaneController {
         listenerTLS.reload()
         upstreamTLS.reload()
         closeListenersWithoutTLS()
-        // New backend connections use the reloaded certificates, and idle connections that used the old ones are
-        // closed.
+        // Rebuild the routing table, so that new backend connections use the reloaded certificates and idle connections
+        // that used the old ones are closed.
         if let base { serve(base) }
         certificates.checkCertificates(of: listenerTLS, upstreamTLS)
         dataPlane.withState { $0.certificatesReadAt = now }
@@ -157,14 +157,14 @@ final class DataPlaneController {
 
     private func purge(_ purges: CachePurgeHistory) {
         if seenPurges == purges.totalCount { return }
-        // On the first update, purge everything: responses cached before the cluster's state was known may have been
-        // purged since.
+        // Apply the new cache purges. On the first update, purge everything: responses cached before the cluster's
+        // state was known may have been purged since.
         workers.cache.applyPurges(seenPurges.map { purges.since($0) } ?? [.all], count: purges.totalCount)
         seenPurges = purges.totalCount
     }
 
-    /// Stores the cache peers. Returns true if they have changed and a route uses the cache, so that a new routing
-    /// table is needed.
+    /// Stores the nodes from whose caches this node can fetch responses. Returns true if they have changed and a route
+    /// uses the cache, so that a new routing table is needed.
     private func adopt(_ nodes: CachePeers) -> Bool {
         dataPlane.withState { state in
             guard nodes != state.cacheNodes else { return false }
@@ -187,7 +187,8 @@ final class DataPlaneController {
         dataPlane.reportExtension.update { $0.acmeChallengeMark = challenge?.fingerprint ?? 0 }
     }
 
-    /// Saves pending changes to disk. Call once, after the last `update`.
+    /// Saves the current configuration and ACME certificates to disk if they are unsaved. Call once, after the last
+    /// `update`.
     func stop() { save() }
 
     private func save() {
@@ -198,7 +199,7 @@ final class DataPlaneController {
         nextSave = .now() + Self.minSaveInterval
     }
 
-    /// The deadline for the next call to `update`.
+    /// The time at which `update` must run again, to parse a postponed configuration or to stop waiting for a quorum.
     var nextDeadline: Instant {
         let servingStart = quorumDeadline > .now() ? quorumDeadline : .distantFuture
         return min(hasPendingParse ? nextParse : .distantFuture, servingStart)
@@ -243,13 +244,14 @@ final class DataPlaneController {
         configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
 
-    /// Lists every source of backends besides the gateway file, in order of precedence. The configuration is served
-    /// again whenever this list changes.
+    /// Lists the sources of backends besides the gateway file, which are DNS and self-registration, in order of
+    /// precedence. The routing table is rebuilt whenever the result changes.
     private func backendSources(in served: ClusterState) -> [BackendSource] {
         [.dns(names.backends), .registrations(served.registrations)]
     }
 
-    /// Serves `base`, extended with the backends from `backendSources`.
+    /// Publishes a routing table and health check targets for the configuration `base`, extended with the backends from
+    /// DNS and self-registration.
     private func serve(_ base: GatewayConfiguration) {
         guard let view = view.current, let served = view.served else { return }
         servedSources = backendSources(in: served)

@@ -20,8 +20,8 @@ final class DataPlaneState: Sendable {
         var cacheNodes = CachePeers.none
         /// Descriptions of this node's unusable certificate and key files, for the operator.
         var problems: [String] = []
-        /// The first file problem that this process works around by using the file's previous contents. A new process
-        /// could not do that, so this blocks upgrades.
+        /// The first unusable certificate or key file that this process works around by using the file's previous
+        /// contents. A new process could not do that, so this blocks in-place upgrades.
         var fallbackProblem: String?
         /// The time of the last forced reload of all certificate files.
         var certificatesReadAt = Instant.zero
@@ -34,7 +34,7 @@ final class DataPlaneState: Sendable {
         var generation: UInt64 = 0
         /// The backend availability from which the newest routing table was built.
         var availability = BackendAvailability()
-        /// The runtime counters of the backends in the newest routing table, in configuration order.
+        /// The live request and failure counters of the backends in the newest routing table, in configuration order.
         var runtimes: [(backend: BackendKey, counts: BackendRuntime)] = []
     }
 
@@ -42,10 +42,12 @@ final class DataPlaneState: Sendable {
 
     /// The I/O engine that the workers use. It is already resolved, so never `auto`.
     let engine: EngineKind
-    /// The additional state that this node sends to its peers alongside its report.
+    /// The additional status, such as current problems, that this node sends to its peers alongside its regular status
+    /// report.
     let reportExtension = LocalReportExtension(pid: getpid())
 
-    /// - Parameter firstStep: The position at which this node's round robin starts.
+    /// - Parameter roundRobinOffset: The position at which this node's round-robin load balancing starts, so that the
+    ///   nodes do not all start with the same backend.
     init(firstStep: Int, workers: Int, engine: EngineKind) {
         self.engine = engine
         state = Lock(Storage(registry: RuntimeRegistry(roundRobinOffset: firstStep, workers: workers)))

@@ -17,9 +17,11 @@ final class IssuerKeyController {
 
     init(_ fetcher: JWKSFetcher) { self.fetcher = fetcher }
 
-    /// Passes the replicated keys and this node's role to the key fetcher. Call after every event.
+    /// Passes the replicated public keys of token issuers and this node's Raft role to the JWKS fetcher. Call after
+    /// every event.
     func update(_ view: ClusterView) {
-        // A node that has the replicated keys does not need to fetch them.
+        // Give the JWKS fetcher the token issuers' keys from the replicated state, so that this node need not fetch
+        // them itself.
         if let keys = view.served?.issuerKeys, keys != replicatedKeys {
             replicatedKeys = keys
             fetcher.adopt(replicated: replicatedKeys)
@@ -37,13 +39,14 @@ final class IssuerKeyController {
         role = current
         switch current {
         case .single: fetcher.setRole(.fetcher(from: .zero))
-        // Delay the first fetch, because another node may just have contacted the issuer.
+        // Delay the first JWKS fetch in this role, because another node may just have contacted the token issuer.
         case .leader, .leaderless: fetcher.setRole(.fetcher(from: .now() + JWKSFetchSchedule.minInterval))
         case .follower(let leader): fetcher.setRole(.follower(of: leader))
         }
     }
 
-    /// Returns the command with which the leader replicates newly fetched keys, or nil if there is nothing to propose.
+    /// Returns the command with which the leader replicates newly fetched public keys of token issuers, or nil if there
+    /// is nothing to propose.
     func command(_ state: ClusterState) -> ClusterCommand? {
         guard state.level >= .second else { return nil }
         return state.issuerKeys.nextChange(to: fetcher.lastFetched, at: .now()).map { .changeIssuerKeys($0) }

@@ -13,7 +13,7 @@ struct LastKnownConfiguration {
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-gateway.json5" }
 
-    /// Whether the file exists, which means that this node has served a configuration before.
+    /// Whether a saved configuration exists on disk, which means that this node has served one before.
     var exists: Bool { access(path, F_OK) == 0 }
 
     /// Returns the saved configuration, or nil if the file is missing or cannot be parsed.
@@ -27,7 +27,7 @@ struct LastKnownConfiguration {
         }
     }
 
-    /// Replaces the file atomically, so that a crash leaves either the old or the new contents.
+    /// Saves the configuration text to disk atomically, so that a crash leaves either the old or the new contents.
     func save(_ source: String) {
         do throws(SystemError) {
             try replaceFile(path, with: Array(source.utf8))

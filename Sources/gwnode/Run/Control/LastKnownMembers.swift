@@ -14,8 +14,8 @@ struct LastKnownMembers {
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-members" }
 
-    /// Returns the saved addresses. Returns an empty list if the file is missing or unreadable, because the node file
-    /// is enough to start with.
+    /// Returns the other members' Raft addresses as saved on disk. Returns an empty list if the file is missing or
+    /// unreadable, because the peers in the node's configuration file are enough to start with.
     func load() -> [PeerAddress] {
         guard access(path, F_OK) == 0 else { return [] }
         do {

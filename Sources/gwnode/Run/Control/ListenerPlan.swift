@@ -1,8 +1,8 @@
 import Model
 import Posix
 
-/// The addresses on which this node listens for clients. It does not include those that the loopback provider opens and
-/// closes together with the virtual addresses.
+/// The addresses on which this node listens for clients. With the `loopback` virtual address provider, this excludes
+/// the virtual addresses, whose listeners are open only while the node holds them.
 struct ListenerPlan {
     struct Endpoint: Hashable {
         var address: SocketAddress
@@ -21,7 +21,8 @@ struct ListenerPlan {
                 continue
             }
             endpoints.insert(Endpoint(address: localAddress, isVirtual: false))
-            // A listener on the wildcard address already receives the traffic to the virtual addresses.
+            // Virtual addresses need listeners of their own only with the netlink provider, and only if no wildcard
+            // listener already receives their traffic.
             guard case .netlink = node.virtualAddress,
                 !(localAddress.ip.isUnspecified && localAddress.port == listener.port)
             else {

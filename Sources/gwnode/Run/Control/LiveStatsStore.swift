@@ -10,7 +10,7 @@ final class LiveStatsStore: Sendable {
         var sampler = TrafficSampler()
         var routeSampler = RouteTrafficSampler()
         var sample: TrafficSample?
-        /// True until `sample` has been taken for a report to the other nodes.
+        /// True until the newest traffic sample has been included in a status report to the other nodes.
         var isUnreported = false
         var document: LiveDocument?
         var history: [LiveDocument.Point] = []
@@ -19,10 +19,10 @@ final class LiveStatsStore: Sendable {
     }
 
     private static let interval = Nanoseconds.seconds(1)
-    /// The interval between problem checks while nothing changes. These checks only catch problems that arise from the
-    /// passage of time.
+    /// The interval between evaluations of the cluster's problems while nothing changes. They only catch problems that
+    /// arise from the passage of time.
     private static let problemCheckInterval = Nanoseconds.seconds(30)
-    /// Five minutes of history, at one point per second.
+    /// The number of points in the cluster's traffic history: five minutes at one point per second.
     private static let maxHistoryPoints = 300
     private let state = Lock(State())
 
@@ -32,7 +32,8 @@ final class LiveStatsStore: Sendable {
     var history: [LiveDocument.Point] { state.withLock { $0.history } }
     var nextDeadline: Instant { state.withLock { $0.nextSample } }
 
-    /// Returns the newest sample, or nil if that sample has already been taken.
+    /// Returns the newest traffic sample and marks it as reported to the peers. Returns nil if it has already been
+    /// reported.
     func takeSample() -> TrafficSample? {
         state.withLock { state in
             defer { state.isUnreported = false }
@@ -62,7 +63,8 @@ final class LiveStatsStore: Sendable {
 
     func scheduleProblemCheck() { state.withLock { $0.nextProblemCheck = .zero } }
 
-    /// Returns true if a problem check is due, which is after a change and periodically, and schedules the next check.
+    /// Returns true if the cluster's problems are due to be evaluated, which is after a change and periodically, and
+    /// schedules the next evaluation.
     func startProblemCheckIfDue() -> Bool {
         let now = Instant.now()
         return state.withLock { state in
@@ -72,7 +74,7 @@ final class LiveStatsStore: Sendable {
         }
     }
 
-    /// Stores the cluster's current statistics and appends them to the history.
+    /// Stores the cluster's current traffic statistics and appends them to the five-minute history.
     func record(_ document: LiveDocument) {
         state.withLock { state in
             state.document = document

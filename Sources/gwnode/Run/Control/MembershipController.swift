@@ -23,8 +23,8 @@ final class MembershipController {
     private var nextHandover = Instant.zero
 
     private static let forgetTimeout = Nanoseconds.seconds(2)
-    /// The minimum interval between handovers, so that repeated moves do not further destabilize a cluster with
-    /// flapping nodes.
+    /// The minimum interval between leadership transfers, so that repeated transfers do not further destabilize a
+    /// cluster with flapping nodes.
     private static let minHandoverInterval = Nanoseconds.seconds(3)
     /// A peer that has responded within this time counts as able to lead.
     private static let contactTimeout = Nanoseconds.seconds(1)
@@ -42,7 +42,8 @@ final class MembershipController {
         savedAddresses = lastKnown.load()
     }
 
-    /// Performs the next reconciliation step, if there is one. Call after every event and periodically.
+    /// Updates the peers' addresses and, on the leader, takes the next step toward the membership that the operator has
+    /// requested. Call after every event and periodically.
     func update(_ eligibility: LeaderEligibility) {
         guard let view = view.current else { return }
         let directory = MemberDirectory(of: view, node)
@@ -61,8 +62,9 @@ final class MembershipController {
         }
     }
 
-    /// Returns the peers' addresses. Addresses saved before a restart fill in for members whose records are not
-    /// committed yet, because after a restart of all nodes those members may be needed for a majority.
+    /// Returns the peers' Raft addresses and saves them to disk if they have changed. Addresses saved before a restart
+    /// fill in for members whose addresses are not committed yet, because after a restart of all nodes those members
+    /// may be needed for a majority.
     private func addressBook(of directory: MemberDirectory, _ view: ClusterView) -> [PeerAddress] {
         var book = directory.addressBook(without: node.node.id)
         let missing = Set(view.raft.membership.allMembers).subtracting(book.map(\.id))
@@ -116,8 +118,8 @@ private func logOutcome(_ change: MembershipChange, _ refusal: MembershipChangeE
     }
 }
 
-/// Marks a membership step as in flight. The control thread sets the flag, and the thread that completes the step
-/// clears it.
+/// Marks a membership change or leadership transfer as in flight, so that no second one starts. The control thread sets
+/// the flag, and the thread that completes the operation clears it.
 private final class MembershipStepFlag: Sendable {
     private let flag = Atomic(false)
 

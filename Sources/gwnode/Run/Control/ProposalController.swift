@@ -9,11 +9,12 @@ import State
 import Synchronization
 import TLS
 
-/// Makes the proposals that this node originates without an operator: its health verdicts, its member record, its
-/// leadership, the holder of the virtual addresses, and the first configuration. Confined to the control thread.
+/// Makes the Raft proposals that this node originates without an operator: its health check results, its own member
+/// details, its election as leader, the node that holds the virtual addresses, and the first configuration. Confined to
+/// the control thread.
 ///
-/// Each kind has at most one proposal in flight. Proposals are derived from the current view each time, so a lost
-/// proposal is retried and an applied one is not.
+/// Each kind has at most one proposal in flight. Proposals are derived from the current cluster state each time, so a
+/// lost proposal is retried and an applied one is not.
 final class ProposalController {
     enum Kind: Int, CaseIterable, Sendable {
         case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
@@ -35,7 +36,8 @@ final class ProposalController {
     private let issuerKeys: IssuerKeyController
     private let pending = InFlightProposalKinds()
     private var reporter: HealthReporter
-    /// The applied log index of the state that `reporter` last saw.
+    /// The applied Raft log index at the previous update. A change makes the health reporter compare its results with
+    /// the replicated state again.
     private var applied: LogIndex?
     private var reportSchedule = NodeReportScheduler()
     private var lastSentExtension: (report: ReportExtension, openedConnections: UInt64)?
@@ -66,7 +68,7 @@ final class ProposalController {
         reporter = HealthReporter(node: node.node.id)
     }
 
-    /// The deadline for the next call to `update`.
+    /// The time at which `update` must run again, to propose pending health check results or DNS changes.
     var nextDeadline: Instant { min(reporter.nextDeadline, names.nextDeadline) }
 
     func replaceBackends(of configuration: GatewayConfiguration) { reporter.replaceBackends(of: configuration) }
@@ -75,7 +77,8 @@ final class ProposalController {
         reporter.observe(verdict, on: backend, at: .now())
     }
 
-    /// Sends this node's reports and makes the proposals that are due. Call after every event and periodically.
+    /// Sends this node's status reports to its peers and makes the Raft proposals that are due. Call after every event
+    /// and periodically.
     func update() {
         guard let view = view.current else { return }
         publishReport(view, at: .now())
@@ -93,7 +96,8 @@ final class ProposalController {
         }
         if view.raft.applied != applied { reporter.stateHasChanged = true }
         applied = view.raft.applied
-        // Health reports need no in-flight tracking here, because the reporter itself waits before it repeats a report.
+        // Proposals of backend health need no in-flight tracking here, because the health reporter itself waits before
+        // it repeats one.
         if let report = reporter.report(comparedWith: view.state, at: .now(), stamp: .now()) {
             propose(.reportHealth(report), ProposalController.proposalTimeout) {}
         }
@@ -109,8 +113,8 @@ final class ProposalController {
         if reportSchedule.shouldSend(report, at: now) { publishInfo(report.encoded()) }
     }
 
-    /// Sends the report extension to all connected peers: immediately if it has changed or a peer has reconnected, and
-    /// periodically because messages can be lost.
+    /// Sends this node's additional status to all connected peers: immediately if it has changed or a peer has
+    /// reconnected, and periodically because messages can be lost.
     private func publishReportExtension(_ view: ClusterView, at now: Instant) {
         let report = dataPlane.reportExtension.current
         let opened = view.openedConnections
@@ -166,8 +170,8 @@ final class ProposalController {
         state.configuration == nil && (seed?.requiredLevel?.level ?? .released) <= state.level
     }
 
-    /// Returns the command that raises the feature level for the seed configuration, if that needs a higher level.
-    /// Later configurations raise the level when they are applied.
+    /// Returns the command that raises the cluster's feature level, if its first configuration needs a higher one.
+    /// Reports a problem instead if a member is too old. Later configurations raise the level when they are applied.
     private func raiseLevel(_ state: ClusterState) -> ClusterCommand? {
         guard state.configuration == nil, let seed, let need = seed.requiredLevel, state.level < need.level else {
             return nil
@@ -187,7 +191,8 @@ final class ProposalController {
 
     private func updateRegistrationLeases(_ view: ClusterView, at now: Instant) {
         guard view.raft.role == .leader else { return leases.reset() }
-        // Ignore old reports, or the last report of a dead node would renew its registrations forever.
+        // Ignore old status reports, or the last report of a dead node would keep renewing the backend registrations
+        // that it lists forever.
         let fresh = view.lastReports.values.lazy.filter { now - $0.at <= RecentRenewals.retention }
         let renewed = fresh.flatMap(\.report.renewals) + renewals.serials(at: now)
         leases.updateAsLeader(in: view.raft.term, view.state.registrations, renewed: renewed, now: now)
@@ -222,8 +227,8 @@ final class ProposalController {
     }
 }
 
-/// The kinds of proposal that are in flight. The control thread inserts a kind, and the thread that completes the
-/// proposal removes it.
+/// The kinds of Raft proposal that are in flight, so that each kind has at most one. The control thread inserts a kind,
+/// and the thread that completes the proposal removes it.
 private final class InFlightProposalKinds: Sendable {
     private let kinds = Lock<Set<ProposalController.Kind>>([])
 

@@ -9,8 +9,8 @@ import Synchronization
 /// limit of the log is reported as a problem in the status.
 final class Proposer: Sendable {
     private static let subject = "change beyond a limit"
-    /// How long a rejected command is reported as a problem. A command that is still needed is proposed again within
-    /// this time, which renews the problem.
+    /// How long the cluster status shows that a Raft command was rejected for exceeding a limit. A command that is
+    /// still needed is proposed again within this time, which renews the problem.
     private static let problemLifetime = Nanoseconds.seconds(60)
 
     private let raft: RaftNode<ClusterHost>
@@ -29,7 +29,8 @@ final class Proposer: Sendable {
         }
     }
 
-    /// Clears the reported problem once it has expired. Call periodically.
+    /// Removes the problem about an oversized Raft command from the cluster status once it has expired. Call
+    /// periodically.
     func update() {
         problemExpiry.withLock { expiry in
             guard let end = expiry, end <= .now() else { return }

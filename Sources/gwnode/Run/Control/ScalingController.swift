@@ -15,7 +15,8 @@ import Synchronization
 final class ScalingController {
     private static let proposalTimeout = Nanoseconds.seconds(2)
     private static let interval = Nanoseconds.milliseconds(500)
-    /// The additional time to wait for a previous leader's hook result to arrive.
+    /// How long a new leader waits, beyond the scaling hook's timeout, for the previous leader's hook result before it
+    /// runs the hook again.
     private static let hookReportGracePeriod = Nanoseconds.seconds(5)
 
     /// A scaling hook that is running, or whose result is not yet replicated.
@@ -44,7 +45,8 @@ final class ScalingController {
         self.propose = propose
     }
 
-    /// Polls the running hook and, on the leader, makes scaling decisions. Call after every event and periodically.
+    /// Polls the operator's scaling hook if it is running and, on the leader, decides how many backends each upstream
+    /// needs. Call after every event and periodically.
     func update() {
         guard let view = services.view.current else { return }
         let now = Instant.now()
@@ -107,8 +109,8 @@ final class ScalingController {
         }
     }
 
-    /// Polls the running hook, then proposes its result until that is replicated. This continues after a loss of
-    /// leadership, because only this node knows the result.
+    /// Polls the running scaling hook, then proposes its result to Raft until that is replicated. This continues after
+    /// a loss of leadership, because only this node knows the result.
     private func pollHook(_ view: ClusterView, at now: Instant) {
         guard var activeHook else { return }
         if let process = activeHook.process, let outcome = process.poll(at: now) {

@@ -14,8 +14,8 @@ final class ScalingHookProcess {
         self.deadline = deadline
     }
 
-    /// Returns the hook's outcome, or nil while it is running. After the deadline, the hook's entire process group is
-    /// killed.
+    /// Returns the scaling hook's outcome, or nil while it is running. After the deadline, the hook's entire process
+    /// group is killed.
     func poll(at now: Instant) -> ScalingHookOutcome? {
         captured.read()
         guard let termination = captured.process.poll() else {

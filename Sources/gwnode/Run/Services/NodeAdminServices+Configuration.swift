@@ -55,8 +55,8 @@ extension NodeAdminServices {
         }
     }
 
-    /// Validates an upload against the running node. Only newly introduced mistakes are errors; those already in the
-    /// current configuration are warnings.
+    /// Validates an uploaded configuration against the running node. Only newly introduced mistakes are errors; those
+    /// already in the current configuration are warnings.
     private func validate(_ configuration: GatewayConfiguration, _ upload: ConfigurationUpload) -> ValidationFindings {
         let served = dataPlane.configuration
         let certificates = configuration.certificateDiagnostics(replacing: served)

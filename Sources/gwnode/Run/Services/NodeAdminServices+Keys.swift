@@ -8,8 +8,8 @@ extension NodeAdminServices {
         AdminServices.KeyValueServices(
             read: { key, consistency, completion in read(consistency, { $0.state.keys.records[key] }, completion) },
             list: { prefix, consistency, completion in
-                // The consensus thread only takes a copy of the store. The search runs on the control thread, because
-                // it could delay a heartbeat.
+                // The consensus thread only takes a copy of the key-value store. Listing the matching keys could delay
+                // a Raft heartbeat, so that runs on the control thread.
                 read(consistency, { $0.state.keys }) { result in
                     if !control({ completion(result.map { $0.listing(prefix: prefix) }) }) {
                         completion(.failure(.overloaded))

@@ -28,7 +28,8 @@ extension NodeAdminServices {
         let busyKeys = limiter.busyKeys.report(at: .now())
         dataPlane.reportExtension.update { $0.busyKeys = busyKeys }
         compareGatewayFile()
-        // Evaluate problems periodically, so that their start times are recorded even if nobody requests the status.
+        // Evaluate the cluster's problems periodically, so that their start times are recorded even if nobody requests
+        // the status.
         let checksProblems = liveStats.startProblemCheckIfDue()
         let sources = sources(of: view.current, isStale: true, includesLocalBackends: checksProblems)
         if checksProblems { _ = sources.currentProblems() }

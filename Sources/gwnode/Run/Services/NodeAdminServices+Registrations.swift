@@ -5,7 +5,7 @@ import Raft
 import State
 
 /// The admin services for self-registering backends. New and changed registrations go through the Raft log. Renewals
-/// are only sent to the leader, in this node's next reports.
+/// bypass the log and reach the leader in this node's next status reports.
 extension NodeAdminServices {
     var registrationServices: AdminServices.RegistrationServices {
         AdminServices.RegistrationServices(put: register, remove: deregister)

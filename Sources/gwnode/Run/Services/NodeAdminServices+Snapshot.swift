@@ -22,8 +22,8 @@ extension NodeAdminServices {
                 }
             }
         case .stale:
-            // Without a quorum, the node may not know of the latest commits. Include its entire log, as
-            // `force-new-cluster` does.
+            // Without a quorum, the node may not know which entries are committed. The backup then includes its entire
+            // Raft log, as `force-new-cluster` does.
             let isQueued = raft.inspect { host, status, unapplied in
                 finish(host.log, status.hasQuorum ? unapplied.filter { $0.index <= status.commit } : unapplied)
             }

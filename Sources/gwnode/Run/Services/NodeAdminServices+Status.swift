@@ -24,7 +24,8 @@ extension NodeAdminServices {
                 case .failure:
                     onControlThread(completion) { unconfirmedStatus() }
                 case .success:
-                    // The read barrier completes before its turn publishes a new view, so wait for one more turn.
+                    // The read barrier completes before the consensus thread publishes the resulting cluster view, so
+                    // build the status only after one more iteration of that thread's loop.
                     let isQueued = raft.perform { _ in onControlThread(completion) { document(isStale: false) } }
                     if !isQueued { onControlThread(completion) { unconfirmedStatus() } }
                 }

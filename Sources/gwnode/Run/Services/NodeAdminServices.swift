@@ -89,7 +89,8 @@ struct NodeAdminServices: Sendable {
         switch consistency {
         case .stale: completion(.success(view.current?.displayed.state ?? ClusterState()))
         case .linearizable:
-            // The completion may process an entire configuration, which would take too long on the consensus thread.
+            // Call the completion on the control thread, because it may process an entire configuration, which would
+            // take too long on the consensus thread.
             read(.linearizable, { $0.state.cluster }) { result in
                 if !control({ completion(result) }) {
                     completion(.failure(.overloaded))
@@ -143,8 +144,8 @@ struct NodeAdminServices: Sendable {
     }
 
     func propose(_ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<CommandOutcome>) {
-        // The admin thread flushes its key changes as one batch at the end of its turn. Other changes can come from any
-        // thread, so they are flushed immediately.
+        // Writes to the key-value store are batched until the admin thread ends its event loop iteration. Other changes
+        // can come from any thread, so they are flushed to Raft immediately.
         let isLast =
             switch change {
             case .key: false

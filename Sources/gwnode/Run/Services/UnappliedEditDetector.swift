@@ -9,8 +9,8 @@ import Synchronization
 /// Warns if the gateway file, as read at startup, was edited but never applied. The file only seeds a cluster's first
 /// configuration, which surprises operators who edit it and restart the node.
 package final class UnappliedEditDetector: Sendable {
-    /// The number of checks before the first comparison. This gives the node time to learn the cluster's current
-    /// configuration rather than the one on its disk.
+    /// The number of once-per-second calls before the gateway file is first compared with the active configuration.
+    /// This gives the node time to learn the cluster's current configuration rather than the one on its disk.
     private static let warmUpChecks = 3
 
     private struct State {
@@ -55,8 +55,8 @@ package final class UnappliedEditDetector: Sendable {
             "gateway file", .warning, summary: what, effect: "the edits have no effect yet", command: command)
     }
 
-    /// Returns whether the file was edited after the current configuration was applied, and differs from it. An older
-    /// file has simply been superseded.
+    /// Returns whether the gateway file was edited after the current configuration was applied, and differs from it. An
+    /// older file has simply been superseded.
     package static func isUnappliedEdit(_ source: [UInt8], editedAt: WallTime, _ record: ConfigurationRecord) -> Bool {
         record.at < editedAt && !record.source.utf8.elementsEqual(source)
     }

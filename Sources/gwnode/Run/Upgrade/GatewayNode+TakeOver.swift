@@ -9,13 +9,15 @@ import VirtualIP
 /// The new process's side of an upgrade, in which this process takes over from the old one.
 extension GatewayNode {
     private static let pollIntervalMilliseconds: Int32 = 2
-    /// How long the new process must serve before the old process may discard the state that it keeps for a rollback.
+    /// How long the new process of an in-place upgrade must serve before the old process may discard the state that it
+    /// keeps for a rollback.
     private static let probationPeriod = UpgradeStateMachine.Timeout.verifying / 2
-    /// The time to wait for certificates that are just being renewed. After that, serving the other listeners is better
-    /// than serving none.
+    /// How long the new process of an in-place upgrade waits for TLS listeners whose certificate files are just being
+    /// renewed. After that it takes over without those listeners, which is better than serving none.
     private static let renewalTimeout = UpgradeStateMachine.Timeout.switching / 2
 
-    /// Starts the thread that reports this process's progress to the old process and receives its client connections.
+    /// Starts the thread that reports this process's progress in an in-place upgrade to the old process, and receives
+    /// that process's client connections.
     func takeOver(from oldProcess: OldProcess, _ inherited: InheritedNodeState) throws(StartupError) {
         let thread = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
@@ -36,8 +38,8 @@ extension GatewayNode {
     private func isFullyServing(_ inherited: InheritedNodeState, renewalsUntil renewalDeadline: Instant) -> Bool {
         guard let raft = view.current?.raft, raft.hasQuorum || !inherited.hadQuorum else { return false }
         var missing = workers.inherited
-        // A node that is no longer the leader does not need listeners on virtual addresses, except those that it has
-        // borrowed.
+        // A follower is not expected to reopen the old process's listeners on virtual addresses, except on those that
+        // it has borrowed from the leader.
         let virtual = Set(dataPlane.configuration?.virtualAddresses ?? [])
         let borrowed = Set(raft.borrowed?.resources.map(IPAddress.init) ?? [])
         if raft.role != .leader { missing = missing.filter { !virtual.subtracting(borrowed).contains($0.ip) } }
@@ -60,7 +62,8 @@ extension GatewayNode {
                 confirmUpgrade(to: oldProcess)
             }
         }
-        // The old process has ended, perhaps because it was killed, so no rollback is possible any more.
+        // The old process has ended, perhaps because it was killed, so the upgrade can no longer be rolled back and
+        // counts as confirmed.
         if !isProven { confirmUpgrade(to: oldProcess) }
     }
 

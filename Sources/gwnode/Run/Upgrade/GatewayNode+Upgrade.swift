@@ -15,7 +15,8 @@ extension GatewayNode {
     enum UpgradeState: Equatable, Sendable {
         case none
         case inProgress
-        /// The new process has taken over, and this process has finished the connections that could not move.
+        /// The in-place upgrade is over: a new process has taken over, and this process has finished the connections
+        /// that could not move to it.
         case done
         /// The upgrade failed, and no process could take over.
         case failed(String)
@@ -79,8 +80,9 @@ extension GatewayNode {
         }
     }
 
-    /// Describes a certificate that this process still uses but a new process could not load, or nil if there is none.
-    /// The files are reloaded first, because operators often upgrade right after renewing a certificate.
+    /// Reloads the certificate files, then describes one that would block an in-place upgrade because this process
+    /// still uses it but a new process could not load it. Nil if there is none. The reload matters because operators
+    /// often upgrade right after renewing a certificate.
     private var certificateBlocker: String? {
         let now = Instant.now()
         reloadCertificates()
@@ -95,11 +97,12 @@ extension GatewayNode {
         }
     }
 
-    /// Serves the connections that could not move to the new process until they close.
+    /// After an in-place upgrade, serves the remaining client connections until each has closed or has become idle and
+    /// moved to the new process.
     private func drainAfterUpgrade(_ driver: UpgradeDriver) {
         if let pid = driver.newProcessID { SystemdNotifier().notifyMainProcess(pid) }
-        // Health checks are no longer needed: the remaining requests end soon, or are streams that already have a
-        // backend.
+        // The old process of an upgrade no longer needs health checks: its remaining requests end soon, or are streams
+        // that already have a backend.
         prober.stop()
         // Stay alive for at least a second, so that the response to the upgrade request is sent even if nothing else is
         // left to do.
@@ -145,8 +148,8 @@ extension GatewayNode {
         return nil
     }
 
-    /// Stops consensus and everything that depends on it, but leaves virtual addresses, listeners and connections in
-    /// place. Returns nil if Raft fails to suspend.
+    /// Stops consensus and everything that depends on it for an in-place upgrade, but leaves virtual addresses,
+    /// listeners and connections in place. Returns nil if Raft fails to suspend.
     func suspend() -> SuspendedNode? {
         let hadQuorum = view.current?.raft.hasQuorum ?? false
         let sockets = [raft.descriptors.lock, raft.descriptors.listener, admin.descriptor].map(FileDescriptor.duplicate)

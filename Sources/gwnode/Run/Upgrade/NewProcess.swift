@@ -4,10 +4,11 @@ import Posix
 
 /// The old process's handle on the new process during an upgrade.
 final class NewProcess {
-    /// The internal command that starts a new process. The path of the node file follows as the second argument.
+    /// The internal subcommand that starts the new process of an in-place upgrade. The path of the node file follows as
+    /// the second argument.
     static let command = "take-over"
 
-    /// The result of waiting for a message from the new process.
+    /// The result of waiting for a message from the new process of an in-place upgrade.
     enum ReceiveResult {
         case message(UpgradeMessage)
         case timedOut
@@ -18,8 +19,8 @@ final class NewProcess {
     private static let exitTimeout = Nanoseconds.seconds(5)
 
     private let channel: DescriptorChannel
-    /// The direct child, which forks the actual new process and exits. The new process must not be a child of this one,
-    /// so that the service manager is notified when it exits.
+    /// The direct child, which forks the actual new process of the upgrade and exits. The new process must not be a
+    /// child of this one, so that the service manager is notified when it exits.
     private let launcher: ChildProcess
     private(set) var pid: pid_t?
     private var process: ProcessHandle?
@@ -49,13 +50,14 @@ final class NewProcess {
         }
     }
 
-    /// Sends a message to the new process. The caller keeps ownership of the descriptors.
+    /// Sends a message and file descriptors to the new process of an upgrade, and returns whether that succeeded. The
+    /// caller keeps ownership of the descriptors.
     func send(_ message: UpgradeMessage, _ descriptors: [Int32] = []) -> Bool {
         channel.send(message.encoded(), descriptors)
     }
 
-    /// Describes how the new process ended. If it never sent its hello, the description uses the launcher's exit
-    /// status.
+    /// Describes how the new process of an upgrade ended. If it never sent its first message, this waits up to a second
+    /// for the exit status of the child that launched it.
     var exitReason: String {
         if process != nil { return "the new process ended" }
         let deadline = Instant.now() + .seconds(1)
@@ -69,8 +71,8 @@ final class NewProcess {
         return "the new process does not respond"
     }
 
-    /// Kills the new process and waits for it to exit. Returns false if it does not exit; its resources must then not
-    /// be given to another process.
+    /// Kills the new process of a failed upgrade and waits for it to exit. Returns false if it does not exit; its
+    /// sockets and data directory must then not be given to another process.
     func kill() -> Bool {
         if let process {
             process.signal(SIGKILL)

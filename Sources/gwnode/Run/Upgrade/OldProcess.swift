@@ -8,14 +8,15 @@ import VirtualIP
 
 /// The new process's handle on the old process during an upgrade.
 final class OldProcess: Sendable {
-    /// The timeout for each message from the old process, which normally finishes its part within a second or two.
+    /// The timeout for each message from the old process during an in-place upgrade. That process normally finishes its
+    /// part within a second or two.
     private static let receiveTimeout = Nanoseconds.seconds(20)
 
     private let channel: DescriptorChannel
     private let preflight = TakeoverPreflight()
 
-    /// Detaches from the parent process and connects to the old process through standard input. Must be called before
-    /// this process starts a second thread, because it forks.
+    /// Detaches from the parent process and connects through standard input to the old process that this one replaces
+    /// in an upgrade. Must be called before this process starts a second thread, because it forks.
     init?() {
         guard clinux_detach() >= 0 else { return nil }
         let raw = FileDescriptor.duplicate(of: STDIN_FILENO)
@@ -56,8 +57,8 @@ final class OldProcess: Sendable {
         }
     }
 
-    /// Receives a batch of client connections from the old process. Returns nil if none arrived, and an empty list if
-    /// the old process has closed the channel.
+    /// Receives a batch of client connections from the old process of an upgrade. Returns nil if none arrived by
+    /// `deadline`, and an empty list if the old process has closed the channel.
     func connections(until deadline: Instant) -> [MigratedConnection]? {
         switch channel.receive(until: deadline) {
         case .timedOut: return nil

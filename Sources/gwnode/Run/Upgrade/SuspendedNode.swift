@@ -37,7 +37,8 @@ final class SuspendedNode {
         (notices.map { [$0] } ?? []) + (guardState?.descriptors ?? [])
     }
 
-    /// Sends the listeners, the state and the descriptors to the new process. Returns false if a send fails.
+    /// Sends the listeners, the node's state and its descriptors to the new process of an upgrade. The in-memory Raft
+    /// state is included only if `continuing` is set. Returns false if a send fails.
     func send(to newProcess: NewProcess, continuing: Bool) -> Bool {
         for (address, descriptors) in listeners {
             for batch in descriptors.chunks(of: DescriptorChannel.maxDescriptors) {
@@ -50,7 +51,8 @@ final class SuspendedNode {
         return newProcess.send(.state(state), sockets + optionalDescriptors)
     }
 
-    /// Returns when the lease or grant that the new process inherits expires, or nil if there is none.
+    /// Returns when the lease on virtual addresses that the new process of an upgrade inherits expires, or nil if there
+    /// is none. `pause` is the duration of a leader's extended lease for the upgrade.
     func leaseEnd(_ pause: Nanoseconds) -> Instant? {
         continuation?.leaderState.map { $0.longLeaseSentAt + pause } ?? continuation?.borrowed?.validUntil
     }

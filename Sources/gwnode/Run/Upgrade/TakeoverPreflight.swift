@@ -7,18 +7,20 @@ import VirtualIP
 /// Checks that the new process of an upgrade can serve everything that the old process serves, since files may have
 /// become unusable after the old process read them. The check must run while the old process can still continue.
 struct TakeoverPreflight {
-    /// The environment variable with the pid of the old process, set if that process has checked its certificate files
-    /// before starting this one. The first release does not set it.
+    /// The environment variable with which the old process of an upgrade says that it has already checked the
+    /// certificate files. Its value is that process's pid. The first gwnode release does not set it.
     private static let variable = "GWNODE_CERTIFICATES_COMPARED_BY"
 
     static var environment: [String] { ["\(variable)=\(getpid())"] }
 
     private let wereCertificatesChecked: Bool
 
-    /// Must be called while the old process is still this process's parent.
+    /// Determines whether the old process of an upgrade has already checked the certificate files. Must be called while
+    /// that process is still this one's parent.
     init() { wereCertificatesChecked = getenv(Self.variable).map { String(cString: $0) } == "\(getppid())" }
 
-    /// Returns the reason why this process must not take over, or nil if it may.
+    /// Returns the reason why this process must not take over in an in-place upgrade, such as an unusable certificate,
+    /// or nil if it may.
     func blocker(_ node: NodeConfiguration) -> String? {
         if let problem = node.certificateProblem { return problem }
         if case .exec(let hook) = node.virtualAddress, access(hook.command, X_OK) != 0 {

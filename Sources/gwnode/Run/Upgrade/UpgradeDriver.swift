@@ -8,10 +8,12 @@ import VirtualIP
 
 /// Runs one upgrade on a dedicated thread, executing the actions that `UpgradeStateMachine` decides on.
 final class UpgradeDriver {
-    /// The minimum time that must remain of the long lease or grant when the switch to the new process starts.
+    /// The minimum time that must remain of the extended lease on the virtual addresses when an in-place upgrade starts
+    /// to switch to the new process.
     private static let minRemainingGrant = Nanoseconds.milliseconds(1500)
     private static let pollIntervalMilliseconds: Int32 = 1
-    /// The interval at which idle connections are handed to the new process during the first `fastTransferPeriod`.
+    /// The interval at which idle client connections are handed to the new process of an upgrade during the first
+    /// `fastTransferPeriod`.
     private static let fastTransferInterval = Nanoseconds.milliseconds(2)
     private static let slowTransferInterval = Nanoseconds.milliseconds(20)
     private static let fastTransferPeriod = Nanoseconds.seconds(5)
@@ -23,10 +25,12 @@ final class UpgradeDriver {
     private var newProcess: NewProcess?
     private var suspended: SuspendedNode?
     private var departing: DepartingConnections?
-    /// The idle connections that the workers have released, but that have not been sent to the new process yet.
+    /// The idle client connections that the workers have released, but that have not been sent to the new process of
+    /// the upgrade yet.
     private var pendingSockets: [DetachedSocket] = []
     private var outcome: UpgradeStateMachine.Outcome?
-    /// The time at which this process must close its own listeners on virtual addresses, because the lease expires.
+    /// The time at which the lease on the virtual addresses expires during an upgrade, so that this process must close
+    /// its own listeners on them.
     private var leaseEnd = Instant.distantFuture
     private var suspendedAt: Instant?
     private(set) var consensusPause: Nanoseconds?
@@ -46,13 +50,14 @@ final class UpgradeDriver {
             guard let event else { continue }
             performAll(sequence.handle(event, at: .now()))
         }
-        // The new process has its own descriptors by now, so close the duplicates.
+        // The upgrade has finished, so close the duplicates of the listening sockets and other descriptors that were
+        // kept for a rollback.
         suspended = nil
         return outcome ?? .failed(because: "the upgrade ended without a result")
     }
 
-    /// Performs the actions in order, but stops after a fatal error. No process may be started while one that could not
-    /// be killed is still running.
+    /// Performs the upgrade state machine's actions in order, but stops after a fatal error. No process may be started
+    /// while one that could not be killed is still running.
     private func performAll(_ actions: [UpgradeStateMachine.Action]) {
         for action in actions {
             perform(action)
@@ -60,7 +65,8 @@ final class UpgradeDriver {
         }
     }
 
-    /// Hands connections to the new process as they become idle. Returns when all connections have closed or moved.
+    /// Hands client connections to the new process of the upgrade as they become idle. Returns when all connections
+    /// have closed or moved.
     func transferRemainingConnections() {
         let startTime = Instant.now()
         while !node.workers.haveAllExited {
@@ -97,7 +103,8 @@ final class UpgradeDriver {
         case .refused(let reason): return .refused(reason)
         case .consensusStarted: return .consensusStarted
         case .serving:
-            // The new process now owns the listeners and is responsible for the lease.
+            // The new process is serving, so this one no longer has to close its listeners when the lease on the
+            // virtual addresses expires.
             leaseEnd = .distantFuture
             consensusPause = suspendedAt.map { .now() - $0 }
             return .serving
@@ -150,8 +157,8 @@ final class UpgradeDriver {
                 "the other nodes did not agree to the pause for the switch; see `gwnode status`"))
     }
 
-    /// Returns whether the leases and grants of this node and its borrowers last until the switch to the new process is
-    /// over.
+    /// Returns whether the leases on the virtual addresses that this node holds or has lent to others last through the
+    /// pause in consensus that an in-place upgrade causes.
     private func outlastsPause(_ raft: RaftCoreStatus, at now: Instant) -> Bool {
         let minimumEnd = now + Self.minRemainingGrant
         guard raft.role == .leader else {
@@ -171,8 +178,8 @@ final class UpgradeDriver {
         events.append(.suspended)
     }
 
-    /// Closes the listeners on the virtual addresses. Without a guard, nothing else would remove them when the lease
-    /// expires.
+    /// Closes the listeners on the virtual addresses when their lease expires during an upgrade. On a node without a
+    /// guard process to remove the addresses, nothing else would stop serving them.
     private func releaseAddresses() {
         leaseEnd = .distantFuture
         let addresses = Set(node.view.current?.heldAddresses ?? [])
@@ -200,7 +207,8 @@ final class UpgradeDriver {
             }
             let message = UpgradeMessage.connections(unread: batch.map(\.unread))
             guard newProcess?.send(message, batch.map(\.descriptor)) == true else {
-                // Keep the connections while the sequence is running, because a rollback process may still take them.
+                // The idle connections could not be sent. Close them only if the upgrade has finished, because until
+                // then a process started for a rollback may still take them.
                 if sequence.isFinished { closePendingSockets() }
                 return
             }

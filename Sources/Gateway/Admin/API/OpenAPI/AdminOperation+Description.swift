@@ -168,7 +168,8 @@ extension OperationDescription.Body {
 }
 
 extension OperationDescription {
-    /// Describes a read that is linearizable by default and accepts the `stale` parameter.
+    /// Returns the OpenAPI description of a read operation that is linearizable by default and accepts the `stale`
+    /// parameter.
     fileprivate static func readOperation(
         _ tag: Tag, _ summary: String, _ type: any Decodable.Type, _ parameters: [Parameter] = [],
         errorStatuses: [UInt16] = []

@@ -6,7 +6,8 @@ import State
 enum DocumentSchema {
     static func of<Document: Decodable>(_ type: Document.Type) -> JSONValue { schema(of: type).schema }
 
-    /// Returns the schema of a type, and a placeholder value with which the enclosing type's decoding can continue.
+    /// Returns the JSON Schema of a type, and a placeholder value with which the enclosing type's decoding can
+    /// continue.
     static func schema<Value: Decodable>(of type: Value.Type) -> (schema: JSONValue, sample: Value) {
         if let (schema, sample) = primitive(type) { return (schema, forceCast(sample)) }
         if let list = type as? any ArraySchemaProviding.Type { return (list.schema, forceCast(list.empty)) }
@@ -114,7 +115,7 @@ private final class SchemaRecorder: Decoder {
         let recorder: SchemaRecorder
         let codingPath: [any CodingKey] = []
 
-        /// Records the value as nullable, because a type that checks for null also encodes it.
+        /// Marks the value as nullable in the derived JSON Schema, because a type that checks for null also encodes it.
         func decodeNil() -> Bool {
             recorder.single = .null
             return false
@@ -132,7 +133,8 @@ private final class SchemaRecorder: Decoder {
         let codingPath: [any CodingKey] = []
         let allKeys: [Key] = []
 
-        /// Records the key as optional, because synthesized decoding calls this method only for optional properties.
+        /// Marks the key as optional in the derived JSON Schema, because synthesized decoding calls this method only
+        /// for optional properties.
         func contains(_ key: Key) -> Bool {
             recorder.optional.insert(key.stringValue)
             return true

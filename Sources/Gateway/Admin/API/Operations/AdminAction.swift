@@ -20,9 +20,10 @@ package enum AdminAction: Sendable {
     /// Reads the configuration at the given revision, or the active configuration if the revision is nil.
     case readConfiguration(Revision?, AdminServices.Consistency)
     case history(AdminServices.Consistency)
-    /// Compares two revisions. `from` defaults to the previous revision and `to` to the active one.
+    /// Compares two configuration revisions. `from` defaults to the previous revision and `to` to the active one.
     case diff(from: Revision?, to: Revision?, AdminServices.Consistency)
-    /// Restores an earlier revision. Unless `expected` is nil, the active revision must be among its elements.
+    /// Restores an earlier configuration revision. Unless `expected` is nil, the active revision must be among its
+    /// elements.
     case rollback(to: Revision?, expected: [Revision]?)
     case validate(ConfigurationUpload)
     case apply(ConfigurationUpload, expected: [Revision]?)
@@ -45,7 +46,8 @@ package enum AdminAction: Sendable {
     case transferLeadership(to: NodeID?)
     case readKey(KeyName, AdminServices.Consistency)
     case listKeys(prefix: String, AdminServices.Consistency)
-    /// Sets a key, or deletes it if `value` is nil, provided that one of the conditions is met.
+    /// Sets a key in the key-value store, or deletes it if `value` is nil, provided that one of the preconditions is
+    /// met.
     case changeKey(KeyName, value: [UInt8]?, [KeyChange.Condition])
     case snapshot(AdminServices.Consistency)
     case consumers(AdminServices.Consistency)

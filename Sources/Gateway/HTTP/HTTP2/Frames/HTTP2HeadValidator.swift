@@ -6,7 +6,8 @@ public struct HTTP2HeadValidator {
 
     public enum FieldVerdict {
         case forward
-        /// The field is harmless but meaningless here, so it is dropped.
+        /// The field is harmless but meaningless in this message, such as Content-Length in a trailer section, so it is
+        /// dropped.
         case ignore
         case malformed
     }

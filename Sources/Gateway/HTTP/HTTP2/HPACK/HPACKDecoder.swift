@@ -62,8 +62,8 @@ public struct HPACKDecoder {
         var field: HTTP2Field
         if index > 0 {
             field = try self.field(index)
-            // Only the name is reused from the table entry. The entry's invalid value must not taint later messages,
-            // which may belong to other users.
+            // This field reuses only the name of an HPACK table entry. An invalid value in that entry must not
+            // invalidate later messages, which may belong to other users.
             if !field.isValid { field.isValid = HTTP2Field.isValidName(field.name) }
             // Copy the name, because inserting the new field may evict the entry that holds it.
             if index > StaticTable.count, addsToTable { field.name = reader.copyToScratch(field.name) }

@@ -15,8 +15,8 @@ public struct HPACKEncoder {
     /// `nameBuckets` by name alone.
     private var fieldBuckets = InlineArray<64, UInt8>(repeating: 0)
     private var nameBuckets = InlineArray<64, UInt8>(repeating: 0)
-    /// The hashes of recent fields that were not found in the dynamic table. A field that misses a second time is
-    /// added.
+    /// The hashes of recent fields that were not found in the HPACK dynamic table. A field that misses a second time is
+    /// added to the table.
     private var missedHashes = InlineArray<64, UInt16>(repeating: 0)
     /// Predicts each field's table entry from the field's position and the head's field count, since most heads
     /// resemble the previous one. A value is a ring index in the dynamic table, or `staticGuessBase` plus a static
@@ -63,7 +63,8 @@ public struct HPACKEncoder {
         return output.end
     }
 
-    /// Returns the HPACK index of the guessed table entry if that entry equals `field`, and nil otherwise.
+    /// Checks a prediction, made from earlier heads, of which HPACK table entry holds `field`. Returns the entry's
+    /// index if the prediction is right, and nil otherwise.
     @inline(__always)
     private func guessedIndex(_ field: HTTP2FieldList.Field, from guess: UInt8) -> Int? {
         if guess >= Self.staticGuessBase {

@@ -1,7 +1,7 @@
 /// The Huffman code for HPACK string literals (RFC 7541 appendix B). The code is canonical, so the code lengths alone
 /// define it.
 struct HuffmanCode: Sendable {
-    /// The single instance, whose tables are never freed.
+    /// The shared Huffman coding tables, which are never freed.
     static let shared = HuffmanCode()
 
     /// The code length in bits for each byte value, and lastly for the EOS symbol, which must never appear in a string.
@@ -106,8 +106,8 @@ struct HuffmanCode: Sendable {
             remaining >= 8
             ? start.loadUnaligned(fromByteOffset: position, as: UInt64.self)
             : HPACKFieldHash.loadPartialWord(start + position, remaining)
-        // A byte that fits only partly is loaded again by the next refill. That is harmless, because the same bits are
-        // ORed in.
+        // An input byte that fits only partly into the bit buffer is loaded again by the next refill. That is harmless,
+        // because the same bits are ORed in.
         bits |= UInt64(bigEndian: word) &>> UInt64(bitCount)
         let count = min(remaining, (64 &- bitCount) / 8)
         position &+= count

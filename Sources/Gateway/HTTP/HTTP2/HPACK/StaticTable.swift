@@ -1,6 +1,6 @@
 /// The HPACK static table (RFC 7541 appendix A).
 struct StaticTable: Sendable {
-    /// The single instance, whose tables are never freed.
+    /// The shared instance of the HPACK static table, whose memory is never freed.
     static let shared = StaticTable()
     static let count = 61
 
@@ -47,7 +47,8 @@ struct StaticTable: Sendable {
     @inline(__always)
     subscript(index: Int) -> HTTP2Field { entries[index] }
 
-    /// Returns the index of the first entry with `name`, whose hash is `hash`, or 0 if there is none.
+    /// Returns the index of the first HPACK static table entry with `name`, whose hash is `hash`, or 0 if there is
+    /// none.
     func firstIndex(_ name: UnsafeRawBufferPointer, _ hash: UInt64) -> Int {
         var bucket = Int(truncatingIfNeeded: hash) & (Self.bucketCount - 1)
         while nameBuckets[bucket] != 0 {
@@ -57,8 +58,8 @@ struct StaticTable: Sendable {
         return 0
     }
 
-    /// Returns the index of the entry that has `value` and the same name as the entry at `index`, or nil if there is
-    /// none.
+    /// Returns the index of the HPACK static table entry that has `value` and the same name as the entry at `index`, or
+    /// nil if there is none.
     func index(of value: UnsafeRawBufferPointer, from index: Int) -> Int? {
         var index = index
         while !entries[index].value.isEmpty {

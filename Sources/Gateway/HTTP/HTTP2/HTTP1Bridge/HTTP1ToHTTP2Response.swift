@@ -21,12 +21,12 @@ public struct HTTP1ToHTTP2Response {
     private var isChunked = false
     private var webSocketAccept = UnsafeRawBufferPointer.empty
 
-    /// Translates the HTTP/1.1 response head in `bytes` into `fields`, starting with `:status`. Returns nil if `bytes`
-    /// does not start with a status line.
+    /// Translates the HTTP/1.1 response head in `bytes` into HTTP/2 `fields`, starting with `:status`. Returns nil if
+    /// `bytes` does not start with a status line.
     ///
     /// - Parameters:
-    ///   - traits: The traits of the request.
-    ///   - key: The key that the backend must have accepted if the request is for a WebSocket.
+    ///   - traits: The properties of the request, such as whether it is a HEAD request or a WebSocket.
+    ///   - key: The Sec-WebSocket-Key that the backend must have accepted if the request is for a WebSocket.
     public init?(
         _ bytes: UnsafeRawBufferPointer, to traits: HTTP2ToHTTP1Request.StreamTraits, key: WebSocketKey?,
         into fields: inout HTTP2FieldList
@@ -84,8 +84,8 @@ public struct HTTP1ToHTTP2Response {
         }
     }
 
-    /// Maps a valid WebSocket 101 response to 200. In HTTP/2 any 2xx status opens the tunnel, so other successful
-    /// responses from the backend become 502.
+    /// Translates the backend's response to a WebSocket handshake for an HTTP/2 client. A valid 101 becomes 200. An
+    /// invalid 101 or a 2xx becomes 502, because in HTTP/2 any 2xx status would open the tunnel.
     private mutating func decideTunnel(_ key: WebSocketKey?, _ fields: inout HTTP2FieldList) {
         if status == 101, key?.isAccepted(by: webSocketAccept) == true {
             (status, body) = (200, .tunnel)

@@ -16,20 +16,21 @@ public struct HTTP2ToHTTP1Request {
         public init() {}
     }
 
-    /// Extra buffer space for the text that the translation adds to the client's fields.
+    /// Extra buffer space for the text that translating an HTTP/2 request to HTTP/1.1 adds to the client's fields.
     private static let margin = 1024
 
     public let maxHeadBytes: Int
     private let storage: UnsafeMutableRawBufferPointer
     private var output: HeadWriter
-    /// Holds the pseudo-header values until the request line is written, and the cookie values after that.
+    /// A scratch buffer for translating an HTTP/2 request. It holds the pseudo-header values until the HTTP/1.1 request
+    /// line is written, and the cookie values after that.
     private var sideBuffer: HeadWriter
     private var method = 0..<0
     private var path = 0..<0
     private var connectProtocol = 0..<0
     private var authority = 0..<0
     private var hasStartLine = false
-    /// The length of the request line and the Host field, or 0 if they did not fit.
+    /// The length of the translated request line and Host field, or 0 if they did not fit in the output buffer.
     private var startLineBytes = 0
     private var isTooLong = false
     private var hasLength = false
@@ -48,7 +49,8 @@ public struct HTTP2ToHTTP1Request {
 
     public func deallocate() { storage.deallocate() }
 
-    /// The translated head. It is complete after `finish` and valid until the next `reset`.
+    /// The request head, translated from HTTP/2 to HTTP/1.1. It is complete after `finish` and valid until the next
+    /// `reset`.
     public var bytes: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: storage[..<(isTooLong ? storage.count / 2 : output.end)])
     }
@@ -118,7 +120,8 @@ public struct HTTP2ToHTTP1Request {
         let isConnect = method.equalsExactly("CONNECT")
         traits.isTunnel = isConnect && stored(connectProtocol).equalsExactly("websocket")
         traits.isHead = method.equalsExactly("HEAD")
-        // A target in absolute-form would name a second host.
+        // Reject a `:path` that is an absolute URL, because in the HTTP/1.1 request line it would name a second host
+        // besides `:authority`.
         if !target.isEmpty, target.first != .slash, !target.equalsExactly("*") { isAmbiguous = true }
         if traits.isTunnel { output.write("GET") } else { output.write(method) }
         output.write(.space)
@@ -147,14 +150,15 @@ public struct HTTP2ToHTTP1Request {
         if !writtenAuthority.isEqualIgnoringCase(to: value) { isAmbiguous = true }
     }
 
-    /// Marks the end of the client's fields and returns the traits of the request.
+    /// Ends the fields of an HTTP/2 request head, writing the HTTP/1.1 request line if it is still missing. Returns the
+    /// properties that determine the stream's framing.
     public mutating func endFields() -> StreamTraits {
         if !hasStartLine { writeStartLine() }
         return traits
     }
 
-    /// Completes the head. Call `endFields` first. A head that did not fit comes out unterminated and longer than
-    /// `maxHeadBytes`.
+    /// Completes the translated HTTP/1.1 request head. Call `endFields` first. A head that did not fit comes out
+    /// unterminated and longer than `maxHeadBytes`, so that the parser rejects it.
     ///
     /// - Parameters:
     ///   - endsStream: True if the request has no body.
@@ -177,7 +181,8 @@ public struct HTTP2ToHTTP1Request {
         if isTooLong || output.count == nil || sideBuffer.count == nil { markTooLong() }
     }
 
-    /// Completes a trailer section. A section that did not fit comes out unterminated and too long.
+    /// Completes a trailer section that was translated to HTTP/1.1. A section that did not fit comes out unterminated
+    /// and too long, so that the parser rejects it.
     public mutating func finishTrailer() {
         if output.count == nil { markTooLong() }
     }

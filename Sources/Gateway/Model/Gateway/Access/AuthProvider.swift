@@ -30,7 +30,7 @@ package enum AuthMethod: Hashable, Sendable, CustomStringConvertible {
 /// An authentication method that the operator defines, in addition to the built-in `key` and `basic`.
 package struct AuthProvider: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
-        /// Accepts a consumer's API key in this header only.
+        /// Accepts a consumer's API key only in the given header, instead of the default headers.
         case key(header: String)
         /// Accepts JSON Web Tokens as bearer tokens.
         case jwt(JWTSettings)

@@ -4,8 +4,8 @@ package struct ForwardAuthSettings: Equatable, Sendable {
     package var upstream: String
     /// The path of the auth subrequest, optionally with a query.
     package var path: String
-    /// The headers to copy from the auth server's response into the request to the backend. The first header names the
-    /// consumer.
+    /// The headers to copy from the auth server's response into the request to the backend. The value of the first one
+    /// is taken as the name of the authenticated consumer.
     package var copyHeaders: [String]
     /// The URL to which unauthenticated browsers are redirected. If nil, they get 401.
     package var signIn: Template?

@@ -15,9 +15,9 @@ extension RouteBehavior {
         providers.filter { auth.contains(.provider($0.name)) }.flatMap(\.identityHeaders)
     }
 
-    /// Returns the identity headers of the auth providers that this route does not use. A backend cannot tell which
-    /// route a request took, so the route strips these headers too. Credentials are preserved, because backends verify
-    /// them and other routes need them.
+    /// Returns the identity headers of the auth providers that this route does not use. The route strips them so that
+    /// clients cannot forge them, because a backend cannot tell which route a request took. Authorization, Cookie and
+    /// the headers in `keep` are excluded, because backends may need them.
     package func foreignIdentityHeaders(of providers: [AuthProvider]) -> [String] {
         let names = providers.filter { !auth.contains(.provider($0.name)) }.flatMap(\.identityHeaders)
         if names.isEmpty { return [] }

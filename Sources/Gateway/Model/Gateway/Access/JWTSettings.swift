@@ -41,7 +41,7 @@ package struct JWTSettings: Equatable, Sendable {
     package var leeway: Nanoseconds
     package var conditions: [ClaimCondition]
     package var headers: [ClaimHeader]
-    /// The claim whose value names the consumer.
+    /// The JWT claim whose value becomes the name of the authenticated consumer.
     package var consumerClaim: String
     package var groupsClaim: String?
     /// The characters that separate groups when the groups claim is a single string. If nil, only scope claims are

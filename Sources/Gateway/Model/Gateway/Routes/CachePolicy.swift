@@ -21,7 +21,8 @@ package struct CachePolicy: Hashable, Sendable {
     package var key: Key
     /// Whether requests with cookies may be served from the shared cache.
     package var ignoreCookies: Bool
-    /// Whether a node fetches a response through the peer that owns its URL instead of directly from a backend.
+    /// Whether a cache miss is fetched through the cluster node that is responsible for caching its URL, instead of
+    /// directly from a backend.
     package var askOtherNodes: Bool
 
     package init(

@@ -22,8 +22,8 @@ package struct Route: Hashable, Sendable {
     package var match: RouteMatch
     /// The names of the listeners that the route applies to. An empty list means all listeners.
     package var listeners: [String]
-    /// Whether this route for any host competes with each host's own routes. If false, it only gets requests that no
-    /// route for their host matches.
+    /// Whether this catch-all route also competes with the routes of specific hosts. If false, it only gets requests
+    /// that no route for their host matches.
     package var everyHost: Bool
     package var action: RouteAction
     /// The route's overrides of its upstreams' timeouts and retries.
@@ -54,7 +54,8 @@ package struct Route: Hashable, Sendable {
         self.init(hosts: [host], paths: [path], action: .upstream(upstream), policy: policy)
     }
 
-    /// The names of the upstreams that serve this route's requests, excluding the mirror.
+    /// The names of the upstreams that serve this route's requests, excluding an upstream that only gets mirrored
+    /// copies.
     package var upstreams: [String] {
         switch action {
         case .upstream(let name): [name]

@@ -41,7 +41,7 @@ package struct RouteResponse: Hashable, Sendable {
     /// The response body. If nil, an error status gets the gateway's built-in error page and any other status gets an
     /// empty body.
     package var body: Template?
-    /// The value of the `Content-Type` header.
+    /// The `Content-Type` header of the route's fixed response.
     package var type: String
 
     package init(status: Int = 200, body: Template? = nil, type: String = RouteResponse.defaultType) {

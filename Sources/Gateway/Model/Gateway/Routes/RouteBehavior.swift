@@ -16,7 +16,7 @@ package struct RouteBehavior: Hashable, Sendable {
     package var cors: CORSPolicy?
     /// The custom error pages, with the narrowest status range first. The first page that covers a status applies.
     package var errors: [ErrorPage]
-    /// The maximum size of a request body, or nil to use the limit for all clients.
+    /// The route's maximum size of a request body, or nil to use the gateway-wide limit.
     package var bodyBytes: UInt64?
     /// Whether the route's requests are written to the access log.
     package var accessLog: Bool
@@ -25,14 +25,16 @@ package struct RouteBehavior: Hashable, Sendable {
     package var rateLimits: [String]
     /// The accepted authentication methods, any one of which suffices. An empty list requires no authentication.
     package var auth: [AuthMethod]
-    /// The allowed consumers, by name or as `group:NAME`. An empty list allows every consumer.
+    /// The consumers (authenticated API clients) that may use the route, by name or as `group:NAME`. An empty list
+    /// allows every consumer.
     package var consumers: [String]
     /// The compression settings, or nil to pass response bodies on unchanged.
     package var compression: CompressionPolicy?
     /// The cache settings, or nil if the route caches nothing.
     package var cache: CachePolicy?
-    /// The ways in which backends might interpret a path. A request is rejected if, interpreted in one of these ways,
-    /// it would reach access rules that this route lacks.
+    /// The ways in which backends might interpret a path differently from the gateway, such as decoding `%2F`. A
+    /// request is rejected if, interpreted in one of these ways, it would match a route with access rules that this
+    /// route lacks.
     package var pathReadings: [PathInterpretationKind]
 
     package init(
@@ -89,7 +91,8 @@ package struct HeaderEdits: Hashable, Sendable {
     /// The headers to add alongside any existing headers with the same name.
     package var add: [HeaderLine]
     package var remove: [String]
-    /// The request headers that clients may send even though the auth providers of other routes set them.
+    /// The identity headers that this route accepts from clients. They would otherwise be stripped, because the auth
+    /// providers of other routes set them.
     package var keep: [String]
 
     package init(set: [HeaderLine] = [], add: [HeaderLine] = [], remove: [String] = [], keep: [String] = []) {
@@ -117,7 +120,7 @@ package struct ErrorPage: Hashable, Sendable {
     /// The statuses that the error page covers, within 400…599.
     package var statuses: ClosedRange<Int>
     package var body: Template
-    /// The value of the `Content-Type` header.
+    /// The `Content-Type` header of the error page.
     package var type: String
     /// Whether the page also replaces error responses from backends, not only the gateway's local error responses.
     package var replacesBackendErrors: Bool

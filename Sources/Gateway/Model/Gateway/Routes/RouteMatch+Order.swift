@@ -1,8 +1,8 @@
 import HTTP
 
 extension Route {
-    /// The precedence among routes with the same host and path. The highest rank is tried first. More conditions rank
-    /// higher, and the kinds of condition break ties.
+    /// The precedence among routes with the same host and path. The highest rank is tried first. More `match`
+    /// conditions rank higher, and the kinds of condition break ties.
     package var rank: Int {
         let conditions = match.headers + match.query
         let strength = conditions.reduce(0) { sum, condition in

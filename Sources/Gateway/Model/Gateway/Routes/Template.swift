@@ -6,7 +6,7 @@ package struct Template: Hashable, Sendable {
     package enum Variable: String, Hashable, Sendable, CaseIterable {
         /// The requested host, without a port.
         case host
-        /// The requested path.
+        /// A template variable that expands to the requested path.
         case path
         /// The remainder of the path after the route's prefix. It is empty or starts with exactly one slash.
         case rest
@@ -17,7 +17,8 @@ package struct Template: Hashable, Sendable {
         /// The client's IP address.
         case client
         case requestId
-        /// The name of the authenticated consumer. It is empty before authentication and if there is no consumer.
+        /// A template variable that expands to the name of the authenticated consumer. It is empty before
+        /// authentication and if there is no consumer.
         case consumer
         /// The complete requested URL, percent-encoded for use in a query.
         case url

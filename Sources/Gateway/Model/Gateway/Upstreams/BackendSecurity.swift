@@ -23,8 +23,8 @@ package enum BackendSecurity: Hashable, Sendable {
     }
 }
 
-/// The TLS clients for all upstreams, built from this node's certificate files. Upstreams with equal TLS settings share
-/// one client.
+/// The TLS client contexts for connections to backends, built from this node's certificate files. Upstreams with equal
+/// TLS settings share one context.
 package struct BackendSecurityTable: Sendable {
     private let bySettings: [TLSClientSettings: BackendSecurity]
 
@@ -32,7 +32,10 @@ package struct BackendSecurityTable: Sendable {
 
     package static let none = BackendSecurityTable([:])
 
-    /// - Parameter name: The backend's host name, if it has one.
+    /// Returns how connections to one of the upstream's backends are secured: with TLS or in plaintext. The result is
+    /// `unusable` if the TLS files are not loaded.
+    ///
+    /// - Parameter name: The backend's host name, if it has one, which is the default TLS server name.
     package func security(of upstream: Upstream, named name: String?) -> BackendSecurity {
         guard let settings = upstream.tls?.withDefaultServerName(name) else { return .plain }
         return bySettings[settings] ?? .unusable("its TLS files have not been loaded yet")

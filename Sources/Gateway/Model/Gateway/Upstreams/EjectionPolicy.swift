@@ -5,14 +5,15 @@ import Posix
 package struct EjectionPolicy: Equatable, Sendable {
     /// The number of consecutive failed requests that eject a backend, from 0 to 1000. 0 disables this check.
     package var consecutiveFailures: Int
-    /// By how many percentage points a backend's failure rate may exceed that of the other backends, from 0 to 100. 0
-    /// disables the comparison.
+    /// By how many percentage points a backend's failure rate may exceed that of the other backends before it is
+    /// ejected, from 0 to 100. 0 disables the comparison.
     package var excessPercent: Int
     /// The minimum number of requests per `interval` for a backend's failure rate to be compared with the others.
     package var minimumRequests: Int
     /// The period over which the failure rates of backends are compared.
     package var interval: Nanoseconds
-    /// The duration of a first ejection. The nth consecutive ejection lasts n times as long, up to `maximumTime`.
+    /// How long outlier detection ejects a backend the first time. The nth consecutive ejection lasts n times as long,
+    /// up to `maximumTime`.
     package var time: Nanoseconds
     package var maximumTime: Nanoseconds
     /// The maximum percentage of backends that may be ejected at once, from 0 to 100. The last backend is never
@@ -36,8 +37,8 @@ package struct EjectionPolicy: Equatable, Sendable {
 
     package static let standard = EjectionPolicy()
 
-    /// Returns how many of `count` backends may be ejected at once. The result is rounded up to one, so that ejection
-    /// also works in small upstreams, but one backend always remains.
+    /// Returns how many of `count` backends may be ejected at once. Unless `maximumPercent` is 0, the result is rounded
+    /// up to one, so that ejection also works in small upstreams. One backend always remains.
     package func maxEjected(of count: Int) -> Int {
         maximumPercent == 0 ? 0 : min(count - 1, max(1, count * maximumPercent / 100))
     }

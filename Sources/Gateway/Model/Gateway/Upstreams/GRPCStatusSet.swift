@@ -2,7 +2,7 @@ import HTTP
 
 /// A bit set of the gRPC status codes after which a call may be retried at another backend.
 package struct GRPCStatusSet: Hashable, Sendable {
-    /// The status codes for which another backend might do better. The raw values are gRPC's names.
+    /// The gRPC status codes after which a retry at another backend might succeed. The raw values are gRPC's names.
     package enum Member: String, CaseIterable, Sendable {
         case cancelled = "CANCELLED"
         case unknown = "UNKNOWN"

@@ -14,9 +14,10 @@ package struct HealthCheck: Hashable, Sendable {
     package struct HTTPProbe: Hashable, Sendable {
         /// The path and query of the health check request, starting with `/`.
         package var path: String
-        /// The `Host` header. If nil, the backend's DNS name is sent, or its address if it has no name.
+        /// The `Host` header of the health check request. If nil, the backend's DNS name is sent, or its address if it
+        /// has no name.
         package var host: String?
-        /// The statuses that count as success, within 100…599.
+        /// The HTTP statuses with which a health check passes, within 100…599.
         package var statuses: ClosedRange<Int>
 
         package init(path: String = "/", host: String? = nil, statuses: ClosedRange<Int> = 200...399) {

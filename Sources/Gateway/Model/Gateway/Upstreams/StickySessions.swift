@@ -12,8 +12,8 @@ package struct StickySessions: Equatable, Sendable {
     }
 
     package var cookie: String
-    /// The key of the hash in the cookie, which prevents recovering a backend's address by brute force. If nil, the
-    /// cluster generates and stores one.
+    /// The secret key of the hash in the sticky session cookie, which prevents recovering a backend's address by brute
+    /// force. If nil, the cluster generates and stores one.
     package var secret: String?
     /// Whether the cookie has the Secure attribute, so that browsers send it only over TLS.
     package var isSecure: Bool

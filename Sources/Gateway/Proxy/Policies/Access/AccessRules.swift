@@ -9,7 +9,8 @@ struct AccessRules {
     /// At most this many candidate API keys in one request are looked up.
     private static let maxKeysPerRequest = 4
 
-    /// Consumer names, and groups as `group:NAME`. An empty list allows every consumer.
+    /// The names of the API consumers that may use the route, with groups written as `group:NAME`. An empty list allows
+    /// every authenticated consumer.
     private let allowedConsumers: UnsafeBufferPointer<UnsafeRawBufferPointer>
     /// The header fields from which backends learn the consumer's identity. Clients must not be able to set them.
     let identityFields: FieldNameSet
@@ -28,6 +29,8 @@ struct AccessRules {
     /// The `WWW-Authenticate` field lines for a client that presented an invalid bearer token (RFC 6750 section 3).
     let invalidTokenChallenge: UnsafeRawBufferPointer
 
+    /// Compiles the authentication and authorization rules of a route.
+    ///
     /// - Parameters:
     ///   - providers: All configured auth providers, not only those of this route.
     ///   - issuers: The JWT issuers, by auth provider name.
@@ -88,12 +91,12 @@ struct AccessRules {
         return nil
     }
 
-    /// Whether `epoch` is the current epoch of one of the route's JWT issuers, so that a token verified in it is still
-    /// valid.
+    /// Whether `epoch` is the current key epoch of one of the route's JWT issuers. An issuer's epoch changes when it
+    /// withdraws a key, so a cached token verification is valid only if this is true.
     func isCurrentEpoch(_ epoch: UInt64) -> Bool { epochs.contains { $0.pointee.load(ordering: .acquiring) == epoch } }
 
-    /// Returns the consumer whose API key the request carries, and drops the field with the key so that it is not
-    /// forwarded.
+    /// Returns the consumer whose API key the request carries, or nil if there is none. Drops the header field with
+    /// that key so that it is not forwarded.
     func consumer(
         of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         among consumers: ConsumerIndex
@@ -134,8 +137,8 @@ struct AccessRules {
         }
     }
 
-    /// Adds the fields that tell the backend who the consumer is, and drops any that the client sent, in whatever
-    /// spelling.
+    /// Adds the header fields that tell the backend which consumer has authenticated. Drops any such fields that the
+    /// client sent, in whatever spelling, so that it cannot forge an identity.
     func addIdentityFields(
         _ consumer: UnsafePointer<CompiledConsumer>, of head: RequestHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable, to edits: inout RequestEdits

@@ -3,8 +3,8 @@ import Model
 import Posix
 import TLS
 
-/// An immutable snapshot of all consumers for lookups by workers. It is rebuilt whenever a consumer changes, and
-/// routing tables keep it alive.
+/// An immutable snapshot of all API consumers (clients with credentials), in which workers look up API keys and names.
+/// It is rebuilt whenever a consumer changes, and routing tables keep it alive.
 package final class ConsumerDirectory: @unchecked Sendable {
     let index: ConsumerIndex
     private let arena = MemoryArena()
@@ -26,14 +26,17 @@ struct CompiledConsumer {
     let passwordHash: UnsafeRawBufferPointer
     let passwordDigest: SecretDigest
 
-    /// - Parameter extraLines: Field lines for backends in addition to `X-Consumer-Name` and `X-Consumer-Groups`.
+    /// Compiles an API consumer into `arena`, with the header lines that identify it to backends.
+    ///
+    /// - Parameter extraLines: Header lines for backends in addition to `X-Consumer-Name` and `X-Consumer-Groups`.
     private init(
         _ name: String, groups: [String], passwordHash: PasswordHash? = nil, extraLines: String = "",
         in arena: MemoryArena
     ) {
         self.name = arena.copy(name)
         self.groups = arena.copy(groups.map { arena.copy("group:\($0)") })
-        // Backends would parse a group name that contains a comma as two groups.
+        // Leave group names with a comma out of `X-Consumer-Groups`, because backends would parse such a name as two
+        // groups.
         let forwardableGroups = groups.filter { !$0.utf8.contains(UInt8(ascii: ",")) }
         let groupLine =
             forwardableGroups.isEmpty ? "" : "X-Consumer-Groups: \(forwardableGroups.joined(separator: ", "))\r\n"
@@ -57,7 +60,7 @@ struct CompiledConsumer {
 struct ConsumerIndex {
     private struct KeySlot {
         var digest: SecretDigest
-        /// An index into `consumers`, or -1 if the slot is empty.
+        /// The index in `consumers` of the consumer that owns this API key, or -1 if the hash table slot is empty.
         var consumer: Int32
     }
 

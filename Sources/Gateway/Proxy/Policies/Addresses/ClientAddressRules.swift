@@ -9,7 +9,8 @@ struct ClientAddressRules {
         var isAllowed: Bool
     }
 
-    /// The rules, sorted by descending prefix length.
+    /// The allow and deny rules for client networks, sorted by descending prefix length so that the first match is the
+    /// most specific.
     private let rules: UnsafeBufferPointer<Rule>
     /// Whether a client that matches no rule is allowed.
     private let allowsByDefault: Bool

@@ -6,7 +6,7 @@ import Posix
 struct CORSRules {
     private struct OriginPattern {
         var scheme: UnsafeRawBufferPointer
-        /// The part of the pattern after the wildcard, or the whole origin if there is no wildcard.
+        /// The part of an allowed-origin pattern after the wildcard, or the whole origin if there is no wildcard.
         var suffix: UnsafeRawBufferPointer
         var isWildcard: Bool
 

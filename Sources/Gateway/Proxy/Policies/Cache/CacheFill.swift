@@ -6,29 +6,32 @@ import Posix
 package final class CacheFill: @unchecked Sendable {
     /// A response with a larger head is not cached.
     private static let maxHeadBytes = 16 << 10
-    /// How long other requests wait for a fill before they fetch the response themselves.
+    /// How long other requests wait for one request to fetch a response into the cache, before they go to the backend
+    /// themselves.
     static var lockTimeout: Nanoseconds { .seconds(5) }
 
     let resource: CachedResource
     let scope: UInt64
     private let forwardedURL: [UInt8]
     let coding: ContentCoding?
-    /// Whether the request identified its client. No other request waits for such a fill, because the response may be
-    /// private.
+    /// Whether the request that fills the cache carried credentials. No other request waits for its response, which may
+    /// be private.
     let hasCredentials: Bool
-    /// After this time another request may start its own fill, because this one advances only as fast as its client
-    /// reads.
+    /// After this time, other requests no longer wait for this cache fill and may start their own, because a fill
+    /// advances only as fast as its client reads.
     let lockExpiresAt: Instant
-    /// Whether the response is fetched from a peer's cache instead of from the backend.
+    /// Whether the response is fetched from a cluster node's cache instead of from the backend.
     let isFromPeer: Bool
     /// The request head as the backend receives it.
     var requestHead: [UInt8]
-    /// The request's values for the fields on which earlier responses for this URL varied.
+    /// The request's values for the header fields in the `Vary` of earlier responses for this URL. Only requests with
+    /// the same values wait for this cache fill.
     private let varyFields: [VaryField]
-    /// The requests that are waiting for this fill. The cache shard's lock protects the list.
+    /// The requests that are waiting for this response to be fetched into the cache. The cache shard's lock protects
+    /// the list.
     var waiters: [SuspendedRequest] = []
-    /// Whether the URL was purged or a newer response was stored during the fill, so that its response must not be
-    /// stored.
+    /// Whether the URL was purged or a newer response was cached while this response was being fetched, so that it must
+    /// not be stored.
     var isInvalidated = false
     /// The response received so far. Only the worker that owns the request may access this property and
     /// `reservedBytes`.
@@ -53,7 +56,8 @@ package final class CacheFill: @unchecked Sendable {
 
     deinit { pending?.body.discard() }
 
-    /// Whether this fill's response is likely to match another request, so that the request can wait for it.
+    /// Whether the response that is being fetched into the cache is likely to match the request of `lookup` too, so
+    /// that this request can wait for it.
     func mayServe(
         _ lookup: CacheLookup, _ headers: inout BackendHeaders, _ fields: borrowing FieldTable
     ) -> Bool {
@@ -84,11 +88,11 @@ package final class CacheFill: @unchecked Sendable {
             head.fieldCount + CachedResponse.addedFields <= HeadLimits.maximumFields
         else { return false }
         var names = CachedHead.varyFieldNames(settings.keyHeaders, head, source, fields)
-        // Authentication strips the credential before forwarding, so varying on it alone would give all clients one
-        // response. Vary on the identity fields too.
+        // Authentication strips the credential header before forwarding, so a cached response that varied on it alone
+        // would be shared by all clients. Vary on the headers that identify the consumer too.
         if names.contains(where: settings.credentialHeaders.contains) { names += settings.identityHeaders }
-        // The backend may or may not have read `X_Tenant` as `X-Tenant`, so it is unknown which variant the response
-        // is.
+        // Do not cache if the request spells a `Vary` field ambiguously. The backend may or may not have read
+        // `X_Tenant` as `X-Tenant`, so it is unknown which variant the response is.
         let isAmbiguous = requestHead.withUnsafeBytes { head in
             names.contains { VaryField.hasAmbiguousSpelling($0, inHead: head) }
         }
@@ -126,7 +130,8 @@ struct CacheStorageSettings {
     var defaultLifetime: Int64
     /// The lowercase names of the request fields that are part of the cache key.
     var keyHeaders: [[UInt8]]
-    /// Authentication removes these request headers, and tells the backend who the client is in `identityHeaders` instead.
+    /// The names of the request headers that carry credentials. Authentication removes these, and tells the backend who
+    /// the client is in `identityHeaders` instead.
     var credentialHeaders: [[UInt8]] = []
     var identityHeaders: [[UInt8]] = []
 }

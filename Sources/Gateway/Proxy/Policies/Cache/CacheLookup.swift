@@ -6,19 +6,21 @@ package struct CacheLookup {
     /// The primary cache key, which is the request's public URL.
     var key: UnsafeRawBufferPointer
     var hash: UInt64
-    /// The normalized request path, against which purges by path are matched.
+    /// The normalized request path, against which cache purges by path are matched.
     var path: UnsafeRawBufferPointer
     var host: UnsafeRawBufferPointer
     var scope: UInt64
-    /// The secondary cache key from the forwarding headers; see `ForwardedURL`.
+    /// The secondary cache key: the scheme, host, port and prefix that the forwarding headers tell the backend; see
+    /// `ForwardedURL`.
     var forwardedURL = UnsafeRawBufferPointer.empty
     var coding: ContentCoding?
     var hasCredentials: Bool
     /// Whether the backend's response to this request could be stored in the cache.
     var mayFill: Bool
-    /// Whether the lookup is for a peer fetch. A peer is never served a stale response, because it has its own.
+    /// Whether the cache lookup is for another node's request. Such a request is never served a stale response, because
+    /// that node has a stale copy of its own.
     package var isPeerRequest = false
-    /// The nodes from which the response could be fetched instead of from the backend.
+    /// The cluster nodes from whose caches the response could be fetched instead of from the backend.
     var owners = CacheOwners.none
     var listener: UInt64 = 0
     var allowsPeerFetch = true
@@ -41,8 +43,8 @@ package struct CacheLookup {
         self.mayFill = mayFill
     }
 
-    /// A hash of the scope and both cache keys. A peer serves a fetch only if it computes the same value, which shows
-    /// that it interprets the request identically.
+    /// A hash of the route's cache scope and both cache keys. Another node serves this request from its cache only if
+    /// it computes the same value, which shows that it interprets the request identically.
     var peerScope: UInt64 { mix(mix(scope ^ StableHash.hash(key)) ^ StableHash.hash(forwardedURL)) }
 }
 
@@ -50,10 +52,11 @@ package enum CacheLookupResult: Sendable {
     case hit(CachedResponse)
     /// A cache miss: the caller must fetch from the backend, revalidating the stale response if there is one.
     case fetchFromBackend(CacheFill, CachedResponse?)
-    /// A cache miss that another node should fetch. `node` is that node's index in `CacheOwners`.
+    /// A cache miss for which the caller must fetch the response from the cache of the node at index `node` in
+    /// `CacheOwners`. The `CachedResponse` is the stale response, if there is one.
     case fetchFromPeer(CacheFill, CachedResponse?, node: Int)
-    /// Another request holds the cache lock for this response. The caller can repeat the lookup with a `waiter` to wait
-    /// for it.
+    /// Another request is already fetching this response into the cache. The caller can repeat the lookup with a
+    /// `waiter` to wait for it.
     case locked
     case waiting
     /// The request bypasses the cache.

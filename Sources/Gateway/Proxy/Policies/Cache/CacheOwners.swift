@@ -21,7 +21,7 @@ package struct CachePeers: Equatable, Sendable {
     }
 
     package var localID: UInt64
-    /// The nodes that can serve peer fetches, including the local node.
+    /// The cluster nodes that can serve cached responses to other nodes, including the local node.
     package var members: [Member]
 
     package init(localID: UInt64, members: [Member]) {
@@ -40,18 +40,21 @@ package struct CacheOwners {
     struct Node {
         var id: UInt64
         var isLocal: Bool
-        /// The hash of the name of the listener whose requests are sent over this entry's connections; see
-        /// `ListenerSettings.name`.
+        /// The name hash of the listener for whose clients responses are fetched from this peer's cache. Each pair of
+        /// peer and listener has its own connections.
         var listener: UInt64
         var backend: BackendSlot
-        /// The bytes that are sent first on a new connection to the peer.
+        /// The `HostConnectionPreface` that is sent first on a new connection to the peer's cache.
         var handshake: UnsafeRawBufferPointer
     }
 
     private let localID: UInt64
     let nodes: UnsafeBufferPointer<Node>
 
-    /// - Parameter register: Returns the counters and the runtime ID for a peer, which is treated like a backend.
+    /// Builds the table of nodes whose caches this node can fetch from.
+    ///
+    /// - Parameter register: Returns the counters and the connection pool ID for a peer, which is treated like a
+    ///   backend.
     init(
         _ nodes: CachePeers, of configuration: GatewayConfiguration, in arena: MemoryArena,
         register: (BackendKey) -> (BackendCountersReference, UInt32)
@@ -61,7 +64,8 @@ package struct CacheOwners {
         self.nodes = arena.copy(
             listeners.flatMap { listener -> [Node] in
                 nodes.members.map { node -> Node in
-                    // This pseudo-upstream name cannot collide with that of a configured upstream.
+                    // A peer's cache is tracked like a backend of a pseudo-upstream, whose name cannot collide with
+                    // that of a configured upstream.
                     let key = BackendKey(upstream: "cache of \(listener.name)", address: node.address)
                     let (counters, id) = register(key)
                     let name = StableHash.hash(listener.name)
@@ -81,7 +85,7 @@ package struct CacheOwners {
         nodes = UnsafeBufferPointer(start: nil, count: 0)
     }
 
-    /// An empty table, with which this node fetches everything from the backends itself.
+    /// A table without cache peers, with which this node fetches everything from the backends itself.
     static var none: CacheOwners { CacheOwners() }
 
     /// Returns the index in `nodes` of the peer that owns a cache key, or nil if the local node owns it.
@@ -92,7 +96,8 @@ package struct CacheOwners {
         return others.first { nodes[$0].id == owner }
     }
 
-    /// Returns the index of the local node in `nodes`, or nil if it is not available for this listener.
+    /// Returns the index in `nodes` of the local node, to which background cache refreshes are sent, or nil if it is
+    /// not available for this listener.
     func localIndex(listener: UInt64, at now: Instant) -> Int? {
         availableNodes(listener: listener, at: now).first { nodes[$0].isLocal }
     }

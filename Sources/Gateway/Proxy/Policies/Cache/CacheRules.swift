@@ -23,6 +23,8 @@ struct CacheRules {
     private let ignoresCookies: Bool
     let allowsPeerFetch: Bool
 
+    /// Compiles the cache policy of a route.
+    ///
     /// - Parameter targets: The indices of the route's upstreams in `RoutingTable.targets`.
     init(_ policy: CachePolicy, of route: Route, targets: [Int32], in arena: MemoryArena) {
         let behavior = route.behavior
@@ -42,8 +44,9 @@ struct CacheRules {
         allowsPeerFetch = policy.askOtherNodes
     }
 
-    /// Hashes every setting that shapes a cached response, so that responses stored under other settings are not
-    /// served. Nodes compare the result in peer fetches, so it must not depend on the names of Swift types.
+    /// Hashes the route settings that shape a cached response, so that responses stored under other settings are not
+    /// served. Nodes compare the result when they fetch from each other's caches, so it must not depend on the names of
+    /// Swift types.
     private static func hash(of route: Route, _ policy: CachePolicy) -> UInt64 {
         func words(of lines: [HeaderLine]) -> [[String]] {
             lines.map { line in

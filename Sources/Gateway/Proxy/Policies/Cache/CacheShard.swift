@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// The cache entry for one URL: its stored variants and the fills that are in flight.
+/// The cache entry for one URL: its stored response variants and the fetches that are in flight for it.
 final class CachedResource: @unchecked Sendable {
     /// The maximum number of responses stored for one URL. The oldest is evicted first.
     private static let maxVariants = 32
@@ -11,22 +11,24 @@ final class CachedResource: @unchecked Sendable {
     let hash: UInt64
     let path: [UInt8]
     let host: [UInt8]
-    /// The stored variants, newest first.
+    /// The cached response variants for this URL, newest first.
     private(set) var responses: [CachedResponse] = []
     fileprivate(set) var fills: [CacheFill] = []
-    /// Until this time, requests bypass the cache lock because the last response was not cacheable (hit-for-pass).
-    /// Requests with credentials have a separate deadline.
+    /// Until this time, requests for this URL go to the backend without waiting for each other, because the last
+    /// response was not cacheable (hit-for-pass). Requests with credentials have a separate deadline.
     fileprivate var passUntil = Instant.zero
     fileprivate var passWithCredentialsUntil = Instant.zero
-    /// Until this time, stale responses are served without contacting the backend, because it has just failed.
+    /// Until this time, stale cached responses for this URL are served under `stale-if-error` without contacting the
+    /// backend, because it has just failed.
     fileprivate var staleIfErrorUntil = Instant.zero
-    /// Whether a response for this URL has ever been stored, which makes a peer fetch worthwhile.
+    /// Whether a response for this URL has been cached before. Only then is it worth asking another node's cache after
+    /// a miss.
     fileprivate var wasCacheable = false
-    /// Until this time, misses skip the owning peer: its last fetch failed or returned a variant that some requests
-    /// cannot use, or it has missed an invalidation.
+    /// Until this time, cache misses for this URL go to the backend instead of the node that owns the URL. That node's
+    /// last fetch failed or returned a variant that some requests cannot use, or it has missed an invalidation.
     fileprivate var skipPeersUntil = Instant.zero
     fileprivate var lastUsed = Instant.zero
-    /// The resource's position in its shard's `resourceList`.
+    /// The position of this cached URL in its shard's `resourceList`, for removal in constant time.
     fileprivate var index = 0
 
     fileprivate init(_ lookup: CacheLookup) {
@@ -49,7 +51,8 @@ final class CachedResource: @unchecked Sendable {
 
     fileprivate func removeResponses(where isPurged: (CachedResponse) -> Bool) {
         responses.removeAll(where: isPurged)
-        // Invalidate all fills in flight too, because it is not yet known whether the purge applies to their responses.
+        // Also keep the responses that are being fetched for this URL out of the cache, because it is not yet known
+        // whether the purge applies to them.
         for fill in fills { fill.isInvalidated = true }
     }
 }
@@ -79,7 +82,8 @@ struct CacheShard: @unchecked Sendable {
             }
             return .hit(stale)
         }
-        // A request with credentials waits for another request's fill only if the response is known to be shareable.
+        // A request with credentials waits for another request's cache fill only if a stale response shows that the
+        // URL's responses may be shared.
         if !lookup.hasCredentials || cached != nil,
             let fill = joinableFill(in: resource, for: lookup, &headers, fields, at: now)
         {
@@ -106,14 +110,14 @@ struct CacheShard: @unchecked Sendable {
         {
             return owner
         }
-        // For stale-while-revalidate, this node sends the peer fetch to itself, so that the client does not have to
-        // wait.
+        // For stale-while-revalidate, this node sends a background request to its own peer cache worker, so that the
+        // client does not have to wait for the refresh.
         guard stale?.canServeWhileRevalidating(at: now) == true else { return nil }
         return lookup.owners.localIndex(listener: lookup.listener, at: now)
     }
 
-    /// Finds or creates the entry for a lookup. Returns nil on a hash collision, or if there is no entry and the
-    /// request cannot fill the cache.
+    /// Finds or creates the cache entry for the URL of a lookup. Returns nil on a hash collision, or if there is no
+    /// entry and the request cannot fill the cache.
     private mutating func resource(for lookup: CacheLookup) -> CachedResource? {
         if let existing = resources[lookup.hash] {
             return existing.key.withUnsafeBytes { $0.equalsExactly(lookup.key) } ? existing : nil
@@ -148,8 +152,8 @@ struct CacheShard: @unchecked Sendable {
         _ fields: borrowing FieldTable, at now: Instant
     ) -> CacheFill? {
         for fill in resource.fills where !fill.hasCredentials && !fill.isInvalidated && now < fill.lockExpiresAt {
-            // A peer's request must not wait for another peer fetch: two nodes that disagree about the owner would
-            // deadlock.
+            // A request from another node must not wait for a cache fill that itself comes from a node: two nodes that
+            // disagree about which of them owns the URL would deadlock.
             if lookup.isPeerRequest, fill.isFromPeer { continue }
             if fill.mayServe(lookup, &headers, fields) { return fill }
         }
@@ -159,9 +163,10 @@ struct CacheShard: @unchecked Sendable {
     /// Ends a cache fill and stores its response, if there is one.
     ///
     /// - Parameters:
-    ///   - passDuration: How long later requests bypass the cache lock if there is no response to store.
+    ///   - passDuration: How long later requests for the URL go to the backend without waiting for each other, if there
+    ///     is no response to store.
     ///   - backendFailed: Whether the backend failed, which enables stale-if-error for `passDuration`.
-    ///   - skipPeersDuration: How long misses for this URL skip the peer fetch.
+    ///   - skipPeersDuration: How long misses for the URL go to the backend instead of another node's cache.
     /// - Returns: The requests that were waiting for the fill.
     mutating func finish(
         _ fill: CacheFill, with response: CachedResponse?, passDuration: Nanoseconds, backendFailed: Bool,
@@ -175,7 +180,8 @@ struct CacheShard: @unchecked Sendable {
         if resources[resource.hash] === resource {
             if let response, !fill.isInvalidated {
                 update(resource) { $0.insert(response) }
-                // Fills that started at least a lock timeout earlier would overwrite this response with an older one.
+                // Invalidate cache fills for this URL that started at least `lockTimeout` before this one, because they
+                // would overwrite its response with an older one.
                 for other in resource.fills where other.lockExpiresAt + CacheFill.lockTimeout <= fill.lockExpiresAt {
                     other.isInvalidated = true
                 }
@@ -198,8 +204,8 @@ struct CacheShard: @unchecked Sendable {
 
     mutating func invalidate(_ hash: UInt64, _ key: UnsafeRawBufferPointer, at now: Instant) {
         guard let resource = resources[hash], key.elementsEqual(resource.key) else { return }
-        // Peers have not seen this invalidation and may serve the old response until it expires, so skip them for that
-        // long.
+        // Other nodes have not seen this cache invalidation and may serve the old response until it expires, so do not
+        // fetch the URL from their caches for that long.
         let maxLifetime = resource.responses.map(\.freshness.freshnessLifetime).max() ?? 0
         resource.skipPeersUntil = max(resource.skipPeersUntil, now + .seconds(UInt64(maxLifetime)))
         (resource.passUntil, resource.passWithCredentialsUntil) = (.zero, .zero)
@@ -218,7 +224,7 @@ struct CacheShard: @unchecked Sendable {
 
     mutating func purge(_ purge: CachePurge) {
         var prefix: [UInt8] = []
-        // Cached resources store normalized paths, so normalize the prefix too.
+        // Cache entries store normalized paths, so normalize the path prefix of the purge too.
         if case .path(let path, _) = purge, !path.isEmpty { prefix = PathNormalizer.normalizedForm(of: path) }
         if prefix.last == .slash { prefix.removeLast() }
         for resource in resourceList.reversed() {
@@ -228,7 +234,8 @@ struct CacheShard: @unchecked Sendable {
                 guard resource.hasPathPrefix(prefix), host.map({ resource.host.elementsEqual($0.utf8) }) ?? true else {
                     break
                 }
-                // Keep an emptied entry until the next purge, because it records that the URL is cacheable.
+                // Remove only a cache entry that was already empty. An entry that this purge empties stays, because it
+                // records that its URL is cacheable.
                 if resource.responses.isEmpty, resource.fills.isEmpty {
                     remove(resource)
                 } else {
@@ -239,7 +246,8 @@ struct CacheShard: @unchecked Sendable {
         }
     }
 
-    /// Evicts the least recently used of five randomly sampled resources. Returns false if the shard is empty.
+    /// Evicts the least recently used of five randomly sampled URLs from the cache, with all its responses. Returns
+    /// false if the shard is empty.
     mutating func evictOne(_ random: UInt64) -> Bool {
         guard !resourceList.isEmpty else { return false }
         var (victim, random) = (resourceList[Int(random % UInt64(resourceList.count))], random)
@@ -254,7 +262,7 @@ struct CacheShard: @unchecked Sendable {
 }
 
 extension CachedResource {
-    /// Whether the resource's path starts with `prefix` at a segment boundary.
+    /// Whether the path of this cached URL starts with `prefix` at a segment boundary.
     fileprivate func hasPathPrefix(_ prefix: [UInt8]) -> Bool {
         guard path.starts(with: prefix) else { return false }
         return path.count == prefix.count || path[prefix.count] == UInt8(ascii: "/")

@@ -20,7 +20,7 @@ struct CachedBodyBuilder {
     private(set) var count = 0
     private(set) var capacity = 0
 
-    /// - Parameter expected: The length of the body, or 0 if it is unknown.
+    /// Creates an empty buffer for a response body of `expected` bytes. Pass 0 if the length is unknown.
     init(expecting expected: Int) { reserve(expected) }
 
     private mutating func reserve(_ needed: Int) {
@@ -68,7 +68,7 @@ package final class CachedResponse: @unchecked Sendable {
     let varyFields: [VaryField]
     /// The compression that was applied to the body before it was stored.
     let compression: CompressionEffect
-    /// Whether the response was fetched from a peer's cache.
+    /// Whether the response was fetched from another node's cache instead of from the backend.
     let isFromPeer: Bool
 
     package init(

@@ -3,8 +3,8 @@ import HTTP
 /// Builds the secondary cache key that describes the URL as the backend sees it: the scheme, host, port and prefix in
 /// the forwarding headers. The key is empty if those only repeat the public URL.
 ///
-/// It selects among the variants of one resource, so that purges and unsafe methods still find all variants by the
-/// public URL.
+/// The key selects among the variants that are cached under one public URL, so that purges and unsafe methods still
+/// find all of them by that URL.
 enum ForwardedURL {
     /// Writes the secondary cache key for a request. Returns false if the forwarding headers are too long.
     static func write(
@@ -50,8 +50,9 @@ enum ForwardedURL {
         }
     }
 
-    /// Copies a `Forwarded` value without the addresses in `for` and `by`. Backends disagree on malformed values, so
-    /// anything that is not clearly an address stays in the cache key.
+    /// Copies a `Forwarded` header value into the cache key without the addresses in `for` and `by`, which differ
+    /// between clients. Backends disagree on malformed values, so anything that is not clearly an address stays in the
+    /// key.
     private static func writeWithoutAddresses(_ value: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
         var (index, start) = (0, 0)
         while index < value.count {

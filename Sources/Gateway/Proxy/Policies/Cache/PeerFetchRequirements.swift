@@ -3,13 +3,16 @@ import Posix
 import Raft
 import TLS
 
-/// The conditions that a node attaches to a peer cache fetch, in the `Gwnode-Cache` request field.
+/// The conditions under which another node may serve this node's request from its cache. They are sent in the
+/// `Gwnode-Cache` request field.
 package struct PeerFetchRequirements: Equatable, Sendable {
     static let fieldName: StaticString = "gwnode-cache"
 
-    /// The requesting node's `CacheLookup.peerScope`. The peer must compute the same value for the request.
+    /// The requesting node's hash of the route's cache settings and the cache keys (`CacheLookup.peerScope`). The
+    /// serving node must compute the same value for the request.
     package var scope: UInt64
-    /// The number of purges that the requesting node knows of. The peer must have applied at least as many.
+    /// The number of cluster-wide cache purges that the requesting node knows of. The serving node must have applied at
+    /// least as many, or it could return a purged response.
     package var purgeCount: UInt64
 
     package init(scope: UInt64, purgeCount: UInt64) {

@@ -8,13 +8,14 @@ package final class ResponseCache: @unchecked Sendable {
     private static let shardCount = 64
 
     private let shards: UnsafeMutablePointer<Lock<CacheShard>>
-    /// The total size of all shards, as of each shard's last change.
+    /// The total size of the responses in all cache shards, as of each shard's last change.
     private let storedBytes = Atomic<Int>(0)
-    /// The total size of the response bodies that are still being received.
+    /// The total size of the response bodies that are still being received into the cache.
     private let pendingBytes = Atomic<Int>(0)
     private let seed: UInt64
     private let evictionCursor = Atomic<UInt64>(0)
-    /// The number of cluster-wide purges that this node knows of, including any that it has not finished applying.
+    /// The number of cluster-wide cache purges that this node knows of, including any that it has not finished
+    /// applying.
     private let knownPurges = Atomic<UInt64>(0)
     private let appliedPurges = Atomic<UInt64>(0)
     let memoryLimit: Int
@@ -82,8 +83,8 @@ package final class ResponseCache: @unchecked Sendable {
         return waiters
     }
 
-    /// Accounts for the memory that a fill's body now uses. Returns false if all fills together exceed half of the
-    /// cache's memory limit.
+    /// Accounts for the memory of a response body that is being received into the cache. Returns false if all such
+    /// bodies together exceed half of the cache's memory limit.
     func reserveMemory(for fill: CacheFill) -> Bool {
         let bytes = fill.pending?.body.capacity ?? 0
         let total = pendingBytes.add(bytes - fill.reservedBytes, ordering: .relaxed).newValue
@@ -91,7 +92,8 @@ package final class ResponseCache: @unchecked Sendable {
         return total <= memoryLimit / 2
     }
 
-    /// Removes the cached responses for a URL whose resource has changed (RFC 9111 section 4.4).
+    /// Removes the cached responses for a URL after an unsafe request, such as a POST, has changed its content (RFC
+    /// 9111 section 4.4).
     package func invalidate(_ key: UnsafeRawBufferPointer, at now: Instant) {
         let hash = hash(key)
         withShard(of: hash) { $0.invalidate(hash, key, at: now) }
@@ -105,19 +107,20 @@ package final class ResponseCache: @unchecked Sendable {
     ///
     /// - Parameter count: The total number of purges in the cluster so far, including these.
     package func applyPurges(_ purges: [CachePurge], count: UInt64) {
-        // Publish the count first, so that any peer fetch that starts from now on demands a response from after these
-        // purges.
+        // Publish the purge count before purging, so that any fetch from another node's cache that starts from now on
+        // demands a response from after these purges.
         knownPurges.store(count, ordering: .sequentiallyConsistent)
         for entry in purges { purge(entry) }
         appliedPurges.store(count, ordering: .sequentiallyConsistent)
     }
 
-    /// Returns the conditions that a peer must meet to serve a fetch from this node.
+    /// Returns the conditions that another node must meet to serve this node's request from its cache.
     func peerFetchRequirements(in scope: UInt64) -> PeerFetchRequirements {
         PeerFetchRequirements(scope: scope, purgeCount: knownPurges.load(ordering: .sequentiallyConsistent))
     }
 
-    /// Whether this node may serve a peer's fetch: it computes the same scope and has applied at least as many purges.
+    /// Whether this node may serve another node's request from its cache: it computes the same cache scope for the
+    /// request, and has applied at least as many purges.
     func satisfies(_ requirements: PeerFetchRequirements, in scope: UInt64) -> Bool {
         requirements.scope == scope && requirements.purgeCount <= appliedPurges.load(ordering: .sequentiallyConsistent)
     }

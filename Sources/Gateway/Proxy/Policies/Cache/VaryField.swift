@@ -10,10 +10,12 @@ package struct VaryField: Equatable, Sendable {
         case codings(UInt8)
     }
 
-    /// The lowercase field name.
+    /// The lowercase name of the request header field on which the cached response varies.
     let name: [UInt8]
     private let content: Content
 
+    /// Reads the value of the field `name` from a request, to select a cached variant.
+    ///
     /// - Parameter head: The request head as the backend receives it.
     init(_ name: some Sequence<UInt8>, inHead head: UnsafeRawBufferPointer) {
         self.name = name.map(\.lowercased)
@@ -44,7 +46,8 @@ package struct VaryField: Equatable, Sendable {
         }
     }
 
-    /// The approximate memory use. It counts toward the cache's limit because clients control the length of the value.
+    /// The approximate memory use of this stored `Vary` value. It counts toward the cache's limit because clients
+    /// control the length of the value.
     var byteCount: Int {
         guard case .text(let text) = content else { return name.count + 64 }
         return name.count + text.capacity + 96
@@ -52,7 +55,8 @@ package struct VaryField: Equatable, Sendable {
 
     private static let separator = Array(", ".utf8)
 
-    /// Whether another request would give the backend the same value for this field.
+    /// Whether another request would give the backend the same value for this `Vary` field, so that the cached response
+    /// may serve it.
     func matches(_ headers: inout BackendHeaders, _ fields: borrowing FieldTable) -> Bool {
         name.withUnsafeBytes { name in
             switch content {

@@ -10,7 +10,8 @@ package enum CompressionEffect: Equatable {
     case weakensETag
     case compresses(ContentCoding)
 
-    /// Updates the response's `Content-Encoding`, `ETag`, `Accept-Ranges` and `Vary` fields for this effect.
+    /// Updates the response's `Content-Encoding`, `ETag`, `Accept-Ranges` and `Vary` fields to reflect whether the
+    /// gateway compresses it.
     func apply(
         to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, into output: inout HeadWriter
     ) {
@@ -31,8 +32,8 @@ package enum CompressionEffect: Equatable {
         Self.writeVary(fields, count, source, &output)
     }
 
-    /// Writes the `Gwnode-Cache` field that tells a peer whether the body was compressed. The peer stores the rest of
-    /// the head as the backend sent it.
+    /// Writes the `Gwnode-Cache` field that tells a node fetching from this node's cache whether the body was
+    /// compressed. That node stores the rest of the head as the backend sent it.
     func writeForPeer(to output: inout HeadWriter) {
         switch self {
         case .none: output.write("Gwnode-Cache: plain\r\n")
@@ -41,8 +42,8 @@ package enum CompressionEffect: Equatable {
         }
     }
 
-    /// Parses the `Gwnode-Cache` value in a peer's response to a request for `coding`. Returns nil if the value is
-    /// invalid.
+    /// Parses the `Gwnode-Cache` value with which another node's cache states whether it compressed the body with
+    /// `coding`. Returns nil if the value is invalid.
     static func fromPeer(
         _ value: ByteSlice, of source: UnsafeRawBufferPointer, for coding: ContentCoding?
     ) -> CompressionEffect? {

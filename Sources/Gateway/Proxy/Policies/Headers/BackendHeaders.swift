@@ -15,6 +15,8 @@ package struct BackendHeaders {
     private let headBuffer: UnsafeMutableRawBufferPointer
     private var writtenHead: UnsafeRawBufferPointer?
 
+    /// Creates a view of a request's headers as its backend gets them.
+    ///
     /// - Parameter headBuffer: Scratch space. Nothing else may write to it while the view or one of its values is in
     ///   use.
     init(
@@ -29,7 +31,7 @@ package struct BackendHeaders {
         self.headBuffer = headBuffer
     }
 
-    /// Creates the view for a route that does not edit requests.
+    /// Creates a view of a request's headers as its backend gets them, for a route that does not edit requests.
     package init(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ context: ForwardingContext,
         headBuffer: UnsafeMutableRawBufferPointer
@@ -77,7 +79,8 @@ package struct BackendHeaders {
         return writtenHead
     }
 
-    /// Returns only the field lines that `ForwardingFieldsWriter` writes, which no route can change.
+    /// Returns only the forwarding header lines, such as `X-Forwarded-For`, that `ForwardingFieldsWriter` adds for the
+    /// backend. No route can change them.
     mutating func forwardingLines(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
         writtenHead = nil
         var output = HeadWriter(headBuffer)
@@ -93,7 +96,8 @@ package struct BackendHeaders {
 
     private func writeHead(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
         withUnsafeTemporaryAllocation(of: KnownField.self, capacity: HeadLimits.maximumFields) { saved in
-            // Restore the field table afterwards, because later steps need the fields that the route drops.
+            // Applying the route's edits marks header fields as dropped. Restore the field table afterwards, because
+            // later processing steps still need those fields.
             for index in 0..<head.fieldCount { saved.initializeElement(at: index, to: fields[index].known) }
             defer { for index in 0..<head.fieldCount { fields[index].known = saved[index] } }
             var edits = RequestEdits()

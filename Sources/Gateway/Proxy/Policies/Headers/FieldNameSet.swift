@@ -1,6 +1,6 @@
 import HTTP
 
-/// A set of header field names. It rejects most other names by their length alone.
+/// A set of header field names. Most lookups of a name that is not in the set end after checking its length.
 struct FieldNameSet {
     private let names: UnsafeBufferPointer<UnsafeRawBufferPointer>
     /// Bit n is set if the set has a name of length n. Bit 63 also covers all longer names.

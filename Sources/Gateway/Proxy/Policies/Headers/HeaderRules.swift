@@ -15,9 +15,10 @@ struct HeaderRules {
     let droppedNames: FieldNameSet
     let addedNames: FieldNameSet
     private let lines: UnsafeBufferPointer<Line>
-    /// All added lines, serialized in advance. It is empty if any value contains a variable.
+    /// All header lines that the route adds, serialized in advance. It is empty if any value contains a template
+    /// variable.
     private let constantLines: UnsafeRawBufferPointer
-    /// Whether any added value refers to a request variable.
+    /// Whether the value of any header that the route adds refers to a request variable.
     let needsVariables: Bool
 
     init(_ changes: HeaderEdits, in arena: MemoryArena) {
@@ -58,8 +59,8 @@ struct HeaderRules {
         for line in lines { write(line, variables, &output) }
     }
 
-    /// Writes the added lines for a response that the gateway generates itself, except those that would misdescribe its
-    /// content.
+    /// Writes the header lines that the route adds to a response that the gateway generates itself, except those that
+    /// would misdescribe its content.
     func write(_ variables: RequestVariables?, toLocalResponse output: inout HeadWriter) {
         for line in lines where !line.describesContent { write(line, variables, &output) }
     }

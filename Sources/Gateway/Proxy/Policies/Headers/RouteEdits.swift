@@ -27,13 +27,14 @@ struct RouteEdits {
         return UnsafeMutableRawBufferPointer(rebasing: linesBuffer[count...])
     }
 
-    /// Whether `apply` drops the client's fields of this name. `Host` is not covered.
+    /// Whether the route's edits drop the client's header fields of this name. The result is not valid for `Host`.
     func drops(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         plan.pointee.requestHeaders?.pointee.droppedNames.contains(name, of: source) == true
             || isIdentity(name, of: source)
     }
 
-    /// Whether `apply` can add a line of this name. Known fields, such as `X-Forwarded-Prefix`, are not covered.
+    /// Whether the route's edits can add a header line of this name. The result is not valid for fields that the parser
+    /// recognizes, such as `X-Forwarded-Prefix`.
     func mayAdd(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         plan.pointee.requestHeaders?.pointee.addedNames.contains(name, of: source) == true
             || isIdentity(name, of: source)

@@ -10,6 +10,8 @@ struct SecurityHeaders {
 
     private let fields: UnsafeBufferPointer<Field>
 
+    /// Compiles the default security headers for a route.
+    ///
     /// - Parameter changes: The route's response header edits. A field that they set, add or remove gets no default.
     init(excluding changes: HeaderEdits, in arena: MemoryArena) {
         let editedNames = Set((changes.remove + (changes.set + changes.add).map(\.name)).map { $0.lowercased() })

@@ -2,12 +2,13 @@ import HTTP
 
 /// The built-in body of an error response from the gateway: the status and a one-line reason.
 struct DefaultErrorBody {
-    /// A longer `detail` is truncated to this many bytes.
+    /// The detail text in a built-in error response is truncated to this many bytes.
     private static let maxDetailBytes = 512
 
     let status: UInt16
     let reason: StaticString
-    /// Optional UTF-8 text that follows the reason, such as the upstream's name or a number of backends.
+    /// Optional UTF-8 text that follows the reason in a built-in error response, such as the upstream's name or a
+    /// number of backends.
     let detail: UnsafeRawBufferPointer
     /// The ID under which the request appears in the logs, or empty if it has none.
     let requestID: UnsafeRawBufferPointer

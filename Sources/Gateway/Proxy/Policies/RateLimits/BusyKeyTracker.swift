@@ -6,18 +6,21 @@ import Synchronization
 package final class BusyKeyTracker: Sendable {
     private let sketch = Lock(BusyKeySketch())
 
+    /// Counts requests and refusals for a rate limit key, for the report of the busiest keys.
+    ///
     /// - Parameter subject: The limit's name, a line feed, and a description of the key, such as the client's address.
     func record(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
         let subject = Subject(bytes: subject)
         sketch.withLock { $0.record(key, requests: requests, refused: refused, subject.bytes) }
     }
 
-    /// Passes borrowed bytes into the lock's closure. They stay valid while the lock is held.
+    /// Wraps the description of a rate limit key, so that its borrowed bytes can be passed into a lock's closure. They
+    /// stay valid while the lock is held.
     private struct Subject: @unchecked Sendable {
         var bytes: UnsafeRawBufferPointer
     }
 
-    /// Returns the busiest keys first, with their counts for roughly the last minute.
+    /// Returns the rate limit keys with the most traffic, busiest first, with their counts for roughly the last minute.
     package func report(at now: Instant) -> [BusyRateLimitKey] { sketch.withLock { $0.report(at: now) } }
 }
 
@@ -34,7 +37,7 @@ package struct BusyKeySketch: Sendable {
 
     private static let capacity = 128
     private static let minReportedRequests: Float = 48
-    /// The time in which the counts decay to about a third.
+    /// The time in which the request and refusal counts of the busiest rate limit keys decay to about a third.
     private static let decayPeriod = Nanoseconds.seconds(60)
 
     private var entries: [Entry] = []
@@ -43,6 +46,8 @@ package struct BusyKeySketch: Sendable {
 
     package init() {}
 
+    /// Counts requests and refusals for a rate limit key, replacing the least busy key if the sketch is full.
+    ///
     /// - Parameter subject: The limit's name, a line feed, and a description of the key, such as the client's address.
     package mutating func record(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
         if texts.isEmpty {
@@ -76,7 +81,8 @@ package struct BusyKeySketch: Sendable {
             ($1.element.refused, $1.element.requests) < ($0.element.refused, $0.element.requests)
         }
         return busiest.prefix(BusyRateLimitKey.Limit.keys).compactMap { slot, entry in
-            // Admitted requests are only sampled, so a small count without refusals is noise.
+            // Leave a rate limit key out of the report if it has few requests and no refusals. Admitted requests are
+            // only sampled, so a small count is noise.
             guard entry.refused >= 0.5 || entry.requests >= Self.minReportedRequests else { return nil }
             let start = slot * BusyRateLimitKey.Limit.textBytes
             let text = String(decoding: texts[start..<start + entry.textBytes], as: UTF8.self)
@@ -87,7 +93,8 @@ package struct BusyKeySketch: Sendable {
         }
     }
 
-    /// Decays all counts by the time since the last call, and clears the sketch once they are all negligible.
+    /// Decays the counts of all tracked rate limit keys by the time since the last call, and forgets the keys once all
+    /// counts are negligible.
     private mutating func decay(at now: Instant) {
         let elapsed = decayedAt.map { now - $0 } ?? .zero
         decayedAt = now

@@ -32,6 +32,7 @@ package enum RateLimitDecision: Equatable, Sendable {
     case admitted
     /// The request is over the limit. The client may retry after the given time.
     case refused(Nanoseconds)
-    /// This node has no quota for the key, so the owner of the buckets must decide.
+    /// This node has borrowed no rate limit quota for the key, so it must ask the leader, which owns the cluster's
+    /// token buckets.
     case unknown
 }

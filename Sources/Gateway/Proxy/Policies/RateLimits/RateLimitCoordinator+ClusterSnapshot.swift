@@ -12,8 +12,8 @@ extension RateLimitCoordinator {
         package var role: Role
         package var voters: Int
         package var connectedPeers: [NodeID]
-        /// The number of peer connections opened so far. An increase can mean that a peer has restarted and needs the
-        /// full state.
+        /// The number of connections to other nodes opened so far. An increase can mean that a node has restarted and
+        /// needs a snapshot of all rate limit buckets.
         package var openedConnections: UInt64
 
         package init(role: Role, voters: Int, connectedPeers: [NodeID], openedConnections: UInt64) {

@@ -17,47 +17,52 @@ package struct RateLimitCoordinator {
         case decided(SuspendedRequest, RateLimitDecision)
     }
 
-    /// The client requests for one rate limit key that are waiting for quota from the owner.
+    /// The client requests for one rate limit key that are waiting for the leader, which owns the buckets, to lend
+    /// quota.
     private struct PendingQuota {
         var settings: GCRAParameters
         var waiters: [SuspendedRequest]
-        /// The number of waiters that the quota request covered, or 0 if it has not been sent yet.
+        /// The number of waiting client requests for which rate limit quota was requested from the leader, or 0 if it
+        /// has not been asked yet.
         var reportedWaiters = 0
         var startedAt: Instant
     }
 
-    /// The maximum delay before usage is sent to peers. It lets them learn of a request within 100 ms even when threads
-    /// wait for a CPU.
+    /// The maximum delay before rate limit usage is sent to other nodes. It lets them learn of a request within 100 ms
+    /// even when threads wait for a CPU.
     package static let syncInterval = Nanoseconds.milliseconds(50)
-    /// How long a node may use the quota that it has borrowed.
+    /// How long a node may use the rate limit quota that it has borrowed from the leader.
     static let leaseDuration = Nanoseconds.milliseconds(50)
-    /// How long a borrower waits for the owner before it decides locally. A busy owner is worth waiting for, because it
-    /// has the accurate counts.
+    /// How long a node waits for rate limit quota from the leader, which owns the buckets, before it decides locally. A
+    /// busy leader is worth waiting for, because it has the accurate counts.
     static let ownerTimeout = Nanoseconds.milliseconds(500)
     /// The interval between passes that evict idle keys and shrink the rate limit tables.
     private static let trimInterval = Nanoseconds.seconds(10)
-    /// The approximate number of key states that are sent to newly connected peers in each sync interval.
+    /// The approximate number of rate limit buckets that are sent in each sync interval to bring a newly connected node
+    /// up to date.
     private static let snapshotBatchSize = 10_000
     private static let maxEarlyRequests = 1000
 
     private let store: RateLimitStore
     private var ownership = RateLimitOwnership()
-    /// Quota requests from peers that learned before this node did that it is the owner.
+    /// Other nodes' requests for rate limit quota that arrived before this node learned that it is the leader and owns
+    /// the buckets.
     private var earlyRequests: [(question: QuotaRequest, node: NodeID, at: Instant)] = []
-    /// Quota that was borrowed from the previous owner and not used, to be returned to the next owner.
+    /// Rate limit quota that was borrowed from the previous leader and not used, to be returned to the next leader.
     private var unusedQuota: [QuotaRequest] = []
     private var pending: [UInt64: PendingQuota] = [:]
-    /// The quota requests that have not been sent to the owner yet.
+    /// The requests to borrow or return rate limit quota that have not been sent to the leader yet.
     private var quotaRequests: [QuotaRequest] = []
     private var nextSync = Instant.distantFuture
     private var nextTrim = Instant.distantFuture
-    /// The next shard to send in the snapshot for new peers. It equals the shard count when no snapshot is in progress.
+    /// The next shard of rate limit buckets to send in the snapshot for newly connected nodes. It equals the shard
+    /// count when no snapshot is in progress.
     private var nextSnapshotShard = RateLimitStore.shardCount
     private var outputs: [Output] = []
 
     package init(_ limiter: RateLimiter) { store = limiter.store }
 
-    /// The time at which `turn` must be called next.
+    /// The time of the next usage report, cleanup or timeout for rate limits, at which `advance` must be called.
     package var nextDeadline: Instant {
         let responseDeadline = pending.values.reduce(Instant.distantFuture) {
             min($0, $1.startedAt + Self.ownerTimeout)
@@ -76,11 +81,13 @@ package struct RateLimitCoordinator {
         scheduleSync(at: now)
     }
 
-    /// Stops coordinating with other nodes, decides all waiting requests locally, and returns the final outputs.
+    /// Stops coordinating rate limits with other nodes, and decides all requests that wait for quota locally. Returns
+    /// the last messages and decisions to deliver.
     package mutating func shutDown(at now: Instant) -> [Output] {
         var last = ownership.cluster
         last.role = .leaderless
-        // Reset the ownership state, because a node that is shutting down cannot wait for its peers' final reports.
+        // Forget which node owns the rate limit buckets, because a node that is shutting down cannot wait for the other
+        // nodes' final usage reports.
         ownership = RateLimitOwnership()
         ownership.update(last, at: now)
         enterPhase(at: now)
@@ -93,11 +100,11 @@ package struct RateLimitCoordinator {
         if ownership.phase != previous { enterPhase(at: now) }
     }
 
-    /// Switches the store to the mode of the new ownership phase, after reporting to the peers what this node has
-    /// admitted so far.
+    /// Applies a change of this node's rate limit role, such as from borrowing quota to owning the buckets. The usage
+    /// admitted so far is reported to the other nodes first.
     private mutating func enterPhase(at now: Instant) {
         switch ownership.phase {
-        // Borrowed quota stays valid while this node waits for the previous owner's final report.
+        // Borrowed rate limit quota stays valid while this node waits for the previous leader's final usage report.
         case .awaitingPreviousOwner: break
         case .equalShare(let count): apply(.equalShare(of: count), at: now)
         case .borrower: apply(.borrower(fallbackShareOf: UInt32(max(ownership.cluster.voters, 1))), at: now)
@@ -123,7 +130,8 @@ package struct RateLimitCoordinator {
         broadcast(usages) { .usage($0) }
     }
 
-    /// Decides the waiting requests locally, or queues them for the new owner.
+    /// After a change of the node that owns the rate limit buckets, decides the requests that wait for quota locally,
+    /// or queues them for the new owner.
     private mutating func retryPending(at now: Instant) {
         let waiting = pending
         pending = [:]
@@ -147,12 +155,13 @@ package struct RateLimitCoordinator {
         }
     }
 
-    /// The node from which this node borrows quota, or nil if it is not a borrower.
+    /// The node from which this node borrows rate limit quota, or nil if it does not borrow.
     private var owner: NodeID? {
         if case .borrower(let owner) = ownership.phase { owner } else { nil }
     }
 
-    /// Schedules a usage report to the peers and a trim of the tables, because the buckets have changed.
+    /// Schedules a report of rate limit usage to the other nodes and an eviction of idle keys, because the buckets have
+    /// changed.
     package mutating func scheduleSync(at now: Instant) {
         nextSync = min(nextSync, now + Self.syncInterval)
         nextTrim = min(nextTrim, now + Self.trimInterval)
@@ -162,7 +171,8 @@ package struct RateLimitCoordinator {
         guard owner != nil || ownership.phase == .awaitingPreviousOwner else { return decideLocally(check, at: now) }
         scheduleSync(at: now)
         if pending[check.key]?.waiters.append(check.waiter) != nil { return }
-        // A lease for this key may have arrived since the worker submitted the check.
+        // Try the local rate limit state again, because borrowed quota for this key may have arrived since the worker
+        // suspended the request.
         var needsSync = false
         let decision = store.acquire(check.key, check.settings, at: now, needsSync: &needsSync)
         if decision != .unknown { return outputs.append(.decided(check.waiter, decision)) }
@@ -237,7 +247,7 @@ package struct RateLimitCoordinator {
         pending[response.key] = entry
     }
 
-    /// Handles timeouts and sends the messages that are due. Call this after each batch of events and at
+    /// Handles timeouts and sends the rate limit messages that are due. Call this after each batch of events and at
     /// `nextDeadline`.
     ///
     /// - Returns: The actions to perform.
@@ -259,8 +269,8 @@ package struct RateLimitCoordinator {
         return outputs
     }
 
-    /// Decides requests from the local buckets if the owner has not responded in time, since it has probably failed or
-    /// lost ownership.
+    /// Decides requests that wait for rate limit quota from the local buckets if the leader has not responded in time,
+    /// since it has probably failed or lost leadership.
     private mutating func expirePending(at now: Instant) {
         for (key, entry) in pending.filter({ $0.value.startedAt + Self.ownerTimeout <= now }) {
             pending[key] = nil
@@ -294,20 +304,21 @@ package struct RateLimitCoordinator {
     }
 
     private mutating func broadcastUsage(at now: Instant) {
-        // Usage of an equal share is reported only when the buckets have an owner again.
+        // While each node enforces an equal share of the rate limits, usage is not broadcast. It is reported once a
+        // leader owns the buckets again.
         if case .equalShare = ownership.phase { return }
         broadcast(store.drainUsage(at: now)) { .usage($0) }
     }
 
-    /// Sends a list to all connected peers, split into messages that fit the size limit.
+    /// Sends a list of rate limit updates to all connected nodes, split into messages that fit the size limit.
     private mutating func broadcast<Element>(_ list: [Element], _ message: ([Element]) -> RateLimitMessage) {
         for batch in list.batches(of: RateLimitMessage.maxEntries) {
             for node in ownership.cluster.connectedPeers { outputs.append(.send(message(batch), to: node)) }
         }
     }
 
-    /// Sends the next few shards of this node's state to the peers, so that a newly started process learns the current
-    /// counts.
+    /// Sends the next few shards of this node's rate limit buckets to the other nodes, so that a newly started process
+    /// learns the current counts.
     private mutating func broadcastSnapshot(at now: Instant) {
         guard nextSnapshotShard < RateLimitStore.shardCount else { return }
         var states: [RateLimitKeyState] = []
@@ -319,7 +330,7 @@ package struct RateLimitCoordinator {
         broadcast(states) { .snapshot($0) }
     }
 
-    /// Ends the expired leases and returns their unused quota to the owner.
+    /// Ends the expired leases of borrowed rate limit quota, and returns the unused quota to the leader.
     private mutating func endLeases(at now: Instant) {
         guard owner != nil else { return }
         var hasLeases = false

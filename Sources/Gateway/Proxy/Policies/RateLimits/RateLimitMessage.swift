@@ -13,12 +13,14 @@ package struct RateLimitKeyState: Equatable, Sendable {
     }
 }
 
-/// The quota of one key that a node has consumed on its own authority, either as the owner or while there is no owner.
+/// A report of the rate limit quota for one key that a node has consumed without borrowing it, either as the leader or
+/// while there is no leader.
 package struct RateLimitUsage: Equatable, Sendable {
     package var key: UInt64
-    /// The time until the key's bucket is full again, as the sender sees it.
+    /// The time until the rate limit key's token bucket is full again, as the sending node sees it.
     package var timeToFull: Nanoseconds
-    /// The consumption since the sender's last report, expressed as refill time.
+    /// The rate limit quota that the sending node has consumed since its last report, expressed as the time that the
+    /// bucket needs to refill it.
     package var used: Nanoseconds
 
     package init(key: UInt64, timeToFull: Nanoseconds, used: Nanoseconds) {
@@ -31,20 +33,22 @@ package struct RateLimitUsage: Equatable, Sendable {
 /// The role that a node announces to a peer for the cluster's rate limits.
 package enum RateLimitPeerRole: UInt8, Hashable, Sendable {
     case owner = 1
-    /// The sender borrows quota from the receiver, which it regards as the owner.
+    /// The sending node borrows rate limit quota from the receiving node, which it regards as the owner of the buckets.
     case borrowerOfReceiver = 2
     case other = 3
 }
 
-/// A node's request to borrow rate limit quota for one key from the owner, or to return unused quota.
+/// A node's request to borrow rate limit quota for one key from the leader, which owns the buckets, or to return unused
+/// quota.
 package struct QuotaRequest: Equatable, Sendable {
     package var key: UInt64
     package var settings: GCRAParameters
-    /// The number of client requests that are waiting for the owner's response.
+    /// The number of client requests on the borrowing node that are waiting for this rate limit quota.
     package var waitingRequests: UInt32
-    /// The number of requests that the borrower expects soon, estimated from its previous lease.
+    /// The number of client requests that the borrowing node expects soon for this rate limit key, estimated from its
+    /// use of the quota that it last borrowed.
     package var expectedDemand: UInt32
-    /// The number of requests that were borrowed earlier and not used.
+    /// The rate limit quota, in requests, that the node borrowed earlier and now returns unused.
     package var returned: UInt32
 
     package init(
@@ -61,7 +65,8 @@ package struct QuotaRequest: Equatable, Sendable {
 package struct QuotaResponse: Equatable, Sendable {
     package var key: UInt64
     package var lent: UInt32
-    /// The time until quota is available again if the owner could not cover all waiting requests, and zero otherwise.
+    /// The time until rate limit quota is available again if the leader could not lend enough for all waiting requests,
+    /// and zero otherwise.
     package var retryAfter: Nanoseconds
 
     package init(key: UInt64, lent: UInt32, retryAfter: Nanoseconds) {
@@ -77,7 +82,8 @@ package enum RateLimitMessage: Equatable, Sendable {
     case quotaRequests([QuotaRequest])
     case quotaResponses([QuotaResponse])
     case usage([RateLimitUsage])
-    /// Announces the sender's role. It is sent after the sender's final usage report for its previous role.
+    /// Announces whether the sending node owns the rate limit buckets or borrows quota. It is sent after the node's
+    /// final usage report for its previous role.
     case role(RateLimitPeerRole)
 
     private static let version: UInt8 = 1

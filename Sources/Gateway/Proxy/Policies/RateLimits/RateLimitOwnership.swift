@@ -11,21 +11,25 @@ struct RateLimitOwnership {
         case owner
         case borrower(of: NodeID)
         case equalShare(of: UInt32)
-        /// This node is waiting for the previous owner's final usage report before it decides locally.
+        /// This node is waiting for the final usage report of the node that previously owned the rate limit buckets,
+        /// before it decides requests locally.
         case awaitingPreviousOwner
     }
 
-    /// How long this node waits for a peer's final usage report, since the peer may be hung.
+    /// How long this node waits for another node's final report of rate limit usage after a leader change, since that
+    /// node may be hung.
     static let reportTimeout = Nanoseconds.milliseconds(10)
 
     private(set) var phase = Phase.equalShare(of: 1)
     private(set) var cluster = RateLimitCoordinator.ClusterSnapshot(
         role: .leaderless, voters: 1, connectedPeers: [], openedConnections: 0)
     private var peerRoles: [NodeID: RateLimitPeerRole] = [:]
-    /// The previous owner from which this node borrowed quota, until its final report arrives or times out.
+    /// The previous leader from which this node borrowed rate limit quota, until its final usage report arrives or
+    /// times out.
     private var lender: NodeID?
     private var lenderDeadline = Instant.zero
-    /// Whether this node has just become the owner and some peers have not yet reported their usage.
+    /// Whether this node has just become the owner of the rate limit buckets and some other nodes have not yet reported
+    /// their usage.
     private var awaitsPeerReports = false
     private var peerReportDeadline = Instant.zero
 
@@ -36,8 +40,8 @@ struct RateLimitOwnership {
             }
             (awaitsPeerReports, peerReportDeadline) = (cluster.role == .owner, now + Self.reportTimeout)
         }
-        // Remove only the roles of peers that have disconnected, because a role message can arrive before its
-        // connection is listed.
+        // Forget the announced rate limit role only of nodes that have just disconnected. A node's announcement can
+        // arrive before the node is listed as connected.
         for node in self.cluster.connectedPeers where !cluster.connectedPeers.contains(node) { peerRoles[node] = nil }
         self.cluster = cluster
         turn(at: now)
@@ -48,7 +52,8 @@ struct RateLimitOwnership {
         turn(at: now)
     }
 
-    /// Recomputes the phase. Call this at `nextDeadline`.
+    /// Recomputes whether this node owns the rate limit buckets, borrows quota, enforces an equal share or waits for a
+    /// usage report. Call this at `nextDeadline`.
     mutating func turn(at now: Instant) {
         if let lender, peerRoles[lender] != .owner || now >= lenderDeadline { self.lender = nil }
         if now >= peerReportDeadline || cluster.connectedPeers.allSatisfy({ peerRoles[$0] == .borrowerOfReceiver }) {
@@ -72,11 +77,12 @@ struct RateLimitOwnership {
         min(lender == nil ? .distantFuture : lenderDeadline, awaitsPeerReports ? peerReportDeadline : .distantFuture)
     }
 
-    /// Whether this node borrows quota from `node`, or did so and is still waiting for its final report.
+    /// Whether this node borrows rate limit quota from `node`, or did so and is still waiting for its final usage
+    /// report.
     func isLender(_ node: NodeID) -> Bool { lender == node || phase == .borrower(of: node) }
 
-    /// The number of equal shares into which each limit is divided. If this node sees a majority, unreachable nodes get
-    /// no share.
+    /// The number of nodes among which each rate limit is divided while no node owns the buckets. If this node sees a
+    /// majority, unreachable nodes are not counted.
     private var shareCount: Int {
         let visibleNodes = cluster.connectedPeers.count + 1
         return visibleNodes > cluster.voters / 2 ? visibleNodes : max(cluster.voters, 1)

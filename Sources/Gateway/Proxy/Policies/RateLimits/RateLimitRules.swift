@@ -6,9 +6,10 @@ import Synchronization
 /// The compiled rate limits of a route.
 struct RateLimitRules {
 
-    /// The route's rules, with those keyed by client address first.
+    /// The route's rate limits, with those keyed by client address first.
     let rules: UnsafeBufferPointer<RateLimitRule>
-    /// The number of leading rules that are keyed by client address and are therefore checked before authentication.
+    /// The number of leading rate limits that are keyed by client address and are therefore checked before
+    /// authentication.
     let addressRuleCount: Int
 
     init(_ limits: [RateLimitWithStats], route label: String, in arena: MemoryArena) {
@@ -24,18 +25,18 @@ struct RateLimitRules {
 struct RateLimitRule {
     private enum Subject {
         case address, consumer
-        /// All requests of the route share one key, which is the hash of the route's label.
+        /// All requests of the route share one rate limit bucket, whose key is the hash of the route's label.
         case route(UInt64)
-        /// Requests are keyed by the value of the header with this name.
+        /// Requests are rate-limited by the value of the header with this name.
         case header(UnsafeRawBufferPointer)
     }
 
     private let subject: Subject
-    /// Mixed into every key, so that two limits never share a bucket for the same client.
+    /// A hash that is mixed into every bucket key, so that two rate limits do not share a bucket for the same client.
     private let seed: UInt64
     /// The request rate, or nil if the rule limits only concurrency.
     let settings: GCRAParameters?
-    /// The maximum number of concurrent requests per key on this node, or 0 for no limit.
+    /// The maximum number of concurrent requests per rate limit key on this node, or 0 for no limit.
     let maxConcurrent: UInt32
     let isDryRun: Bool
     let refused: UnsafeMutablePointer<Atomic<UInt64>>
@@ -52,8 +53,8 @@ struct RateLimitRule {
             case .route: .route(StableHash.hash(label))
             case .header(let name): .header(arena.copy(name))
             }
-        // The refill time is part of the seed, so that changing it resets the buckets. State from a longer refill time
-        // would otherwise become a debt under the shorter one.
+        // The refill time is hashed into the rate limit's bucket keys, so that changing it starts new buckets. Usage
+        // recorded under a longer refill time would otherwise block clients for too long under the shorter one.
         let refill = limit.rate.map { $0.period.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
         seed = StableHash.hash("\(limit.name) \(limit.keySource) \(refill)")
         settings = limit.rate.map { GCRAParameters($0) }
@@ -71,9 +72,9 @@ struct RateLimitRule {
     /// The name of the header by which requests are keyed, or nil if the limit has another kind of key.
     var headerName: UnsafeRawBufferPointer? { if case .header(let name) = subject { name } else { nil } }
 
-    /// Returns the bucket key for a request, which is never 0.
+    /// Returns the key of the rate limit bucket for a request, which is never 0.
     ///
-    /// - Parameter header: The request's value for `headerName`.
+    /// - Parameter header: The request's value of the header by which the limit is keyed, if any.
     func key(
         header: UnsafeRawBufferPointer?, from client: IPAddress, _ consumer: UnsafePointer<CompiledConsumer>?
     ) -> UInt64 {
@@ -103,7 +104,8 @@ struct RateLimitRule {
         output.write("\r\n")
     }
 
-    /// Writes the limit's name, a line feed, and a description of the request's key, for the report of busy keys.
+    /// Writes the rate limit's name, a line feed, and what the request is counted by, such as its client address, for
+    /// the report of the busiest rate limit keys.
     func writeSubject(
         header: UnsafeRawBufferPointer?, from client: IPAddress,
         _ consumer: UnsafePointer<CompiledConsumer>?, to output: inout HeadWriter
@@ -116,7 +118,8 @@ struct RateLimitRule {
             guard let value = header else { break }
             output.write(name)
             output.write(": ")
-            // Show only a prefix, because the header value may be a secret.
+            // Show only a prefix of the header value in the report of the busiest rate limit keys, because it may be a
+            // secret.
             output.write(UnsafeRawBufferPointer(rebasing: value.prefix(Self.maxDisplayedBytes)))
             if value.count > Self.maxDisplayedBytes { output.write("...") }
             return

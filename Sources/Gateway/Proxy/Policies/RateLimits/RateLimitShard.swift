@@ -2,35 +2,40 @@ import Posix
 
 /// How much of the cluster's rate limits this node may admit without consulting another node.
 package enum RateLimitMode: Sendable {
-    /// This node owns the buckets and may use each limit in full.
+    /// This node, normally the leader, owns the cluster's rate limit buckets and may use each limit in full.
     case owner
-    /// The buckets have no owner, so each of the given number of nodes may use an equal share of each limit.
+    /// No node owns the rate limit buckets, for example because there is no leader, so each of the given number of
+    /// nodes may use an equal share of each limit.
     case equalShare(of: UInt32)
-    /// This node admits only what the owner lends it. If the owner does not respond, it falls back to an equal share.
+    /// This node admits only requests for which the leader lends it rate limit quota. If the leader does not respond,
+    /// it enforces each limit divided by the given number of nodes.
     case borrower(fallbackShareOf: UInt32)
 }
 
 /// One shard of a node's rate limit state: the buckets of a subset of the keys, and the quota that was borrowed for
 /// them.
 package struct RateLimitShard: ~Copyable, Sendable {
-    /// Quota for one key that the owner has lent to this node, or the owner's refusal if the key has none left.
+    /// Rate limit quota for one key that the leader has lent to this node, or the leader's refusal if the key has none
+    /// left.
     struct QuotaLease: Sendable {
         var settings: GCRAParameters
         var remaining: UInt32
         var used: UInt32 = 0
         var expiresAt: Instant
-        /// Until this time, requests beyond the lease are refused without consulting the owner.
+        /// Until this time, requests that exceed the borrowed rate limit quota are refused without asking the leader
+        /// for more.
         var refusedUntil: Instant
-        /// Whether the owner has reported this quota to all nodes, so that the next owner counts it too.
+        /// Whether the leader that lent this rate limit quota has reported it as used to all nodes, so that the next
+        /// leader counts it too.
         var isReported = false
 
-        /// Whether the lease can be removed. A refusal can last a day and the lease table is unbounded, so a refusal is
-        /// kept for only a second after the lease ends.
+        /// Whether this lease of rate limit quota can be removed. It may also record a refusal that lasts a day, but
+        /// the table of leases is unbounded, so a refusal is kept for only a second after the lease ends.
         func isExpired(at now: Instant) -> Bool {
             expiresAt <= now && min(refusedUntil, expiresAt + .seconds(1)) <= now
         }
 
-        /// Returns the message that gives the lease's unused quota back to the owner.
+        /// Returns the message that gives the unused part of this borrowed rate limit quota back to the leader.
         func returnRequest(_ key: UInt64) -> QuotaRequest {
             QuotaRequest(
                 key: key, settings: settings, waitingRequests: 0, expectedDemand: 0,
@@ -40,8 +45,8 @@ package struct RateLimitShard: ~Copyable, Sendable {
 
     private var table: RateLimitTable
     private var mode = RateLimitMode.equalShare(of: 1)
-    /// The keys with usage that has not been reported to the peers. It stays empty in equal-share mode, whose usage is
-    /// reported only when the mode ends.
+    /// The rate limit keys with usage that has not been reported to the other nodes. It stays empty while each node
+    /// enforces an equal share, because that usage is reported only when the mode ends.
     private var unreportedKeys: [UInt64] = []
     private var leases: [UInt64: QuotaLease] = [:]
 
@@ -51,8 +56,8 @@ package struct RateLimitShard: ~Copyable, Sendable {
     var bytes: Int { table.bytes }
     var hasLeases: Bool { !leases.isEmpty }
 
-    /// The factor by which a locally admitted request is charged, on the assumption that every other node admits as
-    /// many.
+    /// The factor by which a locally admitted request is charged to its rate limit bucket: 1 if this node owns the
+    /// buckets, and otherwise the number of nodes, on the assumption that each admits as many.
     private var weight: UInt64 {
         switch mode {
         case .owner: 1
@@ -60,9 +65,9 @@ package struct RateLimitShard: ~Copyable, Sendable {
         }
     }
 
-    /// Decides whether to admit one request for `key`, and charges it if so.
+    /// Decides whether the rate limit admits one request for `key`, and charges it if so.
     ///
-    /// - Parameter needsSync: Set to true if this is the key's first unreported usage since `drainUsage`.
+    /// - Parameter needsSync: Set to true if this is the key's first usage since the last report to the other nodes.
     package mutating func acquire(
         _ key: UInt64, _ settings: GCRAParameters, at now: Instant, needsSync: inout Bool
     ) -> RateLimitDecision {
@@ -70,15 +75,18 @@ package struct RateLimitShard: ~Copyable, Sendable {
         return acquireLocally(key, settings, at: now, needsSync: &needsSync)
     }
 
-    /// Decides from the local bucket whether to admit one request (GCRA), without consulting the owner.
+    /// Decides from this node's own rate limit bucket whether to admit one request (GCRA), without borrowing quota from
+    /// the leader.
     mutating func acquireLocally(
         _ key: UInt64, _ settings: GCRAParameters, at now: Instant, needsSync: inout Bool
     ) -> RateLimitDecision {
-        // Fail open if the table has no free slot: an untracked key has no recorded usage.
+        // Admit the request if the rate limit table has no free slot for its key: an untracked key has no recorded
+        // usage.
         guard let entry = table.findOrInsert(key, at: now) else { return .admitted }
         let start = max(entry.pointee.fullAt, now)
         let wait = (start + settings.interval * weight) - (now + settings.refillTime)
-        // A full bucket always admits one request, even if this node's share is less than one.
+        // A full rate limit bucket always admits one request, even if this node's share of the burst is less than one
+        // request.
         guard wait == .zero || start == now else { return .refused(wait) }
         needsSync = charge(entry, settings.interval, from: start)
         return .admitted
@@ -106,7 +114,8 @@ package struct RateLimitShard: ~Copyable, Sendable {
         return now < lease.refusedUntil ? .refused(lease.refusedUntil - now) : .unknown
     }
 
-    /// Returns quota that was charged but not used, for example because another limit refused the request.
+    /// Gives back rate limit quota that was charged but not used, for example because another limit refused the
+    /// request.
     package mutating func refund(_ key: UInt64, _ settings: GCRAParameters, count: UInt32 = 1) {
         if case .borrower = mode {
             leases[key]?.remaining += count
@@ -118,7 +127,8 @@ package struct RateLimitShard: ~Copyable, Sendable {
         }
     }
 
-    // Concurrency limits count the requests in flight on each node separately.
+    // Counts a request against the concurrency limit of `key`, and returns false if `limit` is reached. Unlike rates,
+    // requests in flight are counted on each node separately.
 
     package mutating func acquireConcurrent(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool {
         guard let entry = table.findOrInsert(key, at: now) else { return true }
@@ -132,17 +142,17 @@ package struct RateLimitShard: ~Copyable, Sendable {
         entry.pointee.inFlight -= 1
     }
 
-    /// Switches to another mode and ends all leases.
+    /// Changes how this shard enforces rate limits, and ends all leases of borrowed quota.
     ///
     /// - Parameters:
-    ///   - usages: Receives the unreported usage, which must be sent to the peers.
-    ///   - returned: Receives the unused borrowed quota, which must be returned to the next owner.
+    ///   - usages: Receives the unreported usage, which must be sent to the other nodes.
+    ///   - returned: Receives the unused borrowed quota, which must be returned to the next leader.
     package mutating func switchMode(
         to mode: RateLimitMode, at now: Instant, into usages: inout [RateLimitUsage], _ returned: inout [QuotaRequest]
     ) {
         drainUsage(at: now, into: &usages)
-        // Return only quota that the owner has reported. If it died before reporting, no other node has charged that
-        // quota.
+        // Return only borrowed quota that the lending leader has reported as used. If it died before reporting, no
+        // other node has charged that quota, so there is nothing to refund.
         for (key, lease) in leases where lease.remaining > 0 && lease.isReported {
             returned.append(lease.returnRequest(key))
         }
@@ -150,7 +160,8 @@ package struct RateLimitShard: ~Copyable, Sendable {
         self.mode = mode
     }
 
-    /// Appends the usage that this node has admitted locally since the last call, and marks it as reported.
+    /// Appends the rate limit usage that this node has admitted locally since the last call to `usages`, and marks it
+    /// as reported to the other nodes.
     mutating func drainUsage(at now: Instant, into usages: inout [RateLimitUsage]) {
         let weight = weight
         if case .equalShare = mode {
@@ -165,7 +176,7 @@ package struct RateLimitShard: ~Copyable, Sendable {
         unreportedKeys.removeAll(keepingCapacity: unreportedKeys.count <= 1024)
     }
 
-    /// Appends the state of every key whose bucket is not full.
+    /// Appends the state of every rate limit bucket that is not full to `states`, for a snapshot to other nodes.
     func snapshot(at now: Instant, into states: inout [RateLimitKeyState]) {
         let weight = weight
         table.forEach { entry in
@@ -175,18 +186,18 @@ package struct RateLimitShard: ~Copyable, Sendable {
         }
     }
 
-    /// Merges a key's state from a peer's snapshot, keeping the higher usage.
+    /// Merges a rate limit bucket from another node's snapshot into the local one, keeping the higher usage.
     mutating func adopt(_ state: RateLimitKeyState, at now: Instant) {
         guard let entry = findEntry(for: state.key, state.timeToFull, at: now) else { return }
         entry.pointee.fullAt = max(entry.pointee.fullAt, now + state.timeToFull + entry.pointee.unreported * weight)
     }
 
-    /// Charges usage that a peer has admitted on its own authority.
+    /// Charges the rate limit usage that another node has reported to the local bucket.
     ///
     /// - Parameters:
     ///   - isFromLender: Whether this node has borrowed quota from the sender.
-    ///   - isFromOwner: Whether the sender is the current owner, whose state is authoritative. A former owner's usage
-    ///     is added instead, because other nodes may know more.
+    ///   - isFromOwner: Whether the sender currently owns the buckets, so that its state replaces the local one. A
+    ///     former owner's usage is added instead, because other nodes may know more.
     mutating func add(_ usage: RateLimitUsage, isFromLender: Bool, isFromOwner: Bool, at now: Instant) {
         if isFromLender { leases[usage.key]?.isReported = true }
         guard let entry = findEntry(for: usage.key, usage.timeToFull, at: now) else { return }
@@ -201,7 +212,7 @@ package struct RateLimitShard: ~Copyable, Sendable {
         timeToFull == .zero ? table.find(key) : table.findOrInsert(key, at: now)
     }
 
-    /// Charges a key's bucket for quota that another node requests, and returns how much was lent.
+    /// Lends rate limit quota to another node: charges the key's bucket, and returns how much was lent.
     mutating func lend(_ request: QuotaRequest, at now: Instant) -> QuotaResponse {
         let settings = request.settings
         if request.returned > 0 { refund(request.key, settings, count: request.returned) }
@@ -210,8 +221,9 @@ package struct RateLimitShard: ~Copyable, Sendable {
         }
         var start = max(entry.pointee.fullAt, now)
         var lent = min(settings.remainingRequests(until: start, at: now), request.waitingRequests)
-        // Quota for future requests is charged as of the lease's end, or a full burst could come on top of it. It is
-        // capped at an eighth of what remains, because other nodes cannot use it while it is lent.
+        // Rate limit quota that is lent for future requests is charged as of the end of the lease, or a full burst
+        // could come on top of it. It is capped at an eighth of what the bucket holds, because other nodes cannot use
+        // it while it is lent.
         let leaseEnd = max(start, now + RateLimitCoordinator.leaseDuration)
         let anticipated = min(request.expectedDemand, settings.remainingRequests(until: leaseEnd, at: now) / 8)
         if anticipated > request.waitingRequests { (lent, start) = (anticipated, leaseEnd) }
@@ -224,10 +236,10 @@ package struct RateLimitShard: ~Copyable, Sendable {
 
     mutating func storeLease(_ lease: QuotaLease, of key: UInt64) { leases[key] = lease }
 
-    /// Removes and returns a key's lease, so that no more of its quota is used.
+    /// Removes and returns the lease of rate limit quota that was borrowed for `key`, so that no more of it is used.
     mutating func endLease(of key: UInt64) -> QuotaLease? { leases.removeValue(forKey: key) }
 
-    /// Removes all expired leases and calls `ended` with each.
+    /// Removes all expired leases of borrowed rate limit quota, and calls `ended` with each key and lease.
     mutating func endLeases(at now: Instant, _ ended: (UInt64, QuotaLease) -> Void) {
         for (key, lease) in leases.filter({ $0.value.isExpired(at: now) }) {
             ended(key, lease)
@@ -239,10 +251,10 @@ package struct RateLimitShard: ~Copyable, Sendable {
 }
 
 extension RateLimitTable.Entry {
-    /// Returns the key's unreported usage and removes its extra weighting, because the peers will now count that usage
-    /// too.
+    /// Returns the rate limit key's unreported usage and marks it as reported. That usage was charged `weight` times to
+    /// allow for other nodes, and now counts only once, because they will count it too.
     fileprivate mutating func markReported(_ weight: UInt64, at now: Instant) -> RateLimitUsage {
-        // Usage that has already been refilled does not need to be reported.
+        // Report only the usage that the rate limit bucket has not refilled yet.
         let used = min(unreported, (fullAt - now) / weight)
         fullAt = fullAt - used * (weight - 1)
         unreported = .zero

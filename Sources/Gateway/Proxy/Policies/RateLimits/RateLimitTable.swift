@@ -22,7 +22,8 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
             self.fullAt = fullAt
         }
 
-        /// The usage that this node has admitted since its last report to the peers, expressed as refill time.
+        /// The rate limit usage that this node has admitted since its last report to the other nodes, expressed as the
+        /// time that the bucket needs to refill it.
         var unreported: Nanoseconds {
             get { Nanoseconds((packed >> Self.inFlightBits) * Self.resolution) }
             set {
@@ -46,6 +47,8 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
     private var capacity: Int
     package private(set) var count = 0
 
+    /// Creates an empty hash table of rate limit buckets.
+    ///
     /// - Parameters:
     ///   - seed: A secret that prevents clients from constructing colliding keys.
     ///   - maxCapacity: The maximum number of slots, a power of two. Up to three quarters of them are used.
@@ -77,14 +80,15 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
         return slot
     }
 
-    /// Returns the key's entry, or nil if it has none, which means that its bucket is full.
+    /// Returns the entry of a rate limit key, or nil if it has none, which means that its token bucket is full.
     @inline(__always)
     func find(_ key: UInt64) -> UnsafeMutablePointer<Entry>? {
         let entry = entries + slot(of: key)
         return entry.pointee.key == key ? entry : nil
     }
 
-    /// Returns nil if the table is full and no entry can be evicted.
+    /// Returns the entry of a rate limit key, creating it if necessary. Returns nil if the table is full and no entry
+    /// can be evicted.
     @inline(__always)
     mutating func findOrInsert(_ key: UInt64, at now: Instant) -> UnsafeMutablePointer<Entry>? {
         if let entry = find(key) { return entry }
@@ -117,7 +121,7 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
         return Nanoseconds(UInt64(sum / Double(count)))
     }
 
-    /// Evicts the keys whose buckets will be full by `deadline` and that have no requests in flight.
+    /// Evicts the rate limit keys whose token buckets will be full by `deadline` and that have no requests in flight.
     private mutating func evict(fullBy deadline: Instant) {
         var slot = 0
         while slot < capacity {
@@ -152,7 +156,7 @@ package struct RateLimitTable: ~Copyable, @unchecked Sendable {
         free(oldEntries)
     }
 
-    /// Evicts idle keys and shrinks the table after a peak. Call this periodically.
+    /// Evicts idle rate limit keys and shrinks the table after a peak. Call this periodically.
     package mutating func trim(at now: Instant) {
         evict(fullBy: now)
         var newCapacity = capacity

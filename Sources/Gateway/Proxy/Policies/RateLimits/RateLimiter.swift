@@ -6,9 +6,9 @@ import Synchronization
 package final class RateLimiter: Sendable {
     /// An event for the thread that runs the `RateLimitCoordinator`.
     package enum Event: Sendable {
-        /// A worker has suspended a request until the owner of the buckets provides quota.
+        /// A worker has suspended a request until the leader lends rate limit quota for it.
         case check(PendingRateLimitCheck)
-        /// This node has usage that it has not reported to its peers.
+        /// This node has rate limit usage that it has not reported to the other nodes.
         case usageChanged
         case clusterChanged(RateLimitCoordinator.ClusterSnapshot)
         case message([UInt8], NodeID)
@@ -28,25 +28,25 @@ package final class RateLimiter: Sendable {
 
     deinit { store.deallocate() }
 
-    /// The number of keys that currently have a bucket.
+    /// The number of rate limit keys that currently have a bucket.
     package var keyCount: Int { store.reduce(0) { $0 + $1.count } }
-    /// The memory that the bucket tables use.
+    /// The memory, in bytes, that the tables of rate limit buckets use.
     package var bytes: Int { store.reduce(0) { $0 + $1.bytes } }
 
-    /// Hands a check to the coordinator. Returns false if there is no coordinator, it has shut down, or its mailbox is
-    /// full.
+    /// Hands a suspended request to the `RateLimitCoordinator` thread, which borrows quota for it. Returns false if
+    /// there is no coordinator, it has shut down, or its mailbox is full.
     func submit(_ check: PendingRateLimitCheck) -> Bool {
         guard let events, !isShutDown.load(ordering: .acquiring) else { return false }
         return events.post(.check(check))
     }
 
-    /// Marks the coordinator as stopped, so that workers no longer submit checks to it.
+    /// Marks the `RateLimitCoordinator` as stopped, so that workers no longer hand it requests that need quota.
     package func shutDown() { isShutDown.store(true, ordering: .sequentiallyConsistent) }
 
     func scheduleSync() { events?.post(.usageChanged) }
 }
 
-/// A suspended request that is waiting for rate limit quota from the owner of the buckets.
+/// A suspended request that is waiting for rate limit quota from the leader, which owns the buckets.
 package struct PendingRateLimitCheck: Sendable {
     package var key: UInt64
     package var settings: GCRAParameters
@@ -63,11 +63,12 @@ package struct PendingRateLimitCheck: Sendable {
 /// that requests need no reference counting.
 package struct RateLimitStore: @unchecked Sendable {
     static let shardCount = 64
-    /// With this many slots per shard, the store holds a million keys in 50 MB.
+    /// With this many slots per shard, the rate limit tables hold a million keys in 50 MB.
     private static let maxSlotsPerShard = 1 << 15
 
     private let shards: UnsafeMutablePointer<Lock<RateLimitShard>>
-    /// Whether there is usage that the coordinator has not drained yet.
+    /// Whether there is rate limit usage that the `RateLimitCoordinator` has not yet collected for its report to other
+    /// nodes.
     private let hasUnreportedUsage: UnsafeMutablePointer<Atomic<Bool>>
     private let multiplier: UInt64
 
@@ -94,9 +95,10 @@ package struct RateLimitStore: @unchecked Sendable {
         shards + Int(truncatingIfNeeded: (key &* multiplier) >> 58)
     }
 
-    /// Decides whether to admit one request for `key`, and charges it if so.
+    /// Decides whether the rate limit admits one request for `key`, and charges it if so.
     ///
-    /// - Parameter needsSync: Set to true if the caller must notify the coordinator of unreported usage.
+    /// - Parameter needsSync: Set to true if the caller must notify the `RateLimitCoordinator` of usage to report to
+    ///   other nodes.
     @inline(__always)
     package func acquire(_ key: UInt64, _ settings: GCRAParameters, at now: Instant, needsSync: inout Bool)
         -> RateLimitDecision
@@ -110,7 +112,8 @@ package struct RateLimitStore: @unchecked Sendable {
         return decision
     }
 
-    /// Sets `hasUnreportedUsage`. Returns true only for the first call since the usage was last drained.
+    /// Records that there is rate limit usage to report to other nodes. Returns true only for the first call since
+    /// usage was last collected, so that the coordinator is notified once.
     private func markUnreportedUsage() -> Bool {
         guard !hasUnreportedUsage.pointee.load(ordering: .relaxed) else { return false }
         return !hasUnreportedUsage.pointee.exchange(true, ordering: .relaxed)
@@ -145,7 +148,8 @@ package struct RateLimitStore: @unchecked Sendable {
         return usages
     }
 
-    /// Switches every shard to `mode`. Returns the unreported usage and the unused borrowed quota.
+    /// Changes how every shard enforces rate limits. Returns the usage that must be reported to other nodes, and the
+    /// unused borrowed quota.
     func switchMode(to mode: RateLimitMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [QuotaRequest]) {
         hasUnreportedUsage.pointee.store(false, ordering: .sequentiallyConsistent)
         var (usages, returned): ([RateLimitUsage], [QuotaRequest]) = ([], [])

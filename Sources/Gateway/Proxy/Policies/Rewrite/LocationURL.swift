@@ -9,7 +9,8 @@ struct LocationURL {
     private(set) var path: UnsafeRawBufferPointer
     private(set) var isSecure = false
 
-    /// Returns nil for other schemes and for references that are relative to the request's path.
+    /// Parses a `Location` value. Returns nil for schemes other than HTTP(S), and for references that are relative to
+    /// the request's path.
     init?(_ text: UnsafeRawBufferPointer) {
         var start = 0
         if text.startsIgnoringCase(with: "https:") {
@@ -44,7 +45,8 @@ struct LocationURL {
         guard let address else { return false }
         return withUnsafeTemporaryAllocation(byteCount: 64, alignment: 1) { buffer in
             var output = HeadWriter(buffer)
-            // The port is only a placeholder, because the comparison ignores it.
+            // Format the IP address as a URL authority, to compare it with the host in `Location`. The port is only a
+            // placeholder, because the comparison ignores it.
             output.write(SocketAddress(ip: address, port: 1))
             return hasHost(UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)]))
         }

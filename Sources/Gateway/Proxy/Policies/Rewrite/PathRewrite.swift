@@ -60,7 +60,8 @@ struct PathRewrite {
                 continue
             }
             let value = UnsafeRawBufferPointer(rebasing: source[field.value.range])
-            // Skip a folded value (obs-fold), which the response head writer repairs.
+            // Do not rewrite a header value that is folded over several lines (obs-fold). `ResponseHeadWriter` unfolds
+            // it later.
             if value.contains(.lineFeed) { continue }
             if isLocation {
                 output.write("Location: ")

@@ -17,7 +17,9 @@ struct WeightedSplit {
 
     private let shares: UnsafeBufferPointer<Share>
 
-    /// - Parameter targets: The index in `RoutingTable.targets` of each share's upstream, in the order of `shares`.
+    /// Compiles a route's traffic split between weighted upstreams.
+    ///
+    /// - Parameter targets: The index in `RoutingTable.targets` of each upstream, in the order of `shares`.
     init(_ shares: [WeightedUpstream], targets: [Int32], in arena: MemoryArena) {
         self.shares = arena.copy(
             zip(shares, targets).filter { $0.0.weight > 0 }.map { share, target in

@@ -23,7 +23,9 @@ struct CompiledTemplate {
     /// Whether the template contains no variables.
     var isConstant: Bool { parts.allSatisfy { $0.variable == nil } }
 
-    /// - Parameter variables: The values of the request. They may be nil only if the template is constant.
+    /// Expands the template into `output`, escaping the values of its variables.
+    ///
+    /// - Parameter variables: The values of the request. They may be nil only if the template has no variables.
     func write(_ variables: RequestVariables?, as escaping: EscapingContext, to output: inout HeadWriter) {
         for part in parts {
             if let variable = part.variable, let variables {
@@ -52,8 +54,8 @@ struct CompiledTemplate {
             case .some(let variable):
                 let end = output.end
                 write(variable, variables, .url, &output)
-                // The variable may expand to nothing, in which case leading slashes must still be stripped from the
-                // next part.
+                // A template variable may expand to nothing. The redirect path is then still empty, so leading slashes
+                // must be stripped from the next part too.
                 hasPathContent = hasPathContent || output.end > end
             case nil where !hasPathContent:
                 let text = part.text.drop { $0 == .slash }
@@ -64,7 +66,8 @@ struct CompiledTemplate {
         }
     }
 
-    /// Writes `text` without its leading slashes, because the path's first slash has already been written.
+    /// Writes `text` as the start of a redirect path without its leading slashes. The first slash has already been
+    /// written, and a second one would make the URL name another host.
     private func writePathStart(
         _ text: UnsafeRawBufferPointer, _ hasPathContent: inout Bool, _ output: inout HeadWriter
     ) {

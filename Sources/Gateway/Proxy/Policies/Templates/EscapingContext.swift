@@ -2,14 +2,14 @@ import HTTP
 
 /// The context into which request data is inserted, which determines how the data must be escaped.
 enum EscapingContext {
-    /// A header field value or a plain-text body.
+    /// The request data is inserted into a header field value or a plain-text body.
     case plain
-    /// The part of a URL after the authority.
+    /// The request data is inserted into the part of a URL after the authority.
     case url
     case queryParameter
     case html
     case json
-    /// The value of the `grpc-message` field.
+    /// The request data is inserted into the value of the `grpc-message` field.
     case grpcMessage
 
     /// Chooses the escaping for a body from its `Content-Type`.

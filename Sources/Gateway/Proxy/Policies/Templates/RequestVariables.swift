@@ -4,7 +4,8 @@ import Posix
 /// The values of a request that a route's templates and policies can use. They are copied, so that they outlive the
 /// request head.
 struct RequestVariables {
-    /// The fixed-size header of the copy, which holds the length of each string. The strings follow it in this order.
+    /// The fixed-size header of a request's copied template variables, which holds the length of each string. The
+    /// strings follow it in this order.
     private struct Layout {
         var authority: UInt32 = 0
         /// The length of the authority without its port.
@@ -22,9 +23,12 @@ struct RequestVariables {
 
     private let layout: Layout
     private let strings: UnsafeRawPointer
-    /// The name of the authenticated consumer. It is not part of the copy, because authentication happens later.
+    /// The name of the authenticated consumer. It is set separately from the other request variables, which are copied
+    /// before authentication.
     var consumer = UnsafeRawBufferPointer.empty
 
+    /// Reads a request's template variables from their serialized form.
+    ///
     /// - Parameter copy: The bytes that `write` produced, aligned like a heap allocation.
     init(_ copy: UnsafeRawBufferPointer) {
         layout = copy.load(as: Layout.self)

@@ -11,6 +11,8 @@ struct RequestExplainer {
     private let consumers: ConsumerDirectory
     private let arena = MemoryArena()
 
+    /// Prepares to trace how the gateway would handle `request`, for `gwnode explain`.
+    ///
     /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
     ///   requests.
     init(
@@ -127,8 +129,9 @@ struct RequestExplainer {
         recordBackends(backends, of: upstream)
     }
 
-    /// Returns the request's consumer, or nil if the request is refused. Passwords and signatures are assumed to be
-    /// valid, because hashing a password is slow and the issuers' keys are available only to the workers.
+    /// Returns the consumer as which `gwnode explain` authenticates the request, or nil if the request is refused.
+    /// Passwords and JWT signatures are assumed to be valid, because hashing a password is slow and the issuers' keys
+    /// are available only to the workers.
     private mutating func authenticate(
         _ request: SyntheticRequest, _ access: AccessRules, _ route: Route
     ) -> UnsafePointer<CompiledConsumer>? {
@@ -249,6 +252,8 @@ struct RequestExplainer {
 }
 
 extension ExplanationDocument {
+    /// Explains how the gateway would handle `request`, without sending it.
+    ///
     /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
     ///   requests.
     package init(

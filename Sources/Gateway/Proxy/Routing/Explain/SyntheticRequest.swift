@@ -50,7 +50,8 @@ package final class RouteFinder {
     package struct Match: Sendable {
         package var route: Int
         package var path: Int
-        /// An ambiguity in the request's path. If it is set, the request is refused.
+        /// Set if a backend could interpret the request's path as that of a route with stricter access rules, in which
+        /// case the request is refused.
         package var conflict: Conflict?
 
         package init(route: Int, path: Int) {
@@ -59,14 +60,16 @@ package final class RouteFinder {
         }
     }
 
-    /// An alternative interpretation of a request that matches a route with access rules that the request's own route
-    /// lacks.
+    /// Another way in which a backend could interpret a request's path, under which it matches a route with access
+    /// rules that the request's own route lacks.
     package struct Conflict: Sendable {
-        /// The index of the route that the alternative interpretation matches.
+        /// The index of the better-protected route that the request matches if a backend interprets its path
+        /// differently.
         package var route: Int
-        /// The request's path under the alternative interpretation.
+        /// The request's path as a backend might interpret it, for example after decoding `%2F`.
         package var path: String
-        /// The behaviors that a backend must combine to arrive at the alternative path.
+        /// The path transformations, such as decoding `%2F` or ignoring case, that a backend must combine to arrive at
+        /// the better-protected path.
         package var interpretations: [PathInterpretationKind]
     }
 
@@ -102,7 +105,7 @@ package final class RouteFinder {
 }
 
 extension RouteFinder.Conflict {
-    /// Explains why the request is refused and how the operator can allow it.
+    /// Explains why a request with an ambiguous path is refused, and how the operator can allow it.
     func description(among routes: [Route]) -> String {
         let behaviors = interpretations.map { interpretation in
             switch interpretation {

@@ -14,8 +14,8 @@ extension GatewayConfiguration {
         }
     }
 
-    /// Returns a warning if the route rejects requests for its own path, as an unprotected `/Docs` does next to a
-    /// protected `/docs`.
+    /// Returns a warning if requests for the route's own path are rejected as ambiguous. That happens to an unprotected
+    /// `/Docs` next to a protected `/docs`, because a backend may ignore case.
     private func rejectedPathWarning(of index: Int, _ finder: RouteFinder) -> String? {
         let route = routes[index]
         let host =

@@ -17,9 +17,11 @@ struct AccessRequirements {
     private let deny: IDSet
     private let rateLimits: IDSet
 
-    /// Whether every request that meets these requirements also meets `other`. Returns false when in doubt.
+    /// Whether every request that meets this route's access requirements also meets `other`. Returns false when in
+    /// doubt.
     func implies(_ other: AccessRequirements) -> Bool {
-        // An allowed network can be an exception to a denied one, so an allow list does not imply a plain `deny`.
+        // A network in a route's allow list can be an exception to a denied network, so a route with an allow list is
+        // not known to be as strict as one with only a deny list.
         let impliesAddresses =
             other.allow.isEmpty && other.deny.isEmpty
             || allow.isEmpty == other.allow.isEmpty && Self.isSubset(allow, of: other.allow)
@@ -28,7 +30,8 @@ struct AccessRequirements {
             && Self.narrows(consumers, other.consumers) && Self.isSubset(other.rateLimits, of: rateLimits)
     }
 
-    /// Whether `alternatives` admits no more than `other` does, where an empty list admits everyone.
+    /// Whether the list of accepted auth methods or consumers in `alternatives` admits no more clients than `other`
+    /// does. An empty list admits everyone.
     private static func narrows(_ alternatives: IDSet, _ other: IDSet) -> Bool {
         other.isEmpty || !alternatives.isEmpty && isSubset(alternatives, of: other)
     }
@@ -50,6 +53,8 @@ extension AccessRequirements {
         fileprivate let deny: [IPNetwork]
         fileprivate let rateLimits: [String]
 
+        /// Extracts the settings that restrict access from a route.
+        ///
         /// - Parameter dryRuns: The names of the rate limits in dry-run mode, which restrict nothing.
         init(_ route: Route, dryRuns: Set<String>) {
             switch route.action {
@@ -64,8 +69,8 @@ extension AccessRequirements {
         var isUnrestricted: Bool { !deniesAll && auth.isEmpty && allow.isEmpty && deny.isEmpty && rateLimits.isEmpty }
     }
 
-    /// Compiles and deduplicates access requirements. Only results of the same compiler are comparable, because each
-    /// compiler assigns its own IDs.
+    /// Compiles and deduplicates the access requirements of routes. Only results of the same compiler are comparable,
+    /// because each compiler assigns its own IDs to names and networks.
     struct Compiler {
         private let arena: MemoryArena
         private var ids: [AnyHashable: Int32] = [:]

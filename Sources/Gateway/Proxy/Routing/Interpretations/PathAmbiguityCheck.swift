@@ -9,7 +9,8 @@ import Model
 struct PathAmbiguityCheck {
     struct Conflict {
         var interpretation: PathInterpretation
-        /// The index of the route plan that the request matches under this interpretation.
+        /// The index in `RoutingTable.plans` of the better-protected route that the request matches if a backend
+        /// interprets its path this way.
         var planIndex: Int32
     }
 
@@ -20,15 +21,17 @@ struct PathAmbiguityCheck {
     }
 
     private let accessByPlan: UnsafeBufferPointer<RouteAccess>
-    /// The transformations that change the path of at least one route.
+    /// The backend path transformations, such as ignoring case, that change the configured path of at least one route.
     private let routeTransformations: PathInterpretation
-    /// The transformations that change the path of a protected route. Under these, even an ordinary request path can
-    /// match that route.
+    /// The backend path transformations, such as ignoring case, that change the configured path of a route with access
+    /// rules. Under these, even an ordinary request path can match that route.
     private let protectedTransformations: PathInterpretation
-    /// A route matcher for each subset of `routeTransformations`, indexed by the subset's raw value.
+    /// A route matcher for each combination of the path transformations in `routeTransformations`, indexed by the
+    /// combination's raw value.
     private let matchers: UnsafeBufferPointer<RouteMatcher>
 
-    /// Returns nil if no request can have a conflict, as in a configuration without access rules.
+    /// Builds the check for ambiguous request paths. Returns nil if no such path can bypass access rules, as in a
+    /// configuration without any.
     ///
     /// - Parameter matcher: The matcher for the untransformed `routes`.
     init?(_ routes: [Route], rateLimits: [RateLimit], matcher: RouteMatcher, in arena: MemoryArena) {
@@ -64,10 +67,10 @@ struct PathAmbiguityCheck {
         self.matchers = arena.copy(matchers)
     }
 
-    /// Returns an interpretation under which the request matches a stricter route, or nil if there is none.
+    /// Returns a way in which a backend could interpret the request so that it matches a route with stricter access
+    /// rules, or nil if there is none.
     ///
-    /// - Parameter matched: The index of the route plan that the request matches under the gateway's own
-    ///   interpretation.
+    /// - Parameter matched: The index of the route plan that the gateway itself matches the request to.
     @inline(__always)
     func conflict(of request: RouteMatchInput, _ fields: borrowing FieldTable, with matched: Int32) -> Conflict? {
         var transformations = protectedTransformations.union(PathInterpretation(affecting: request.path.bytes))
@@ -77,8 +80,9 @@ struct PathAmbiguityCheck {
         return transformations.isEmpty ? nil : search(transformations, request, fields, accessByPlan[Int(matched)])
     }
 
-    /// Whether the request should go to the conflicting route instead of being refused. Servlet containers append
-    /// `;jsessionid=…` to their own links, so a parameter in the last segment is ordinary traffic.
+    /// Whether a request with an ambiguous path should go to the better-protected route instead of being refused.
+    /// Servlet containers append `;jsessionid=…` to their own links, so a parameter in the last segment is ordinary
+    /// traffic.
     @inline(never)
     func shouldReroute(
         to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput, _ fields: borrowing FieldTable

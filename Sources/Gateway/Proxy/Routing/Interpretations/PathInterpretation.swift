@@ -6,20 +6,22 @@ import Model
 struct PathInterpretation: OptionSet {
     let rawValue: UInt8
 
-    /// `%2F` separates segments, as in nginx and WSGI servers.
+    /// The backend treats `%2F` as a path separator, as nginx and WSGI servers do.
     static let slashes = PathInterpretation(rawValue: 1 << 0)
-    /// `%5C` separates segments, as on Windows. The request parser rejects a backslash that is not percent-encoded.
+    /// The backend treats `%5C` as a path separator, as on Windows. The gateway's request parser rejects a backslash
+    /// that is not percent-encoded.
     static let backslashes = PathInterpretation(rawValue: 1 << 1)
-    /// `;` and the rest of its segment are removed before the path is decoded, as in Tomcat.
+    /// The backend removes `;` and the rest of its segment before it decodes the path, as Tomcat does.
     static let rawParameters = PathInterpretation(rawValue: 1 << 2)
-    /// Path parameters are removed after decoding, so that `%3B` starts a parameter and a decoded separator ends it.
+    /// The backend removes `;` path parameters after decoding the path, so that `%3B` starts a parameter and a decoded
+    /// separator ends it.
     static let decodedParameters = PathInterpretation(rawValue: 1 << 3)
-    /// The case of ASCII letters in the path is ignored, as in Express.
+    /// The backend ignores the case of ASCII letters in the path, as Express does.
     static let pathCase = PathInterpretation(rawValue: 1 << 4)
-    /// The case of the method is ignored, as in Flask. The request parser already rejects standard methods that are not
-    /// uppercase.
+    /// The backend ignores the case of the method, as Flask does. The gateway's request parser already rejects standard
+    /// methods that are not uppercase.
     static let methodCase = PathInterpretation(rawValue: 1 << 5)
-    /// A final `%0A` is ignored, as by `$` in the regular expressions of PCRE and Python.
+    /// The backend ignores a final `%0A` in the path, as `$` does in the regular expressions of PCRE and Python.
     static let finalNewline = PathInterpretation(rawValue: 1 << 6)
 
     /// All non-empty subsets of these transformations. Each subset comes after all of its own subsets.
@@ -120,8 +122,8 @@ extension PathInterpretation {
         return end
     }
 
-    /// Returns a copy of the route with this interpretation applied to its paths. This allocates, so do not call it on
-    /// the hot path.
+    /// Returns a copy of the route with these backend path transformations applied to its paths. This allocates, so do
+    /// not call it on the hot path.
     func applied(to route: Route) -> Route {
         var route = route
         route.paths = route.paths.map { [type = route.pathType] path in
@@ -132,7 +134,8 @@ extension PathInterpretation {
         return route
     }
 
-    /// Returns `path` under this interpretation. This allocates, so do not call it on the hot path.
+    /// Returns `path` as a backend with these path transformations would interpret it. This allocates, so do not call
+    /// it on the hot path.
     func interpretedPath(of path: UnsafeRawBufferPointer) -> String {
         String(unsafeUninitializedCapacity: PathNormalizer.maxExpansion * path.count) {
             write(path, into: UnsafeMutableRawBufferPointer($0))

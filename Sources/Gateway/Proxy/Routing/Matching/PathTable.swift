@@ -16,8 +16,8 @@ struct PathTable {
     }
 
     struct Key: Hashable {
-        /// The scope, the host, a zero byte and the path. The path `/` is stored as empty, so that it matches before
-        /// the first segment.
+        /// The key of a route in the path table: its `HostScope`, the host, a zero byte and the path. The path `/` is
+        /// stored as empty, so that it matches before the first segment.
         fileprivate(set) var bytes: [UInt8]
         private let pathStart: Int
 
@@ -76,6 +76,9 @@ struct PathTable {
         self.bytes = arena.copy(bytes)
     }
 
+    /// Returns the longest configured path for `host` that is a prefix of `path` at a segment boundary, or nil if there
+    /// is none.
+    ///
     /// - Parameters:
     ///   - start: The offset in `host` of the part to match, such as the suffix after a wildcard.
     ///   - path: The normalized request path, which starts with `/`.

@@ -7,7 +7,7 @@ struct RouteMatchInput {
     let source: UnsafeRawBufferPointer
     /// The hash of the name of the listener that accepted the request.
     let listener: UInt64
-    /// The normalized request path, with `interpretation` applied.
+    /// The normalized request path, after the backend path transformations in `interpretation`, if any.
     var path: UnsafeRawBufferPointer
     var interpretation: PathInterpretation = []
     /// A preflight's `Access-Control-Request-Method`. If it is set, the preflight is matched as the actual request that

@@ -2,7 +2,8 @@ import HTTP
 import Model
 import Posix
 
-/// The authenticators of one worker that have state. `Worker.identifyConsumer` lists all authenticators in order.
+/// The JWT and password authenticators of one worker, which are the ones that have state. `Worker.identifyConsumer`
+/// lists all authenticators in order.
 struct Authenticators: ~Copyable {
     var jwt: JWTAuthenticator
     let password: PasswordAuthenticator
@@ -13,7 +14,7 @@ struct Authenticators: ~Copyable {
     }
 }
 
-/// The input of an authenticator.
+/// The request and the route's access rules, as an authenticator for API keys, passwords or JWTs gets them.
 struct AuthenticationContext {
     let parsed: ParsedRequest
     let access: UnsafePointer<AccessRules>
@@ -32,16 +33,19 @@ enum AuthenticationResult {
         case noCredentials, invalidToken
         /// The forward-auth server denied the request with a 403.
         case forbidden
-        /// The verifier is unreachable or overloaded.
+        /// The credential cannot be checked, because the forward-auth server or the JWT issuer is unreachable, or too
+        /// many checks are queued.
         case unverifiable
     }
 
     case consumer(UnsafePointer<CompiledConsumer>)
-    /// The decision takes time. The request is resumed once it is known.
+    /// The authenticator cannot decide yet, for example because it is hashing a password. The request is suspended and
+    /// resumed once the result is known.
     case pending
-    /// The request fails, whatever other credentials it has.
+    /// Authentication fails, whatever other credentials the request has.
     case rejected(Failure)
-    /// The next authenticator decides. If none does, the request fails for this reason.
+    /// This authenticator has not identified the client, so the next one is tried. If none does, authentication fails
+    /// for this reason.
     case declined(Failure)
 
     static var notApplicable: AuthenticationResult { .declined(.noCredentials) }
@@ -58,21 +62,22 @@ enum AuthenticationResult {
 
 /// The progress of authenticating one request.
 struct AuthenticationState {
-    /// The authenticated consumer. It is owned by `token` or by the table that routed the request.
+    /// The authenticated consumer. Its memory is owned by `token` or by the routing table that matched the request.
     var consumer: UnsafePointer<CompiledConsumer>?
     /// The verified token that owns `consumer`, if any. It is retained until the request ends.
     var token: Unmanaged<VerifiedToken>?
     /// The result of the password check for which the request was suspended.
     var passwordVerdict = CredentialVerdict.unknown
     var forwardAuthVerdict = ForwardAuthVerdict.unknown
-    /// The number of the route's token issuers for which a key refresh has already been tried or is unnecessary.
+    /// The number of the route's JWT issuers whose keys have already been refreshed for this request, or need no
+    /// refresh.
     var issuersChecked: UInt8 = 0
     /// The index of the token issuer whose keys the request is waiting for.
     var pendingIssuer: UInt8?
     /// Whether the keys of one of the route's token issuers could not be fetched.
     var hasIssuerFailed = false
 
-    /// Records the result of the key refresh or password check for which the request was suspended.
+    /// Records the result of the JWKS fetch or password check for which the request was suspended.
     mutating func record(_ verdict: CredentialVerdict) {
         guard let issuer = pendingIssuer.take() else { return passwordVerdict = verdict }
         if verdict != .unknown { issuersChecked = issuer + 1 }

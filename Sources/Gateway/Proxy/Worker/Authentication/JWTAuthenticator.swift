@@ -13,7 +13,8 @@ struct JWTAuthenticator: ~Copyable {
 
     init(keys: JWKSFetcher) { self.keys = keys }
 
-    /// An invalid token only declines the request, because it may be meant for another service.
+    /// Authenticates the request by its bearer JWT. An invalid token lets the next authenticator try, because it may be
+    /// meant for another service.
     mutating func authenticate(
         _ context: AuthenticationContext, _ state: inout AuthenticationState, _ fields: borrowing FieldTable
     ) -> AuthenticationResult {
@@ -26,7 +27,8 @@ struct JWTAuthenticator: ~Copyable {
         {
             result = Self.accept(known.token, &state)
         } else {
-            // A JWT contains periods, and a consumer's API key never does.
+            // Verify a bearer token only if it contains a period. A JWT always does, and a consumer's API key never
+            // does.
             result = presented.text.contains(.period) ? verify(presented.text, context, &state) : .notApplicable
         }
         if case .consumer = result { fields.drop(presented.field) }

@@ -8,7 +8,8 @@ extension Worker where E: ~Copyable {
     mutating func authenticate(
         _ access: UnsafePointer<AccessRules>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> StepResult {
-        // A request that was suspended by a later step has already been admitted.
+        // A request that already has a consumer passed authentication earlier, and is now being resumed after a later
+        // step suspended it.
         if request.pointee.steps.authentication.consumer != nil { return .next }
         let context = AuthenticationContext(
             parsed: parsed, access: access, consumers: (request.pointee.table ?? tables.current).pointee.consumers,

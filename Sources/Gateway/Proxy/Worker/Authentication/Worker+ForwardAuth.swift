@@ -12,7 +12,8 @@ extension Worker where E: ~Copyable {
         guard let table = request.pointee.table, let variables = request.pointee.variables, forward.target >= 0 else {
             return .rejected(.unverifiable)
         }
-        // The server's address is only needed as the Host of a request that names none.
+        // The forward-auth server's address is only needed as the Host of the subrequest if the client's request names
+        // no host.
         let server = table.pointee.targets[Int(forward.target)].backends.first?.address
         let count = forward.writeSubrequest(
             context.parsed.head, of: context.parsed.bytes, fields, variables, context.access.pointee.identityFields,
@@ -25,7 +26,7 @@ extension Worker where E: ~Copyable {
         return .pending
     }
 
-    /// Turns the server's response head into a verdict for the suspended request.
+    /// Turns the forward-auth server's response head into a verdict for the suspended client request.
     mutating func handleForwardAuthResponse(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for parent: SuspendedRequest
     ) {
@@ -42,6 +43,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
+    /// Resumes a suspended request with the forward-auth server's verdict.
+    ///
     /// - Parameter token: The identity that the server has asserted, if it admits the request.
     mutating func resumeAfterForwardAuth(
         _ parent: SuspendedRequest, _ verdict: ForwardAuthVerdict, _ token: VerifiedToken?
@@ -51,7 +54,8 @@ extension Worker where E: ~Copyable {
         resume(parent, .forwardAuth(verdict))
     }
 
-    /// Returns the server's decision on a request that has been resumed, or declines if there is none.
+    /// Returns the forward-auth server's decision on a resumed request, or `notApplicable` if the server has not been
+    /// queried yet.
     func forwardAuthResult(of request: UnsafeMutablePointer<Request>) -> AuthenticationResult {
         if let token = request.pointee.steps.authentication.token {
             return .consumer(token._withUnsafeGuaranteedRef { $0.consumer })

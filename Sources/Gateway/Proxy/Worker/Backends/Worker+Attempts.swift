@@ -36,7 +36,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Continues a queued request of this worker that has been woken.
+    /// Continues a request of this worker that was woken from its upstream's queue because a backend may now be able to
+    /// take it.
     mutating func handleWakeup(_ waiter: RequestQueue.Waiter, _ upstream: UpstreamRuntime) {
         let request = requests[waiter.request]
         guard scheduler.acceptWakeup(&request.pointee.attempts, as: waiter, at: upstream) else { return }
@@ -51,7 +52,8 @@ extension Worker where E: ~Copyable {
         guard request.pointee.attempts.move(to: tables.current) else { return false }
         tables.current.pointee.activeRequests += 1
         if request.pointee.planTable == nil {
-            // The request continues with its original route plan, so the table that owns the plan must stay alive.
+            // The request moves to a newer routing table but keeps its original route's policies, so the older table
+            // that owns them must stay alive.
             request.pointee.planTable = previous
         } else if tables.endRequest(previous) {
             publishOldestGeneration()
@@ -60,7 +62,8 @@ extension Worker where E: ~Copyable {
         return !request.pointee.isSubrequest || request.pointee.upstream?.pointee.proxyProtocol == proxyProtocol
     }
 
-    /// Fails the current attempt through the backend's fault.
+    /// Records that the request's current attempt failed through the backend's fault, and passes `event` to its
+    /// exchange, which may retry. `cost` says whether a retry is charged to the retry budget.
     mutating func failAttempt(
         _ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>, cost: Attempts.RetryCost
     ) {

@@ -19,7 +19,8 @@ extension Worker where E: ~Copyable {
             // connection could pass off a truncated body as complete.
             let isReset = isReset || (connection.pointee.body.isUntilClose && engine.wasTruncated(slot))
             if !isReset, !connection.pointee.awaitsHead, connection.pointee.body.awaitsOnlyTrailer {
-                // Some servers omit the empty line after the last chunk.
+                // Accept a chunked response as complete even though the backend closed before the final empty line,
+                // which some servers omit.
                 return handleEvent(.responseEnd(isClean: false), request)
             }
             let delivery = deliveryState(slot, connection)

@@ -149,7 +149,7 @@ extension Worker where E: ~Copyable {
         return .tlsFailed(.timedOut)
     }
 
-    /// Returns the reason why a new connection ended before any response byte arrived.
+    /// Returns the reason why a new backend connection ended before any response byte arrived.
     mutating func classifyEarlyClose(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
         -> PassiveFailure
     {

@@ -132,7 +132,8 @@ extension Worker where E: ~Copyable {
         http2Pool.markConnecting(slot, to: connection.backendID)
         counters.pointee.backendConnects.increase()
         counters.pointee.backendConnections.change(by: 1)
-        // Time out slightly later than the queued streams, whose own timers report the failure in more detail.
+        // Let the HTTP/2 connection time out slightly later than the streams that are queued for it, whose own timers
+        // report the failure in more detail.
         setTimer(.connect, backend: slot, connection.connectTimeout + .milliseconds(100))
         return true
     }
@@ -151,7 +152,7 @@ extension Worker where E: ~Copyable {
             handleBackendConnected(queuedStream)
         }
         if connection.pointee.openStreams == 0 { setTimer(.idle, backend: slot, connection.pointee.keepAlive) }
-        // The routing table may have changed while this connection was being opened.
+        // The routing table may have changed while this HTTP/2 connection was being opened, so its backend may be gone.
         drainObsoleteHTTP2Connections()
     }
 
@@ -197,8 +198,8 @@ extension Worker where E: ~Copyable {
         failQueuedStreams(backend, code, tlsError)
     }
 
-    /// Fails the streams that are queued for the backend now. Streams that retries add during this call wait for a new
-    /// connection.
+    /// Fails the streams that are currently waiting for an HTTP/2 connection to the backend. Streams that retries add
+    /// during this call wait for a new connection.
     private mutating func failQueuedStreams(_ backend: UInt32, _ code: Int32, _ tlsError: OutboundTLSFailure?) {
         for _ in 0..<http2Pool.queuedStreams(backend) {
             guard let queuedStream = http2Pool.dequeueStream(backend, in: backendConnections) else { return }

@@ -98,7 +98,8 @@ extension Worker where E: ~Copyable {
         connection.pointee.sentBytes += UInt64(request.pointee.replayBuffer.count)
         switch engine.send(slot, request.pointee.replayBuffer.bytes) {
         case .done, .pending: break
-        // The pending receive will report the broken connection.
+        // A failed send of the hedged request needs no handling here, because the pending receive will report the
+        // broken connection.
         case .failed: connection.pointee.isSendBroken = true
         }
         if let upstream = request.pointee.upstream {
@@ -130,8 +131,8 @@ extension Worker where E: ~Copyable {
             request.pointee.attempts.hedge.handle(.hedgeResponded(isFailure: failure != nil)), request)
     }
 
-    /// Returns the failure that the start of a response shows, or nil if the response is acceptable or its head is
-    /// incomplete.
+    /// Returns the backend failure that the first bytes of a hedged attempt's response show, or nil if the response is
+    /// acceptable or its head is incomplete.
     private func detectFailure(
         in bytes: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> PassiveFailure? {
@@ -184,7 +185,8 @@ extension Worker where E: ~Copyable {
 
     private mutating func promoteHedge(_ request: UnsafeMutablePointer<Request>) {
         guard let upstream = request.pointee.upstream else { return }
-        // The primary backend lost the race, so its latency is at least the time that has elapsed.
+        // The primary backend lost the race against the hedged attempt, so record the elapsed time as a lower bound of
+        // its latency.
         scheduler.recordLatency(request.pointee.attempts, at: now)
         UpstreamCounters(upstream.pointee.counters, worker: index).countHedgeWon()
         let hedgeAttempt = request.pointee.attempts.hedged

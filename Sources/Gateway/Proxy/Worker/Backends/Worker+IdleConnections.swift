@@ -8,8 +8,8 @@ import Posix
 /// A connection is therefore reused only if nothing has arrived on it since, and a backend that sends excess data gets
 /// one request per connection for a while.
 extension Worker where E: ~Copyable {
-    /// Data that arrives within this time after a response counts as excess data. Later data is the backend announcing
-    /// an idle close (408), which is not a fault.
+    /// Data that a backend sends on an idle connection within this time after a response counts as a fault that
+    /// disables connection reuse. Later data is the backend announcing an idle close (408), which is not a fault.
     private static var excessDataWindow: Nanoseconds { .seconds(3) }
 
     /// Returns an idle connection to the backend or a new stream on an open HTTP/2 connection, or nil if neither is
@@ -33,7 +33,8 @@ extension Worker where E: ~Copyable {
         case .serving:
             let request = requests[connection.pointee.request]
             request.pointee.attempts.current.connection = .none
-            // Read the input before closing the connection, to find out whether it is excess data or just an EOF.
+            // Read the unsolicited input before closing the backend connection, to find out whether the backend sent
+            // data beyond its last response or just closed.
             quarantineConnection(slot, connection)
             connection.pointee.keepAlive = .zero
             if failOverToHedge(request) { return }
@@ -44,15 +45,16 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Retains a connection for reuse after its exchange has ended. Many backends wrongly send a body with a response
-    /// that must not have one, so after such a response the connection is quarantined first.
+    /// Pools a backend connection for reuse after its exchange has ended. Many backends wrongly send a body with a
+    /// response that must not have one, so after such a response the connection is first withheld for a short time.
     mutating func recycleConnection(_ slot: ConnectionSlot, for keepAlive: Nanoseconds) {
         let connection = backendConnections[slot]
         connection.pointee.request = .none
         connection.pointee.idleSince = now
         connection.pointee.keepAlive = min(keepAlive, connection.pointee.announcedKeepAlive)
         if connection.pointee.isBodiless, !drain.isActive { return quarantineConnection(slot, connection) }
-        // This receive detects an EOF or unsolicited data, either of which closes the connection.
+        // Keep a receive pending on the idle backend connection to detect an EOF or unsolicited data, either of which
+        // closes it.
         if addToIdlePool(slot, connection) { engine.receive(slot, limit: ScratchBuffer.headCapacity) }
     }
 
@@ -84,8 +86,8 @@ extension Worker where E: ~Copyable {
         closeBackendConnection(slot)
     }
 
-    /// Closes an idle connection on which unsolicited data arrived. The backend is not penalized for data during the
-    /// quarantine after a bodiless response.
+    /// Closes an idle backend connection on which unsolicited data arrived. Reuse of the backend's other connections is
+    /// not disabled if the data follows right after a response that must not have a body.
     mutating func handleDataWhileIdle(_ slot: ConnectionSlot) {
         let connection = backendConnections[slot]
         let isExpected = connection.pointee.state == .quarantined && connection.pointee.isBodiless

@@ -6,20 +6,21 @@ import Posix
 extension Worker where E: ~Copyable {
     /// Sends the request head and any buffered body to the backend, and then streams the rest of the body.
     mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
-        // Limit the first receive to a head and a small body, so that the rest of a long body can be spliced.
+        // Limit the first receive from the backend to a response head and a small body, so that the rest of a large
+        // body can be spliced.
         engine.receive(request.pointee.backendConnection, limit: ScratchBuffer.unreadCapacity)
         send(request.pointee.replayBuffer.bytes, toBackendOf: request)
         if !request.pointee.body.isRead {
-            // Flush the head first. A long body cannot be replayed, so none of it is consumed until the connection is
-            // known to be usable.
+            // Flush the request head to the backend first. A large request body cannot be replayed for a retry, so none
+            // of it is consumed until the connection is known to be usable.
             engine.flushSends(request.pointee.backendConnection)
             continueRequestBody(request)
         }
         armHedge(request)
     }
 
-    /// Appends body bytes that arrive before a backend is connected to the replay buffer. If they do not fit, they stay
-    /// in the engine.
+    /// Appends request body bytes that arrive before a backend is connected to the request's `replayBuffer`. If they do
+    /// not fit, they are put back to be received later.
     ///
     /// - Returns: `actions`, extended if the body is now complete or replaced if it is invalid.
     mutating func bufferEarlyBody(
@@ -48,8 +49,8 @@ extension Worker where E: ~Copyable {
             return
         }
         guard canSendBody(to: request.pointee.backendConnection) else {
-            // This receive was started for a previous backend, which has failed since. Put the bytes back until the new
-            // one is ready.
+            // These request body bytes were requested for a backend that has failed since. Put them back until the next
+            // backend is connected.
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return
         }
@@ -77,7 +78,8 @@ extension Worker where E: ~Copyable {
         if actions.contains(.forwardRequestBody) && !part.isEmpty { send(part, toBackendOf: request) }
         if request.pointee.isGRPC { restartGRPCIdleTimer(request) }
         perform(actions, request)
-        // The partial trailer section was put back and will be counted when it is received again.
+        // Do not count an incomplete trailer section as upload progress. It was put back, and will be counted when it
+        // is received again.
         request.pointee.body.bytesSinceCheck -= partialTrailerBytes
         continueRequestBody(request, needsMore: partialTrailerBytes > 0)
     }

@@ -19,8 +19,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Updates the backend's health from a response head, and retries elsewhere if the status calls for that. Every
-    /// response head passes through here.
+    /// Updates the backend's passive health from a response head, and retries at another backend if the status calls
+    /// for that.
     ///
     /// - Returns: True if the response is discarded in favor of another attempt.
     @inline(__always)

@@ -34,7 +34,7 @@ extension Worker where E: ~Copyable {
             if rules.isCredential(fields[index], headers, fields) { isPersonal = true }
             if Self.preventsCacheFill(fields[index], of: bytes) { mayFill = false }
         }
-        // Build the key in `scratch.response`, because `headers` uses `scratch.head` and `scratch.lines`.
+        // Build the cache key in `scratch.response`, because `headers` uses `scratch.head` and `scratch.lines`.
         let keyBuffer = UnsafeMutableRawBufferPointer(
             rebasing: scratch.response[LocalResponseWriter.headCapacity...].prefix(scratch.lines.count))
         var output = HeadWriter(keyBuffer)
@@ -64,9 +64,11 @@ extension Worker where E: ~Copyable {
                 lookup.owners.nodes[node], for: fill, insteadOf: stale, rules, lookup.peerScope, parsed, headers,
                 request)
         {
-            // The subrequest has overwritten the head buffer.
+            // Writing the request to the peer's cache has overwritten the scratch buffer that `headers` refers to, so
+            // build it again.
             headers = backendHeaders(parsed, request)
-            // Look up again, so that this request waits for the peer fetch like any other, or gets the stale response.
+            // Repeat the cache lookup, so that this request waits for the fetch from the peer's cache that it has just
+            // started, or gets the stale response meanwhile.
             result = options.cache.lookUp(lookup, &headers, fields, at: now)
         }
         if case .locked = result, mayWait {
@@ -175,8 +177,8 @@ extension Worker where E: ~Copyable {
         guard request.pointee.cacheStatus.hasContext else { return }
         let failure = request.pointee.exchange.failure
         let isBackendFailure = failure != nil && failure != .clientGone && failure != .clientTooSlow
-        // If only the client went away, the waiting requests take over the fill one at a time. If the backend failed,
-        // they all go to the backend at once.
+        // If only the client went away, the requests that wait for this response take over fetching it into the cache
+        // one at a time. If the backend failed, they all go to the backend at once.
         endCacheFill(
             request, passDuration: isBackendFailure ? .seconds(1) : .zero,
             isFailure: isBackendFailure && (failure?.status ?? 0) >= 500)

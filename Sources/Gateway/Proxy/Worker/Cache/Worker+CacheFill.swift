@@ -3,7 +3,7 @@ import Posix
 
 /// Storing backend responses in the cache while they are forwarded.
 extension Worker where E: ~Copyable {
-    /// After an uncacheable response, requests for the same key go to the backend without waiting for each other for
+    /// After an uncacheable response, requests for the same URL go to the backend without waiting for each other for
     /// this long.
     static var hitForPassDuration: Nanoseconds { .seconds(10) }
 
@@ -84,7 +84,8 @@ extension Worker where E: ~Copyable {
 
     /// Ends the request's cache fill, stores `response` if there is one, and resumes the requests that waited for it.
     ///
-    /// - Parameter passDuration: How long later requests for this key skip the cache lock.
+    /// - Parameter passDuration: How long later requests for the URL go to the backend without waiting for each other,
+    ///   if there is no response to store.
     mutating func endCacheFill(
         _ request: UnsafeMutablePointer<Request>, with response: CachedResponse? = nil, passDuration: Nanoseconds,
         isFailure: Bool = false
@@ -97,7 +98,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Resumes the requests that waited for a cache fill, whether or not it succeeded. If a worker's mailbox is full,
-    /// the request resumes when its cache lock times out.
+    /// its request resumes only after `CacheFill.lockTimeout`.
     func resumeCacheWaiters(_ waiters: [SuspendedRequest]) {
         for waiter in waiters { _ = scheduler.allWorkers[waiter.worker].mailbox.post(.resume(waiter, .cacheFill)) }
     }

@@ -50,13 +50,14 @@ extension Worker where E: ~Copyable {
         guard let written = writeResponseHead(head, of: source, responseFraming, request) else {
             return handleEvent(.clientLost, request)
         }
-        // The engine coalesces short plaintext sends as it copies them, so the body need not be copied here. With TLS,
-        // two sends would become two records.
+        // The I/O engine merges short plaintext sends as it copies them, so the cached body need not be copied behind
+        // the head here. With TLS, two sends would become two records.
         let isCoalesced =
             !client.pointee.isSecure && !servesPeers && written.count + content.count <= SendBatch.maxSendBytes
         let first = hasBody && !isCoalesced ? min(content.count, Self.firstSendBodyBytes) : 0
         if first > 0, let start = response.body.bytes.baseAddress {
-            // This may overwrite the source head, which is no longer needed.
+            // Copy the start of the cached body directly behind the client's response head. This may overwrite the
+            // cached head from which that was written, which is no longer needed.
             (written.baseAddress! + written.count).copyMemory(
                 from: start + content.lowerBound, byteCount: first)
         }
@@ -140,7 +141,8 @@ extension Worker where E: ~Copyable {
             let fill = context.pointee.fill?.takeUnretainedValue(),
             let response = context.pointee.response?.takeUnretainedValue()
         else { return }
-        // Merge both heads into one. A field in the 304 replaces the stored field of the same name.
+        // Merge the stored head and the backend's 304 into one. A field in the 304 replaces the stored field of the
+        // same name.
         var output = HeadWriter(
             UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...]))
         output.write("HTTP/1.1 ")
@@ -202,7 +204,7 @@ extension Worker where E: ~Copyable {
 }
 
 extension LocalResponse {
-    /// Whether this local response reports that no usable response could be obtained from a backend.
+    /// Whether this gateway-generated response reports that no usable response could be obtained from a backend.
     fileprivate var isBackendFailure: Bool {
         switch self {
         case .noBackend, .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .malformedResponse,

@@ -7,7 +7,8 @@ import Posix
 /// It treats other nodes like trusted proxies, and its routes only fetch and cache (see `RoutePlan.forPeers`). It
 /// refuses requests whose response it cannot cache, and the requesting node then goes to the backend itself.
 extension Worker where E: ~Copyable {
-    /// Adopts a connection from a peer that claims to be a cluster node. The TLS handshake authenticates it.
+    /// Accepts a connection from a peer that claims to be a cluster node and wants to fetch from this node's cache. The
+    /// TLS handshake authenticates it.
     ///
     /// - Parameter listener: The name hash of the listener for whose clients the peer fetches.
     mutating func acceptPeerConnection(_ descriptor: Int32, listener: UInt64) {
@@ -20,15 +21,17 @@ extension Worker where E: ~Copyable {
             return
         }
         clients[slot].pointee.listenerNameHash = listener
-        // The original client's scheme comes from each request's forwarding fields, not from this connection.
+        // This TLS connection comes from another node, so it says nothing about whether the original client used HTTPS.
+        // Each request's forwarding fields state that.
         clients[slot].pointee.isSecure = false
         awaitFirstRequest(slot)
-        // Shorten the timeout. The peer would otherwise get that of a trusted proxy before it has authenticated.
+        // Give a connecting node only a short time to authenticate. It would otherwise get the long idle timeout of a
+        // trusted proxy.
         setTimer(.keepAlive, slot, options.timings.peerHandshake)
     }
 
-    /// Whether this node can fetch the response for the requesting node, judging by the `PeerFetchRequirements` field
-    /// of the request. Drops that field.
+    /// Removes the `Gwnode-Cache` field from another node's request, and returns whether this node's cache meets the
+    /// `PeerFetchRequirements` in it and so may serve the request.
     func canFetchForPeer(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer, in scope: UInt64) -> Bool {
         for index in 0..<head.fieldCount
         where bytes.equalsIgnoringCase(fields[index].name, PeerFetchRequirements.fieldName) {
@@ -39,8 +42,8 @@ extension Worker where E: ~Copyable {
         return false
     }
 
-    /// Notifies the requesting node immediately whether to wait: sends 102 Processing if the response is being fetched,
-    /// and refuses a request that cannot be cached.
+    /// Tells a node that fetches from this node's cache at once whether to wait: sends 102 Processing if the response
+    /// is being fetched from the backend, and refuses a request that cannot be cached.
     mutating func acknowledgePeerRequest(_ request: UnsafeMutablePointer<Request>, after lookup: StepResult)
         -> StepResult
     {
@@ -59,7 +62,8 @@ extension Worker where E: ~Copyable {
         setTimer(.peerHeartbeat, request.pointee.client, options.timings.peerIdle / 4)
     }
 
-    /// Sends another 102 Processing to the requesting node if the final response has not started yet.
+    /// Sends another 102 Processing to a node that fetches from this node's cache, so that it keeps waiting, unless the
+    /// final response has started.
     mutating func handlePeerHeartbeatTimer(_ client: UnsafeMutablePointer<ClientConnection>) {
         if let request = request(on: client), request.pointee.response.status == 0 { sendPeerHeartbeat(to: request) }
     }

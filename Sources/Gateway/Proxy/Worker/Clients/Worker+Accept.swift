@@ -40,7 +40,8 @@ extension Worker where E: ~Copyable {
         client.redirectPort = settings.redirectPort
         client.listenerNameHash = settings.nameHash
         client.isMigratable = settings.allowsMigration
-        // With the PROXY protocol, the connection is counted later, against the client address in its header.
+        // With the PROXY protocol, the connection is counted against the per-address limit later, using the client
+        // address in its header.
         if !settings.proxies.isEmpty {
             client.state = .awaitingProxyHeader
         } else if !acquirePeerLimit(of: &client) {

@@ -42,8 +42,8 @@ extension Worker where E: ~Copyable {
         head.contentLength = nil
     }
 
-    /// Runs the next part of the body through the filter. Returns the framed bytes to send, preceded by `head` if
-    /// given, or nil if compression fails.
+    /// Runs the next part of a response body through the filter that compresses or caches it. Returns the framed bytes
+    /// to send, preceded by `head` if given, or nil if compression fails.
     @inline(never)
     mutating func filterBody(
         _ bytes: UnsafeMutableRawBufferPointer, _ progress: BodyDecodeResult,
@@ -58,8 +58,8 @@ extension Worker where E: ~Copyable {
             let body = InPlaceFraming.frame(bytes, progress, isChunked: isChunked)
             return head.map { Self.prepend($0, to: body) } ?? body
         }
-        // While the client is still sending, the request's timer is in use for the body and cannot schedule a flush, so
-        // flush every part.
+        // While the client is still uploading, the request's only timer is in use for the request body and cannot
+        // schedule a compressor flush. Flush after every part of the response instead.
         let step: BodyCompressor.FlushMode =
             progress.isComplete ? .finish : request.pointee.body.isRead ? .process : .flush
         filterOutput.reset(headroom: head?.count ?? 0)
@@ -93,7 +93,7 @@ extension Worker where E: ~Copyable {
 
     mutating func flushBodyFilter(_ request: UnsafeMutablePointer<Request>) {
         guard let filter = request.pointee.response.filter, filter.pointee.hasUnflushedData else { return }
-        // The client still has output to read, so postpone the flush.
+        // The client still has output to read, so postpone flushing the compressor.
         if engine.unsentBytes(request.pointee.client) > 0 { return setTimer(.flush, request, .zero) }
         filter.pointee.hasUnflushedData = false
         filterOutput.reset(headroom: 0)
@@ -104,8 +104,8 @@ extension Worker where E: ~Copyable {
         if case .failed = send(message, to: request) { handleEvent(.clientLost, request) }
     }
 
-    /// Finishes the filter for a body that was delimited by connection close. Returns false if the body is not
-    /// compressed, in which case the caller still has to terminate it.
+    /// Finishes compressing or caching a response body that the backend ended by closing its connection. Returns false
+    /// if the body is not compressed, in which case the caller still has to terminate it.
     mutating func finishFilteredBody(
         of request: UnsafeMutablePointer<Request>, _ filter: UnsafeMutablePointer<BodyFilter>
     ) -> Bool {

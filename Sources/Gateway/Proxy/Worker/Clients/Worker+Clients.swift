@@ -37,11 +37,11 @@ extension Worker where E: ~Copyable {
 
     /// Closes the connection now if it is idle, and otherwise after the response in flight.
     mutating func closeWhenIdle(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
-        // A stream always ends with its response.
+        // An HTTP/2 stream needs no closing here, because it always ends with its response.
         if client.pointee.isStream { return }
         client.pointee.session.closesAfterResponse = true
-        // An idle HTTP/2 connection gets the two-step GOAWAY only during a drain. When its virtual address is moving
-        // away, there is no time for that.
+        // An idle HTTP/2 connection gets the graceful two-step GOAWAY only while the worker is shutting down. When its
+        // virtual address is moving to another node, there is no time for that.
         if client.pointee.state == .http2, client.pointee.openStreams > 0 || drain.isActive {
             return shutDownHTTP2Gracefully(slot, client)
         }

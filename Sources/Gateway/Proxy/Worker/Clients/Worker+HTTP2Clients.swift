@@ -32,8 +32,9 @@ extension Worker where E: ~Copyable {
         client.pointee.state = .http2
         client.pointee.isMigratable = false
         client.pointee.receivedBytes = 0
-        // A late arrival that got GOAWAY at once would reconnect for every request. Let it stay until it is briefly
-        // idle or the virtual address moves.
+        // This HTTP/2 client connected while its virtual address is about to move to another node. If it got GOAWAY at
+        // once, it would reconnect here for every request, so let it stay until it is briefly idle or the address
+        // moves.
         if client.pointee.isLateArrival, migration.acceptsLateArrivals {
             client.pointee.session.closesAfterResponse = false
         }
@@ -53,7 +54,7 @@ extension Worker where E: ~Copyable {
         engine.isHTTP2Connection(slot) && Socket.unacknowledgedBytes(engine.descriptor(slot)) > 512
     }
 
-    /// Gives a stream that a client has opened a slot of its own, or refuses the stream.
+    /// Creates the `ClientConnection` for an HTTP/2 stream that a client has opened, or refuses the stream.
     mutating func handleStreamOpened(on connectionSlot: ConnectionSlot) {
         let connection = clients[connectionSlot]
         guard drain.admitsRequests, openClientStreams < options.limits.streams, connection.pointee.state == .http2,

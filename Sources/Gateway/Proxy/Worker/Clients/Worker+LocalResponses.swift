@@ -12,7 +12,8 @@ extension Worker where E: ~Copyable {
         request.pointee.response.status = localResponse.status
         request.pointee.response.isEnded = true
         logLocalResponse(localResponse.status, request)
-        // If the client has not even read the interim response, there is no point in sending it more.
+        // If the client has not even read an earlier 1xx response, there is no point in sending it the gateway's own
+        // response.
         if engine.unsentBytes(request.pointee.client) > 0 { return }
         var settings = ResponseWriteSettings(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
@@ -86,8 +87,8 @@ extension Worker where E: ~Copyable {
         UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...])
     }
 
-    /// Writes the body of a local response: the route's custom text if it has one, or else the default text in a format
-    /// that the client accepts.
+    /// Writes the body of a response that the gateway generates itself: the route's custom text if it has one, or else
+    /// the default text in a format that the client accepts.
     private func writeLocalBody(
         of localResponse: LocalResponse, _ request: UnsafeMutablePointer<Request>
     ) -> (type: UnsafeRawBufferPointer, count: Int) {
@@ -117,8 +118,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Records a local response in the request's access log entry. Creates the entry if the request head never
-    /// completed.
+    /// Records a gateway-generated response in the request's access log entry. Creates the entry if the request head
+    /// never completed.
     private mutating func logLocalResponse(_ status: UInt16, _ request: UnsafeMutablePointer<Request>) {
         guard accessLog.isEnabled, request.pointee.plan?.pointee.features.contains(.skipsAccessLog) != true else {
             return
@@ -166,7 +167,8 @@ extension Request {
 }
 
 extension LocalResponse {
-    /// Whether the request's `replayBuffer` holds header lines for this response, instead of the request head.
+    /// Whether this gateway-generated response has extra header lines, which are then stored in the request's
+    /// `replayBuffer` in place of the request head.
     fileprivate var hasExtraFields: Bool {
         switch self {
         case .httpsRedirect, .redirected, .preflight, .rateLimited, .unauthenticated: true

@@ -2,10 +2,11 @@ import HTTP
 import Model
 import Posix
 
-/// Message heads that are too long for the engine to buffer, if the configuration allows them. They are collected in a
-/// separate buffer and parsed once complete, so ordinary connections pay nothing for this.
+/// HTTP message heads that are too long for the I/O engine to buffer, if the configuration allows them. They are
+/// collected in a separate buffer and parsed once complete, so ordinary connections pay nothing for this.
 extension Worker where E: ~Copyable {
-    /// Appends `bytes` to the long request head in `client.longHead`, and parses the head once it is complete.
+    /// Appends `bytes` to a request head that is too long for the I/O engine to buffer, and parses the head once it is
+    /// complete.
     mutating func collectLongHead(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
@@ -20,7 +21,8 @@ extension Worker where E: ~Copyable {
         readRequestHead(slot, client, buffer.mutableBytes)
     }
 
-    /// Appends `bytes` to the long response head in `connection.longHead`, and parses the head once it is complete.
+    /// Appends `bytes` to a response head that is too long for the I/O engine to buffer, and parses the head once it is
+    /// complete.
     mutating func collectLongHead(
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ bytes: UnsafeMutableRawBufferPointer
@@ -39,7 +41,8 @@ extension Worker where E: ~Copyable {
 }
 
 extension BufferPool {
-    /// Appends bytes to a long head. The bytes of the first call must be known to be incomplete.
+    /// Appends `bytes` to `buffer`, which collects an HTTP head that is too long for the I/O engine to buffer. On the
+    /// first call, `bytes` must not contain the end of the head.
     ///
     /// - Returns: True if the head should be parsed now, because it is complete or exceeds the limit.
     mutating func appendToLongHead(

@@ -22,8 +22,8 @@ extension Worker where E: ~Copyable {
             engine.receiveMore(slot)
         case .invalid(let error): rejectProxyHeader(error, slot)
         case .complete(let header):
-            // Put back the bytes after the header, so that they are received again, through TLS if the listener uses
-            // it.
+            // Put back the bytes after the PROXY header, so that they are received again, through TLS if the listener
+            // uses it.
             engine.unread(slot, UnsafeRawBufferPointer(rebasing: source[header.byteCount...]))
             client.pointee.receivedBytes = 0
             acceptProxiedClient(slot, client, header.client)
@@ -77,15 +77,15 @@ extension Worker where E: ~Copyable {
 
     // MARK: - To backends
 
-    /// Returns the bytes that precede the request on a new backend connection: its PROXY header, if the upstream requires
-    /// one, or the preface of a peer cache connection.
+    /// Returns the bytes that precede the request on a new backend connection: a PROXY header, if the upstream requires
+    /// one, or the preface of a connection to another node's cache.
     func preamble(of request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
         if let subrequest = request.pointee.subrequest { return subrequest.pointee.preamble.bytes }
         return proxyHeader(request.pointee.upstream?.pointee.proxyProtocol, for: request)
     }
 
-    /// Sends the preamble on a new backend connection. On a TLS connection, the TLS layer has already sent it. Returns
-    /// false if it cannot be sent at once.
+    /// Sends the PROXY header or other preamble on a new plaintext backend connection; the TLS layer sends it on a TLS
+    /// connection. Returns false if it cannot be sent at once.
     mutating func sendPreamble(_ request: UnsafeMutablePointer<Request>, to slot: ConnectionSlot) -> Bool {
         let connection = backendConnections[slot]
         if connection.pointee.tlsClient != nil { return true }

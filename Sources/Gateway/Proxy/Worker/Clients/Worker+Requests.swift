@@ -37,8 +37,8 @@ extension Worker where E: ~Copyable {
         case .complete(var head):
             client.pointee.parseProgress = ParseProgress()
             if client.pointee.isStream { head.traits.version = .http2 }
-            // A head can be long without having gone through `collectLongHead`, because one receive can deliver more
-            // than the engine buffers.
+            // Enlarge the buffer for rewriting the request head if necessary. Even a head that arrived in one piece can
+            // be too long for it, because one receive can deliver more than the I/O engine buffers.
             if head.byteCount > ScratchBuffer.unreadCapacity { scratch.growHead(for: head.byteCount) }
             startRequest(head, slot, client, bytes)
         case .incomplete where bytes.count < ScratchBuffer.unreadCapacity:
@@ -85,7 +85,7 @@ extension Worker where E: ~Copyable {
         let trace = RequestTrace.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: trustedField != nil, &traceRandom)
         let parsed = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
-        // `plan` is nil for a plain route that only names an upstream, so that such requests skip the route's steps.
+        // `plan` is nil for a plain route that only names an upstream, so that such requests skip all route policies.
         let plan = request.pointee.plan.flatMap { $0.pointee.features.isEmpty ? nil : $0 }
         if let plan, !prepareSteps(parsed, request, plan) { rejection = .invalidRequest(.headTooLarge) }
         request.pointee.attempts.stickyBackend =
@@ -100,10 +100,11 @@ extension Worker where E: ~Copyable {
         processRequest(parsed, request, plan, rest: rest)
     }
 
-    /// Runs the steps and acts on their result. This runs again each time a suspended request resumes.
+    /// Applies the route's policies, such as authentication and rate limits, and then forwards, suspends or responds to
+    /// the request. This runs again each time a suspended request resumes.
     ///
     /// - Parameters:
-    ///   - plan: The route's plan, or nil if the route only names an upstream.
+    ///   - plan: The route's compiled policies, or nil if the route only names an upstream.
     ///   - rest: The bytes that arrived after the head.
     mutating func processRequest(
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?,
@@ -190,8 +191,8 @@ extension Worker where E: ~Copyable {
         let peer = clients[request.pointee.client].pointee.peer.ip
         guard let field = settings.trustedField(of: peer) else { return nil }
         if servesPeers {
-            // The requesting node has already resolved the client's address. Its X-Forwarded-For may start with
-            // anything that the client wrote, so use X-Real-IP.
+            // The node that fetches from this node's cache has already resolved the client's address. Its
+            // X-Forwarded-For may start with anything that the client wrote, so use X-Real-IP.
             request.pointee.clientAddress = ClientAddressResolver.realIP(bytes, fields, count: head.fieldCount) ?? peer
             return field
         }
@@ -207,9 +208,9 @@ extension Worker where E: ~Copyable {
         for upstream: UnsafePointer<UpstreamTable>
     ) -> Bool {
         let client = clients[request.pointee.client]
-        // The backend's address is only needed as the Host of a request that names none. Any other request can wait for
-        // an upstream that has no backend yet, so the client's address serves as an unused placeholder. A request that
-        // needs the address is not buffered, and fails when its attempt finds no backend.
+        // A backend's address is needed here only as the Host of a request that names none. If the upstream has no
+        // backend yet, a request with a Host can still be written and wait for one, so the client's address serves as
+        // an unused placeholder. A request without a Host is not written, and fails when its attempt finds no backend.
         let fallback = parsed.head.authority.isEmpty ? nil : client.pointee.peer
         guard let backend = upstream.pointee.backends.first?.address ?? fallback else { return true }
         let context = forwardingContext(request, parsed.trustedField, backend: backend)

@@ -7,8 +7,8 @@ import Posix
 extension Worker where E: ~Copyable {
     /// The number of remaining body bytes from which splicing is cheaper than copying.
     private static var spliceThreshold: UInt64 { 64 << 10 }
-    /// The extra space that a rewritten response head may need beyond its original length. Each field gets
-    /// `fieldGrowth` more, because repaired lines grow.
+    /// The extra bytes that a response head may need beyond its original length when it is rewritten for the client.
+    /// `fieldGrowth` is added for each field, because malformed lines grow when they are repaired.
     private static var headGrowth: Int { 2048 }
     private static var fieldGrowth: Int { 3 }
 
@@ -66,9 +66,9 @@ extension Worker where E: ~Copyable {
         return send(UnsafeRawBufferPointer(written), to: request)
     }
 
-    /// Rewrites a response head for the client into the headroom that `ScratchBuffer` guarantees before `source`. Returns nil if it grows by more than
-    /// `headGrowth`, which no head has enough fields for. The caller must then close the client connection, because the
-    /// exchange has already advanced.
+    /// Rewrites a response head for the client into the headroom that `ScratchBuffer` guarantees before `source`.
+    /// Returns nil if the rewritten head or the route's added fields do not fit. The caller must then close the client
+    /// connection, because the exchange has already advanced.
     func writeResponseHead(
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ responseFraming: HTTP1Session.ResponseFraming,
         _ request: UnsafeMutablePointer<Request>
@@ -241,8 +241,8 @@ extension Worker where E: ~Copyable {
         let client = clients[slot]
         let after = client.pointee.afterSend
         client.pointee.afterSend = []
-        // The engine can report `sent` for a batched send that turned out to be short, even though the worker was not
-        // waiting for it.
+        // Cancel the write timeout only if it is armed. The I/O engine can also report `sent` when the worker was not
+        // waiting for it, after the kernel accepted only part of a batched send.
         if client.pointee.timer == .write { client.pointee.timer = .none }
         switch client.pointee.state {
         case .open:

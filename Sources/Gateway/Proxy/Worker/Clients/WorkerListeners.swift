@@ -6,7 +6,7 @@ struct WorkerListeners {
     private var descriptors = [Int32](repeating: -1, count: ListenerID.maximum)
     private var isPaused = [Bool](repeating: false, count: ListenerID.maximum)
     private var settings = [ListenerSettings](repeating: .plain, count: ListenerID.maximum)
-    /// The time at which the paused listeners resume accepting.
+    /// The time at which listeners that were paused after a failed accept resume accepting.
     private(set) var resumeAt = Instant.distantFuture
 
     var all: [ListenerID] { descriptors.indices.filter { descriptors[$0] >= 0 }.map(ListenerID.init) }

@@ -11,16 +11,18 @@ import VirtualIP
 struct ConnectionSharingScanner {
     let sharing: ConnectionRecordPublisher
     private let maxRecordsPerScan: Int
-    /// The lowest record ID of this worker. A record ID has the worker's index in its high bits and the slot index in
-    /// its low bits.
+    /// The lowest ID that this worker gives to a connection whose TCP state it publishes to other nodes. An ID has the
+    /// worker's index in its high bits and the connection's slot index in its low bits.
     private let firstRecordID: UInt32
     private static let slotBits: UInt32 = 24
-    /// The maximum number of slots examined in one scan, so that no turn takes long.
+    /// The maximum number of client connections that one scan examines for publishing to other nodes, so that no event
+    /// loop iteration takes long.
     static let slotsPerScan: UInt32 = 4096
     var nextScanAt: Instant
-    /// The slot index at which the next scan starts.
+    /// The index of the client connection slot at which the next scan for connections to publish starts.
     var cursor: UInt32 = 0
-    /// The value of `ConnectionRecordPublisher.round` at the start of the current scan.
+    /// The value of `ConnectionRecordPublisher.generation` at the start of the current scan. It changes when another
+    /// node needs the TCP state of all connections to be published again.
     private(set) var round: UInt32 = 0
     private(set) var records: [ConnectionRecord] = []
 
@@ -32,7 +34,8 @@ struct ConnectionSharingScanner {
         records.reserveCapacity(maxRecordsPerScan)
     }
 
-    /// Returns the record ID of a slot, or nil if the slot index does not fit into `slotBits`.
+    /// Returns the ID under which a connection's TCP state is published to other nodes, or nil if its slot index does
+    /// not fit into `slotBits`.
     func recordID(_ slot: ConnectionSlot) -> UInt32? {
         slot.index >> Self.slotBits == 0 ? firstRecordID | slot.index : nil
     }

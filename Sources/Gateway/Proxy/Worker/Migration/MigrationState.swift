@@ -1,15 +1,17 @@
 import Posix
 import VirtualIP
 
-/// The virtual addresses and client connections that are about to leave a worker.
+/// A worker's state while virtual addresses move to another node, or client connections migrate to another node or
+/// process.
 struct MigrationState {
     /// The virtual addresses that are about to move to another node, so that their clients must reconnect.
     private var retiringAddresses: Set<IPAddress> = []
-    /// Whether new connections to the retiring addresses still reach this node.
+    /// Whether virtual addresses are about to move to another node, but new connections to them still reach this node.
     private(set) var acceptsLateArrivals = false
     /// The migration of client connections to another node or process, if one is in progress.
     private(set) var departure: DepartingConnections?
-    /// Whether `departure` has advanced from its announcement to actually detaching connections.
+    /// Whether the announced migration of client connections (`departure`) has started, so that connections are now
+    /// being detached from this worker.
     private(set) var isDeparting = false
 
     mutating func retire(_ addresses: Set<IPAddress>, closesIdle: Bool) {
@@ -32,8 +34,8 @@ struct MigrationState {
         return retiringAddresses.contains(local) || (isDeparting && departure?.addresses.contains(local) == true)
     }
 
-    /// Hands a newly accepted socket straight to the departure if its local address is migrating. Returns false if the
-    /// connection stays here.
+    /// Hands a newly accepted socket straight to the connection migration in progress if its virtual address is moving.
+    /// Returns false if the connection stays here.
     func divertToDeparture(_ descriptor: Int32) -> Bool {
         guard isDeparting, let departure, let local = Socket.localAddress(of: descriptor)?.ip,
             departure.addresses.contains(local)

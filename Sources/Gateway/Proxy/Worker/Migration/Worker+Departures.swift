@@ -6,8 +6,9 @@ import VirtualIP
 /// Connection migration: detaches client connections that continue on another node or in a new process, and adopts
 /// those that arrive.
 extension Worker where E: ~Copyable {
-    /// Marks the in-flight requests on departing connections, so that the migration can wait for them. Clients with
-    /// migratable connections notice nothing; the others get `Connection: close` or GOAWAY.
+    /// Prepares the migration of client connections to another node or process: counts their in-flight requests, so
+    /// that the migration can wait for them. Clients with migratable connections notice nothing; the others get
+    /// `Connection: close` or GOAWAY.
     mutating func announceDeparture(_ departing: DepartingConnections) {
         migration.announce(departing)
         var inFlight = 0
@@ -23,9 +24,9 @@ extension Worker where E: ~Copyable {
         departing.addInFlight(inFlight)
     }
 
-    /// Detaches the departing connections that are between requests now, and the others as soon as they are. When
-    /// moving to another node, tunnels are closed because their backend connection is here, and so are connections
-    /// whose state cannot be migrated.
+    /// Starts migrating client connections to another node or process: detaches those that are between requests now,
+    /// and the others as soon as they are. When moving to another node, tunnels are closed because their backend
+    /// connection is here, and so are connections whose state cannot be migrated.
     mutating func depart(_ departing: DepartingConnections) {
         migration.depart(departing)
         for index in clients.touchedSlots {
@@ -43,17 +44,19 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Hands all migratable connections to the new process of an upgrade, and drains the others until `deadline`.
+    /// Hands all migratable connections to the new process of an in-place upgrade, and drains the others until
+    /// `deadline`.
     mutating func transferToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         startDraining(until: deadline)
         depart(departing)
     }
 
-    /// Closes every connection that could still start a request here, because outdated routes and credentials would
-    /// decide it. In-flight requests and tunnels continue.
+    /// Closes every connection of a draining worker that could still start a request, because the worker's routes and
+    /// credentials are no longer updated. In-flight requests and tunnels continue.
     mutating func stopAdmittingRequests() {
         drain.stopAdmitting()
-        // A connection that the kernel accepted just before its listener closed has missed the departure.
+        // Hand connections to the new process of an in-place upgrade once more: one that the kernel accepted just
+        // before its listener closed has missed the first pass.
         if let departure = migration.departure, departure.isUpgrade { depart(departure) }
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
@@ -64,8 +67,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Detaches the connection if it is due to migrate. Call this at the end of an exchange while a departure is in
-    /// progress.
+    /// Detaches the connection if it is due to migrate to another node or process. Call this at the end of an exchange
+    /// while a migration is in progress.
     ///
     /// - Returns: True if the connection is leaving, so that no further request may be read from it.
     mutating func detachIfDeparting(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
@@ -125,7 +128,8 @@ extension Worker where E: ~Copyable {
         return engine.localAddress(slot).map { departing.addresses.contains($0.ip) } ?? false
     }
 
-    /// Continues serving connections that have migrated here, or that return after a canceled migration.
+    /// Continues serving client connections that have migrated here from another node or process, or that return after
+    /// a canceled migration.
     mutating func adoptConnections(_ connections: [MigratedConnection]) {
         for connection in connections {
             let descriptor = connection.socket.descriptor

@@ -2,9 +2,11 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// Storing idle client connections with the guard, so that they survive if this process is killed.
+/// Passing the descriptors of idle client connections to the guard process, so that they survive if this process is
+/// killed.
 extension Worker where E: ~Copyable {
-    /// Records that a request has started, so that the guard does not cover the connection until it is idle again.
+    /// Records that a request has started on the connection. It no longer counts as one that the guard process can keep
+    /// alive after a crash, until a scan finds it idle again.
     @inline(__always)
     mutating func markConnectionBusy(_ client: UnsafeMutablePointer<ClientConnection>) {
         storeSchedule.recordActivity()
@@ -17,16 +19,18 @@ extension Worker where E: ~Copyable {
         client.pointee.guardState.idleness = .unknown
     }
 
-    /// Scans for idle connections to store with the guard, if a scan is due. Call this at the end of a turn, as no
-    /// engine reads from the kernel between turns. The scan waits for a turn that leaves no completion unprocessed,
-    /// because the input in such a completion already counts as consumed.
+    /// If a scan is due, passes the descriptors of idle connections to the guard process, so that they survive if this
+    /// process is killed. Call this at the end of an event loop iteration, when the I/O engine does not read from the
+    /// kernel. The scan waits for an iteration that leaves no completion unprocessed, because the input in such a
+    /// completion already counts as consumed.
     mutating func storeIdleConnections() {
         guard storeSchedule.isDue(at: now), engine.isDrained else { return }
         let delay = scanForDescriptorStore()
         storeSchedule.scheduleScan(at: now + delay)
     }
 
-    /// Scans the next batch of client connections, and returns the delay until the next scan.
+    /// Scans the next batch of client connections for idle ones to pass to the guard process, and returns the delay
+    /// until the next scan.
     private mutating func scanForDescriptorStore() -> Nanoseconds {
         guard let guardGeneration = storeScanner?.store.guardGeneration, guardGeneration != 0,
             migration.departure == nil
@@ -50,8 +54,8 @@ extension Worker where E: ~Copyable {
         return needsRescan ? DescriptorStoreScanner.interval : DescriptorStoreScanner.maxInterval
     }
 
-    /// Stores the connection with the guard if it has been idle for two scans. Returns true if it has to be examined
-    /// again.
+    /// Passes the connection's descriptor to the guard process, which keeps it alive after a crash, if two scans in a
+    /// row have found it idle. Returns true if it has to be examined again.
     private mutating func examineForDescriptorStore(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ guardGeneration: UInt64
     ) -> Bool {
@@ -72,8 +76,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Records in the store that the connection is idle, and passes its descriptor if the guard does not have it yet.
-    /// Returns false if this has to be retried.
+    /// Tells the guard process through shared memory that the connection is idle, and passes its descriptor if that
+    /// process does not have it yet. Returns false if this has to be retried.
     private mutating func markIdleInStore(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ storeIndex: Int,
         _ guardGeneration: UInt64
@@ -105,15 +109,16 @@ extension Worker where E: ~Copyable {
         return storeScanner?.store.addresses.contains(local) == true
     }
 
-    /// Sends the pending descriptors to the guard. If the guard does not accept them, withdraws them all and returns
-    /// false.
+    /// Sends the collected descriptors of idle connections to the guard process. If it does not accept them, marks them
+    /// all as not stored and returns false.
     private mutating func sendDescriptorBatch() -> Bool {
         guard let slots = storeScanner?.slots, storeScanner?.send() == false else { return true }
         for slot in slots { withdrawFromStore(slot) }
         return false
     }
 
-    /// Withdraws a connection from the guard's store, before it is closed or migrated.
+    /// Removes a connection from those that the guard process keeps alive after a crash. Call this before closing or
+    /// migrating it.
     mutating func withdrawFromStore(_ slot: ConnectionSlot) {
         let client = clients[slot]
         guard client.pointee.guardState.generation != 0 else { return }

@@ -2,10 +2,12 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// Publishing client connections to other nodes, so that they can be rebuilt if this machine dies.
+/// Publishing the TCP state of client connections to other nodes, so that one of them can rebuild the connections if
+/// this machine dies.
 extension Worker where E: ~Copyable {
-    /// Publishes connection records to other nodes, if a scan is due. Call this at the end of a turn, when all input
-    /// from the kernel has been either processed or buffered as unread.
+    /// If a scan is due, publishes the TCP state of client connections to other nodes, so that they can rebuild them if
+    /// this machine dies. Call this at the end of an event loop iteration, when all input from the kernel has been
+    /// either processed or buffered.
     mutating func shareConnections() {
         guard let scanAt = sharingScanner?.nextScanAt, now >= scanAt, engine.isDrained else { return }
         sharingScanner?.startScan(at: now)
@@ -33,8 +35,8 @@ extension Worker where E: ~Copyable {
         if isDue { shareBusyConnection(slot, client) }
     }
 
-    /// Shares a connection as idle, but only if it was idle at the previous scan too, because a complete response may
-    /// still be waiting in a send batch.
+    /// Publishes the TCP state of an idle connection, so that another node can rebuild it if this machine dies. It must
+    /// have been idle at the previous scan too, because a complete response may still be waiting in a send batch.
     ///
     /// - Returns: False if the connection is not idle.
     private mutating func shareIdleConnection(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>)
@@ -66,7 +68,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Shares only the addresses of a busy connection, and only if an earlier scan has seen it too.
+    /// Publishes only the addresses of a busy connection, so that another node can reset its client if this machine
+    /// dies. A connection is skipped the first time, so that short connections cost nothing.
     private mutating func shareBusyConnection(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>)
     {
         guard client.pointee.sharedState.wasBusy else {
@@ -77,7 +80,7 @@ extension Worker where E: ~Copyable {
             sharingScanner?.add(
                 ConnectionRecord(slot: recordID, local: local, peer: client.pointee.peer, idleState: nil))
         }
-        // Make sure that a new record is published as soon as the connection becomes idle.
+        // Make sure that the connection's full TCP state is published to other nodes as soon as it becomes idle.
         client.pointee.sharedState.lastRequestAtRecord = .distantFuture
         markAsShared(client)
     }
@@ -87,7 +90,8 @@ extension Worker where E: ~Copyable {
         client.pointee.sharedState.round = sharingScanner?.round ?? 0
     }
 
-    /// Returns the connection's local address if connections to that address are shared, and otherwise nil.
+    /// Returns the connection's local address if connections to that address are published to other nodes for failover,
+    /// and otherwise nil.
     private func sharedAddress(_ slot: ConnectionSlot) -> SocketAddress? {
         guard let local = engine.localAddress(slot), sharingScanner?.sharing.shares(local.ip) == true else {
             return nil

@@ -6,7 +6,7 @@ struct CachedDate {
     private(set) var value = HTTPDate(.now())
     private var validUntil = Instant.zero
 
-    /// Returns true if a second has passed and the value was renewed.
+    /// Formats the cached `Date` header value again if it is a second old. Returns true if it did.
     @inline(__always)
     mutating func refresh(at now: Instant) -> Bool {
         if now < validUntil { return false }

@@ -3,10 +3,10 @@ import Posix
 /// The progress of a worker's graceful shutdown.
 struct DrainState {
     private(set) var isActive = false
-    /// The time at which the worker exits even if it still has clients.
+    /// The time at which a draining worker exits even if it still has clients.
     private(set) var deadline = Instant.distantFuture
     private(set) var admitsRequests = true
-    /// The time after which open connections may not start another request.
+    /// The time after which a draining worker lets open connections start no further request.
     private(set) var admissionDeadline = Instant.distantFuture
 
     mutating func start(until deadline: Instant, admittingUntil admissionDeadline: Instant) {

@@ -1,6 +1,7 @@
 import HTTP
 
-/// The buffers in which a worker writes heads. Their contents are valid only until the next head is written.
+/// The buffers in which a worker writes HTTP message heads. Their contents are valid only until the next head is
+/// written.
 struct ScratchSpace: ~Copyable {
     /// The buffer for request heads to backends. It grows temporarily for long heads.
     private(set) var head = allocate(BufferPool.smallCapacity)

@@ -2,11 +2,12 @@ import HTTP
 
 /// The outcome of one step in the processing of a request.
 enum StepResult {
-    /// The request continues with the next step, or goes to a backend after the last one.
+    /// The request continues with the route's next policy step, or goes to a backend after the last one.
     case next
-    /// The request waits until the holder of this handle resumes it, and then runs through the steps again.
+    /// The request is suspended until it is resumed with this handle, and then runs through the route's policy steps
+    /// again.
     case suspend(SuspendedRequest)
-    /// The gateway responds itself, with the response that this event causes.
+    /// The gateway responds itself instead of forwarding the request. The event determines the response.
     case respond(ExchangeEvent)
 
     @inline(__always)
@@ -18,17 +19,19 @@ enum StepResult {
     static func respond(with response: LocalResponse) -> StepResult { .respond(.respondedLocally(response)) }
 }
 
-/// A request head as the steps see it. Its fields are in the worker's `FieldTable`.
+/// A parsed request head, as the route's policy steps get it. Its header fields are in the worker's `FieldTable`.
 struct ParsedRequest {
     let head: RequestHead
     /// The received bytes to which the offsets in `head` refer.
     var bytes: UnsafeRawBufferPointer
-    /// The forwarding field that is trusted from the client's peer, or nil if that is not a trusted proxy.
+    /// The header field, such as `X-Forwarded-For`, from which the client's address is taken, or nil if the connection
+    /// is not from a trusted proxy.
     let trustedField: ClientAddressField?
     let trace: RequestTrace
 }
 
-/// The state that the steps keep in a request, so that steps which have already decided are skipped when it resumes.
+/// The per-request state of the route's policy steps, such as authentication and rate limits, so that those which have
+/// already decided are skipped when a suspended request resumes.
 struct StepState {
     struct RateLimits {
         /// The number of the route's rate limits that have admitted the request.

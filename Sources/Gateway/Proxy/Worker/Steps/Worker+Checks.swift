@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// The short steps, which decide at once whether to reject a request.
+/// The request checks that decide at once, without suspending the request, whether the gateway responds to it itself.
 extension Worker where E: ~Copyable {
     /// Applies the rules that hold on every route: the body limit, the hosts that a connection may serve, the
     /// listener's redirect to HTTPS, and Max-Forwards.

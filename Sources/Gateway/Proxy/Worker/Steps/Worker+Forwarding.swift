@@ -47,7 +47,8 @@ extension Worker where E: ~Copyable {
         if ClientAddressResolver.isHTTPS(bytes, fields, count: head.fieldCount, in: trustedField, trusted: trusted) {
             return true
         }
-        // A peer node passes on both Forwarded and X-Forwarded-Proto, and its own trusted proxies may use either.
+        // A node that fetches from this node's cache passes on both Forwarded and X-Forwarded-Proto, and the proxies
+        // that it trusts may state HTTPS in either.
         return servesPeers
             && ClientAddressResolver.isHTTPS(bytes, fields, count: head.fieldCount, in: .forwarded, trusted: trusted)
     }

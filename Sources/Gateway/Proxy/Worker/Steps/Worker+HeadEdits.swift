@@ -55,7 +55,8 @@ extension Worker where E: ~Copyable {
         return output.count.map { UnsafeRawBufferPointer(rebasing: scratch.lines[..<$0]) }
     }
 
-    /// Returns the header lines that the route adds to a local response. They are omitted if they do not fit.
+    /// Returns the header lines that the route adds to a response that the gateway generates itself. They are omitted
+    /// if they do not fit.
     @inline(never)
     func routeFieldsForLocalResponse(
         _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>

@@ -2,8 +2,8 @@ import HTTP
 import Posix
 import Synchronization
 
-/// The rate limit step. A request over a limit is rejected. If another node owns the counter, the request may be
-/// suspended until that node decides.
+/// Applying a route's rate limits. A request over a limit is rejected. If another node owns the rate limit buckets, the
+/// request may be suspended until that node lends quota.
 extension Worker where E: ~Copyable {
     /// Applies the route's rate limits with an index below `end` that the request has not passed yet.
     @inline(never)
@@ -20,7 +20,7 @@ extension Worker where E: ~Copyable {
             if decision == .unknown { decision = checkRateLimit(rule, key, request) }
             switch decision {
             case .admitted:
-                // Sampling one admitted request in 16 is enough to find the busiest keys.
+                // Sampling one admitted request in 16 is enough for the report of the busiest rate limit keys.
                 if random.next() & 15 == 0 { recordBusyKey(rule, key, requests: 16, refused: 0, header, request) }
             case .refused(let wait):
                 rule.refused.pointee.add(1, ordering: .relaxed)
@@ -49,12 +49,12 @@ extension Worker where E: ~Copyable {
     ) -> UnsafeRawBufferPointer? {
         guard let name = rule.headerName else { return nil }
         let bytes = parsed.bytes
-        // So far only authentication has dropped a field. The backend does not get that credential, but the gateway has
-        // verified it, so it can serve as the key.
+        // A header that is already marked as dropped is a credential that authentication has verified. The backend does
+        // not get it, but it can still serve as the rate limit key.
         for index in 0..<parsed.head.fieldCount
         where fields[index].known == .dropped && bytes.equalsIgnoringCase(fields[index].name, name) {
-            // Leave out the authentication scheme, because `Bearer` is case-insensitive and would give one token
-            // several keys.
+            // Leave the authentication scheme out of the rate limit key, because `Bearer` is case-insensitive and would
+            // give one token several keys.
             let value = bytes[fields[index].value.range]
             let start = value.lastIndex { $0.isWhitespace }.map { $0 + 1 } ?? value.startIndex
             return UnsafeRawBufferPointer(rebasing: value[start...])

@@ -2,9 +2,10 @@ import HTTP
 import Model
 import Posix
 
-/// The step in which a route without a backend produces its response.
+/// Responding on routes that have a redirect or a fixed response instead of a backend.
 extension Worker where E: ~Copyable {
-    /// Starts the response of a route's `ResponseSource`. A new kind of source adds its case here.
+    /// Starts the redirect or fixed response of a route that has no backend. A new kind of `ResponseSource` adds its
+    /// case here.
     @inline(never)
     mutating func respond(from source: UnsafePointer<ResponseSource>, _ request: UnsafeMutablePointer<Request>)
         -> StepResult
@@ -25,13 +26,14 @@ extension Worker where E: ~Copyable {
         return respond(with: .redirected(status), adding: output, request)
     }
 
-    /// A writer for the extra header lines of a local response. It writes to `scratch.head`, up to the maximum size of
-    /// such lines.
+    /// A writer for the extra header lines of a response that the gateway generates itself. It writes to
+    /// `scratch.head`, up to the maximum size of such lines.
     var localResponseFields: HeadWriter {
         HeadWriter(UnsafeMutableRawBufferPointer(rebasing: scratch.head[..<BufferPool.smallCapacity]))
     }
 
-    /// Saves the extra header lines of a local response with the request, and returns the result that sends it.
+    /// Saves the extra header lines of a gateway-generated response with the request, and returns the `StepResult` that
+    /// sends the response.
     ///
     /// - Parameter lines: A writer obtained from `localResponseFields`.
     mutating func respond(

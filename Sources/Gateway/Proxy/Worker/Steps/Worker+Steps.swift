@@ -2,12 +2,14 @@ import HTTP
 import Model
 import Posix
 
-/// The steps that decide whether a request goes to a backend.
+/// The sequence of policy steps, such as authentication, rate limits and the cache, that decide whether a request goes
+/// to a backend.
 extension Worker where E: ~Copyable {
-    /// Runs all steps in order, until one of them responds or suspends the request. For security, the order is the same
-    /// for all routes: no content is served, whether fixed, cached or from a backend, before access has been granted.
+    /// Runs the route's policy steps in order, until one of them responds or suspends the request. For security, the
+    /// order is the same for all routes: no content is served, whether fixed, cached or from a backend, before access
+    /// has been granted.
     ///
-    /// - Parameter plan: The route's plan, or nil if the route only names an upstream.
+    /// - Parameter plan: The route's compiled policies, or nil if the route only names an upstream.
     @inline(__always)
     mutating func runSteps(
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?
@@ -54,8 +56,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Releases what the steps hold for the lifetime of the request: its variables, token, cache state and concurrency
-    /// count.
+    /// Releases what the route's policies hold for the lifetime of the request: its template variables, verified token,
+    /// cache state and concurrency count.
     @inline(__always)
     mutating func releaseStepState(_ request: UnsafeMutablePointer<Request>) {
         buffers.release(&request.pointee.steps.variablesBuffer)

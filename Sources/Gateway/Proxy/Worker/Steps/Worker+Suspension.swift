@@ -2,24 +2,25 @@ import HTTP
 import Model
 import Posix
 
-/// Suspending a request between two steps while it waits for something that takes longer than a turn, such as another
-/// node's rate limit decision.
+/// Suspending a request between two of its route's policy steps while it waits for something outside the event loop,
+/// such as another node's rate limit decision.
 ///
 /// The parsed head is saved, and the request runs through the same steps again when it resumes. Steps that have already
 /// decided are skipped.
 extension Worker where E: ~Copyable {
-    /// Returns a new handle for the request. It takes effect once a step returns it in `StepResult.suspend`, and its
-    /// holder must then resume the request, for example with `WorkerPool.resume`.
+    /// Returns a new handle for suspending the request. The suspension starts once a policy step returns the handle in
+    /// `StepResult.suspend`. The code that gets the handle must later resume the request, for example with
+    /// `WorkerPool.resume`.
     @inline(__always)
     mutating func makeSuspension(of request: UnsafeMutablePointer<Request>) -> SuspendedRequest {
         lastSuspensionID += 1
         return SuspendedRequest(worker: index, request: request.pointee.slot, suspensionID: lastSuspensionID)
     }
 
-    /// Copies the parsed head out of the worker's shared buffers into the request's `replayBuffer`: the
+    /// Suspends a request. Its parsed head is copied out of the worker's shared buffers into its `replayBuffer`: the
     /// `ParsedRequest`, then the fields, the normalized path and the raw head.
     ///
-    /// - Parameter rest: The body bytes that have arrived, which are put back into the engine.
+    /// - Parameter rest: The body bytes that have arrived, which are put back into the I/O engine.
     @inline(never)
     mutating func suspend(
         _ request: UnsafeMutablePointer<Request>, as suspension: SuspendedRequest, _ parsed: ParsedRequest,

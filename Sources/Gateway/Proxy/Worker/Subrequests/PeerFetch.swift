@@ -4,18 +4,19 @@ import Posix
 final class PeerFetch {
     enum Outcome {
         case complete
-        /// The peer has no response that this node can cache.
+        /// The other node has no response that this node can cache.
         case refused
-        /// The peer is unreachable or too slow.
+        /// The node whose cache was asked for the response is unreachable or too slow.
         case unavailable
     }
 
-    /// How long an idle connection to a peer is pooled.
+    /// How long an idle connection to another node's cache is pooled.
     static let keepAlive = Nanoseconds.seconds(60)
 
     let fill: CacheFill
     let settings: CacheStorageSettings
-    /// The node to fetch from. The subrequest keeps the routing table alive that owns its memory.
+    /// The node from whose cache the response is fetched. The subrequest keeps the routing table alive that owns this
+    /// value's memory.
     let node: CacheOwners.Node
     /// The stale cached response that this fetch is to replace, if any.
     let stale: CachedResponse?

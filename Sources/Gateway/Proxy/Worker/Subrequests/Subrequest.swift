@@ -11,15 +11,16 @@ struct Subrequest {
         /// Fetches a response for the cache from another node, or from this node for a background refresh. The
         /// reference is retained.
         case peerFetch(Unmanaged<PeerFetch>)
-        /// The result has been delivered or is no longer wanted. The subrequest continues only so that its connection
+        /// The subrequest's result has been delivered or is no longer wanted. It continues only so that its connection
         /// can be pooled.
         case finished
     }
 
     enum Destination {
-        /// The upstream at this index in the `targets` of a routing table.
+        /// The subrequest goes to the upstream at this index in the `targets` of the given routing table.
         case upstream(Int32, of: UnsafeMutablePointer<WorkerRoutingTable>)
-        /// The node of a `PeerFetch`, which belongs to this routing table.
+        /// The subrequest goes to the cache of a cluster node from the given routing table. `preface` is sent first on
+        /// a new connection to that node.
         case peer(preface: UnsafeRawBufferPointer, of: UnsafeMutablePointer<WorkerRoutingTable>)
     }
 
@@ -30,16 +31,18 @@ struct Subrequest {
     fileprivate var slot = RequestSlot.none
 }
 
-/// The subrequests of one worker, and the work on them that waits for the end of the turn.
+/// The subrequests of one worker, and the work on them that waits for the end of the event loop iteration.
 struct Subrequests: ~Copyable {
-    /// Work that is postponed to the end of the turn, so that a request and its subrequest never run inside each other.
+    /// Work on a subrequest that is postponed to the end of the event loop iteration, so that the handlers of a request
+    /// and of its subrequest never call each other.
     enum Task {
         case connect(RequestSlot)
         case resume(SuspendedRequest, ForwardAuthVerdict, VerifiedToken?)
     }
 
     private var slab: Slab<Subrequest, RequestSlot>
-    /// Each subrequest adds at most two tasks, so the slab's capacity bounds this queue.
+    /// The postponed work on subrequests. Each subrequest adds at most two tasks, so the limit on subrequests bounds
+    /// this queue.
     private var tasks: [Task] = []
     private var nextTask = 0
     private(set) var mirrorCount = 0
@@ -55,7 +58,7 @@ struct Subrequests: ~Copyable {
         }
     }
 
-    /// Returns nil if the worker has too many subrequests.
+    /// Allocates the state of a new subrequest. Returns nil if the worker has too many subrequests.
     mutating func insert(_ purpose: Subrequest.Purpose) -> UnsafeMutablePointer<Subrequest>? {
         guard let slot = slab.insert(Subrequest(purpose: purpose)) else { return nil }
         let subrequest = slab[slot]

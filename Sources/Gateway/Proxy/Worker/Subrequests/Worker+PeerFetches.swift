@@ -7,21 +7,23 @@ import Posix
 ///
 /// This is only an optimization. After any failure, the waiting requests continue as if no peer had been tried.
 extension Worker where E: ~Copyable {
-    /// The maximum number of peer fetches in flight per worker. Beyond that, this node goes to the backend itself.
+    /// The maximum number of fetches from other nodes' caches in flight per worker. Beyond that, this node goes to the
+    /// backend itself.
     private static var maxPeerFetches: Int { 64 }
-    /// How long a peer that was unreachable or too slow is skipped.
+    /// How long another node's cache is skipped after it was unreachable or too slow.
     private static var peerAvoidance: Nanoseconds { .seconds(2) }
-    /// How long this node fetches a key from the backend itself after the owning peer could not provide it.
+    /// How long this node fetches a URL from the backend itself after the node that owns the URL could not provide it
+    /// from its cache.
     private static var localFetchAfterRefusal: Nanoseconds { .seconds(10) }
-    /// How long this node fetches a key from the backend itself after a peer's response, which may not suit every
-    /// waiting request.
+    /// How long cache misses for a URL go to the backend after a response came from another node's cache, because that
+    /// variant may not suit every waiting request.
     private static var localFetchAfterResponse: Nanoseconds { .milliseconds(100) }
-    /// The timeout for a peer's first response or heartbeat during a background refresh, while clients get the stale
-    /// response.
+    /// The minimum timeout for the first response or heartbeat from a node's cache during a background refresh. It can
+    /// be generous, because clients get the stale response meanwhile.
     private static var backgroundFetchTimeout: Nanoseconds { .seconds(1) }
 
-    /// Starts fetching a response from `node` for the cache fill. Returns false if this node has to go to the backend
-    /// itself.
+    /// Starts fetching a response from the cache of `node` into this node's cache. Returns false if this node has to go
+    /// to the backend itself.
     mutating func startPeerFetch(
         _ node: CacheOwners.Node, for fill: CacheFill, insteadOf stale: CachedResponse?, _ rules: CacheRules,
         _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendHeaders, _ request: UnsafeMutablePointer<Request>
@@ -42,7 +44,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Writes the request as this node would send it to a backend, but without client-specific fields.
+    /// Writes the request for another node's cache: what this node would send to a backend, but without credentials and
+    /// conditional fields.
     ///
     /// - Returns: The head to send to the peer, and the head that the peer's backend will get after the route's edits.
     private mutating func writePeerRequest(
@@ -54,8 +57,8 @@ extension Worker where E: ~Copyable {
             fields[$0].known == .unknown && Self.isClientSpecific(fields[$0], of: bytes)
         }
         for index in withheld { fields.drop(index) }
-        // Restore the fields afterwards, because the client's conditional fields still apply to the response that it
-        // gets.
+        // Restore the header fields that are withheld from the peer's cache afterwards, because the client's
+        // conditional fields still apply to the response that it gets.
         defer { for index in withheld { fields[index].known = .unknown } }
         var line = HeadWriter(scratch.response)
         options.cache.peerFetchRequirements(in: scope).write(to: &line)
@@ -84,7 +87,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Starts the only attempt of a peer fetch. It is repeated only if it got a pooled connection that was dead.
+    /// Starts the only attempt to fetch a response from another node's cache. It is repeated only if it got a pooled
+    /// connection that was dead.
     mutating func connectToPeer(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.attempts.count == 0, let fetch = peerFetch(of: request) else {
             return handleEvent(.unavailable, request)
@@ -93,8 +97,8 @@ extension Worker where E: ~Copyable {
         startAttempt(at: fetch.node.backend, .standard, request)
     }
 
-    /// Gives up a peer fetch that has timed out while connecting, but lets the connect continue for the next fetch to
-    /// use. Returns false if the subrequest is not connecting.
+    /// Gives up a fetch from another node's cache that has timed out while connecting, but lets the connect continue
+    /// for the next fetch to use. Returns false if the subrequest is not connecting.
     mutating func keepConnectingToSlowPeer(_ request: UnsafeMutablePointer<Request>) -> Bool {
         let slot = request.pointee.backendConnection
         guard slot != .none, backendConnections[slot].pointee.state == .connecting else { return false }
@@ -102,8 +106,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Pools the new connection of a peer fetch that was given up, and ends the subrequest. Returns false if the fetch
-    /// is still wanted.
+    /// Pools a new connection to another node's cache if the fetch that opened it has been given up meanwhile, and ends
+    /// the subrequest. Returns false if the fetch is still wanted.
     mutating func poolIfOnlyWarmingUp(_ request: UnsafeMutablePointer<Request>) -> Bool {
         guard peerFetch(of: request) == nil else { return false }
         poolBackendConnection(of: request)
@@ -118,12 +122,14 @@ extension Worker where E: ~Copyable {
 
     // MARK: - The peer's response
 
-    /// Restarts the timeout of a peer fetch, because the peer has sent a heartbeat or part of the response.
+    /// Restarts the timeout of a fetch from another node's cache, because that node has sent a heartbeat or part of the
+    /// response.
     mutating func extendPeerFetch(_ request: UnsafeMutablePointer<Request>) {
         armTotalTimeout(request, after: options.timings.peerIdle)
     }
 
-    /// Starts storing the peer's response. Returns false if this node cannot cache it.
+    /// Starts storing a response from another node's cache in this node's cache. Returns false if it cannot be cached
+    /// here.
     func acceptPeerResponse(_ head: ResponseHead, _ source: UnsafeRawBufferPointer, for fetch: PeerFetch) -> Bool {
         guard isCachedByPeer(head, source), let compression = peerCompression(head, source, for: fetch.fill.coding)
         else { return false }
@@ -132,7 +138,8 @@ extension Worker where E: ~Copyable {
             maxInitialAge: fetch.stale?.age(at: now) ?? .max)
     }
 
-    /// Stores the next part of the peer's response body. Returns false if the body is too large for the cache.
+    /// Stores the next part of a response body from another node's cache. Returns false if the body is too large for
+    /// this node's cache.
     mutating func appendPeerBody(
         _ data: UnsafeRawBufferPointer, isComplete: Bool, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
@@ -148,10 +155,11 @@ extension Worker where E: ~Copyable {
         handleEvent(.clientLost, request)
     }
 
-    /// Whether the peer's Cache-Status field says that it has cached or is caching the response. Drops that field,
-    /// which is not meant for clients.
+    /// Removes the peer's Cache-Status field, which is not meant for clients, from its response. Returns whether the
+    /// field says that the peer has cached or is caching the response.
     private func isCachedByPeer(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
-        // The peer's field is the last one, after any from the backend or from caches in front of the backend.
+        // The peer's own Cache-Status field is the last one, after any from the backend or from caches in front of the
+        // backend.
         guard
             let index = (0..<head.fieldCount).last(where: { source.equalsIgnoringCase(fields[$0].name, "cache-status") }
             )
@@ -163,8 +171,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Returns how the peer compressed the body, which it states in the last `PeerFetchRequirements` field. Drops that
-    /// field, which is not meant for clients.
+    /// Removes the last `Gwnode-Cache` field, which is not meant for clients, from a peer's response. Returns how the
+    /// peer compressed the body according to that field, or nil if it is missing or invalid.
     private func peerCompression(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for coding: ContentCoding?
     ) -> CompressionEffect? {
@@ -179,7 +187,8 @@ extension Worker where E: ~Copyable {
 
     // MARK: - Ending a fetch
 
-    /// Stores the fetched response, if there is one, and resumes the requests that waited for it.
+    /// Ends a fetch from a node's cache: stores the response in this node's cache, if there is one, and resumes the
+    /// requests that waited for it.
     mutating func endPeerFetch(_ request: UnsafeMutablePointer<Request>, _ outcome: PeerFetch.Outcome) {
         guard let subrequest = request.pointee.subrequest, case .peerFetch(let reference) = subrequest.pointee.purpose
         else { return }
@@ -192,7 +201,8 @@ extension Worker where E: ~Copyable {
         case .unavailable: fetch.node.backend.counters.pointee.avoid(until: now + Self.peerAvoidance)
         }
         if fetch.node.isLocal {
-            // This node fetched from itself, so its peer cache worker has already stored the response.
+            // This was a background refresh that the node sent to itself, so its peer cache worker has already stored
+            // the response in the cache.
             response = nil
         } else if response != nil {
             counters.pointee.peerFetchesSucceeded.increase()

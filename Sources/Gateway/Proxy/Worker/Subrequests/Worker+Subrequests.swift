@@ -2,10 +2,11 @@ import HTTP
 import Model
 import Posix
 
-/// The start and the end of subrequests. Everything in between is the ordinary path to backends.
+/// Starting and ending subrequests, which the gateway makes itself for mirroring, forward authentication and fetches
+/// from other nodes' caches. Everything in between is the ordinary path to backends.
 extension Worker where E: ~Copyable {
-    /// Creates a subrequest on behalf of `parent`. It connects at the end of the turn. Returns false if the worker has
-    /// too many subrequests.
+    /// Creates a subrequest on behalf of `parent`. It connects at the end of the event loop iteration. Returns false if
+    /// the worker has too many subrequests.
     ///
     /// - Parameters:
     ///   - message: The complete request, which may be in `scratch.head`. That buffer is overwritten afterwards.
@@ -36,7 +37,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Runs the tasks that this turn has scheduled, and those that they schedule in turn.
+    /// Runs the work on subrequests that was postponed to the end of this event loop iteration, including any that it
+    /// schedules itself.
     @inline(never)
     mutating func runSubrequestTasks() {
         while let task = subrequests.takeTask() {
@@ -72,8 +74,8 @@ extension Worker where E: ~Copyable {
             slot, connection, UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...]), firstBodyPart)
     }
 
-    /// Handles response body bytes of a subrequest. Only a peer fetch uses them; the others read the body so that the
-    /// connection can be pooled.
+    /// Handles response body bytes of a subrequest. Only a fetch from a node's cache uses them; other subrequests read
+    /// the body so that the connection can be pooled.
     ///
     /// - Parameter decoded: The result of decoding `bytes`, if the caller has already done that.
     @inline(never)

@@ -15,7 +15,8 @@ struct ForwardAuthRules {
     private let path: UnsafeRawBufferPointer
     private let copiedHeaders: UnsafeBufferPointer<UnsafeRawBufferPointer>
 
-    /// - Parameter name: The name of the auth provider.
+    /// Compiles the forward-auth settings of the auth provider `name`. `target` is the index of the authentication
+    /// server's upstream in `RoutingTable.targets`.
     init(_ settings: ForwardAuthSettings, name: String, target: Int32, in arena: MemoryArena) {
         self.target = target
         signInURL = settings.signIn.map { CompiledTemplate($0, in: arena) }
@@ -26,7 +27,8 @@ struct ForwardAuthRules {
 
     /// Writes the head of the forward-auth subrequest: the client's request without its hop-by-hop and content fields.
     ///
-    /// - Parameter identityFields: The fields that only the gateway may set. The client's values are omitted.
+    /// - Parameter identityFields: The identity header fields that only the gateway may set. The client's values are
+    ///   omitted.
     /// - Returns: The number of bytes written to `buffer`, or nil if the head does not fit.
     func writeSubrequest(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
@@ -87,7 +89,8 @@ struct ForwardAuthRules {
                 guard source.equalsIgnoringCase(fields[index].name, name) else { continue }
                 let bytes = source[fields[index].value.range]
                 let value = String(decoding: bytes, as: UTF8.self)
-                // A folded value would start a new field line, and decoding has replaced any invalid UTF-8.
+                // Forward a header value from the authentication server only if it is unchanged and has no control
+                // characters. A folded value would start a new field line, and decoding has replaced any invalid UTF-8.
                 let isSafeToForward = bytes.allSatisfy { $0 >= 0x20 && $0 != 0x7f } && value.utf8.elementsEqual(bytes)
                 if position == 0, !isSafeToForward || bytes.count > AuthenticatedIdentity.Limit.textBytes { return nil }
                 guard isSafeToForward else { continue }

@@ -2,7 +2,8 @@ import HTTP
 
 /// The user name and password of HTTP Basic authentication (RFC 7617).
 struct BasicCredentials {
-    /// The limit for the Base64 text, which exceeds what any valid user name and password need.
+    /// The maximum length of the Base64 text of Basic credentials, which exceeds what any valid user name and password
+    /// need.
     private static let maxEncodedLength = 1024
 
     /// The index of the `Authorization` field that carries the credentials.

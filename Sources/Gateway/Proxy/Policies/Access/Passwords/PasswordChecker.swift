@@ -22,7 +22,9 @@ final class PasswordChecker: Sendable {
 
     deinit { verified.deallocate() }
 
-    /// - Parameter resume: Called on the password thread with the verdict, once for each submitted request.
+    /// Starts the thread that verifies passwords.
+    ///
+    /// - Parameter resume: Called on that thread with the verdict, once for each submitted request.
     func start(_ resume: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
         let started = try Posix.Thread(name: "passwords", stackBytes: 512 << 10) { [self] in run(resume) }
         thread.withLock { $0 = started }
@@ -47,14 +49,15 @@ final class PasswordChecker: Sendable {
             guard let check = queue.next else { continue }
             let isCorrect = check.isCorrect
             if isCorrect { verified.insert(check.digest, at: .now()) }
-            // Drain the mailbox again, so that requests that presented the same password in the meantime share this
-            // result.
+            // Collect the password checks that arrived while the hash was being computed, so that requests with the
+            // same credentials share its result.
             if !drainEvents(into: &queue, resume) { return }
             for request in queue.removeNext() { resume(request, isCorrect ? .valid : .invalid) }
         }
     }
 
-    /// Moves submitted checks from the mailbox into `queue`. Returns false if the thread has been told to stop.
+    /// Moves submitted password checks from the thread's mailbox into `queue`. Returns false if the thread has been
+    /// told to stop.
     private func drainEvents(into queue: inout PasswordQueue, _ resume: (SuspendedRequest, CredentialVerdict) -> Void)
         -> Bool
     {

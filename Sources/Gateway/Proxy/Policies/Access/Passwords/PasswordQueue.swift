@@ -4,7 +4,7 @@ import TLS
 
 /// A password that a request has presented and that still has to be verified.
 package struct PasswordCheck: Sendable {
-    /// Identifies the check: two checks have the same digest if they are for the same consumer and password.
+    /// Identifies the password check: two checks have the same digest if they are for the same consumer and password.
     package var digest: SecretDigest
     package var password: [UInt8]
     /// The consumer's stored password hash, or nil if the consumer is unknown or has no password.
@@ -18,8 +18,8 @@ package struct PasswordCheck: Sendable {
         self.client = client
     }
 
-    /// Verifies the password. An unknown consumer is checked against a decoy hash, so that timing does not reveal which
-    /// names exist.
+    /// Whether the presented password is correct. This computes the slow password hash, with a decoy for an unknown
+    /// consumer, so that timing does not reveal which names exist.
     package var isCorrect: Bool { (hash ?? .decoy).matches(password) && hash != nil }
 }
 
@@ -28,7 +28,7 @@ package struct PasswordCheck: Sendable {
 package struct PasswordQueue: Sendable {
     package enum Limit {
         package static let maxChecks = 64
-        /// Limits the queued checks of one client host, so that a password guesser cannot fill the queue.
+        /// Limits the queued password checks of one client host, so that a password guesser cannot fill the queue.
         package static let maxChecksPerClient = 8
     }
 
@@ -38,7 +38,8 @@ package struct PasswordQueue: Sendable {
 
     package var next: PasswordCheck? { waiting.first?.check }
 
-    /// Queues a check, or joins an identical one. Returns false if the queue or the client's share of it is full.
+    /// Queues a password check for `request`, or lets the request wait for an identical check. Returns false if the
+    /// queue is full or the client's host has too many checks in it.
     package mutating func add(_ check: PasswordCheck, for request: SuspendedRequest) -> Bool {
         if let index = waiting.firstIndex(where: { $0.check.digest == check.digest }) {
             waiting[index].requests.append(request)
@@ -52,6 +53,6 @@ package struct PasswordQueue: Sendable {
         return true
     }
 
-    /// Removes the first check and returns the requests that are waiting for its result.
+    /// Removes the oldest password check from the queue and returns the requests that are waiting for its result.
     package mutating func removeNext() -> [SuspendedRequest] { waiting.removeFirst().requests }
 }

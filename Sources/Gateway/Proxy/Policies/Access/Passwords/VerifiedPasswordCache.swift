@@ -21,7 +21,7 @@ package struct VerifiedPasswordCache: @unchecked Sendable {
     private static let bucketCount = 1024
     private static let lifetime = Nanoseconds.seconds(60)
 
-    /// The buckets of the cache, each with its own lock.
+    /// The hash buckets of the cache of verified passwords, each with its own lock.
     private let buckets: UnsafeMutablePointer<Lock<Bucket>>
     private let key: SecretDigest
 
@@ -60,7 +60,7 @@ package struct VerifiedPasswordCache: @unchecked Sendable {
 
     package func contains(_ digest: SecretDigest, at now: Instant) -> Bool {
         bucket(of: digest).pointee.withLock { bucket in
-            // An expired entry can hold the same digest as a live one, so check every match.
+            // An expired entry of the password cache can hold the same digest as a live one, so check every match.
             for index in bucket.entries.indices where bucket.entries[index].digest == digest {
                 if bucket.entries[index].expiresAt > now { return true }
             }

@@ -5,7 +5,8 @@ import Posix
 package struct AuthenticatedIdentity: Equatable, Sendable {
     package enum Limit {
         package static let textBytes = 256
-        /// The maximum number of groups, which matches the most that Microsoft Entra ID puts into a token.
+        /// The maximum number of groups of an authenticated client, which matches the most that Microsoft Entra ID puts
+        /// into a JWT.
         package static let groups = 200
         package static let headerBytes = 1024
     }

@@ -5,29 +5,31 @@ import Posix
 struct JWKSCache {
     private struct CachedKeys {
         var keys: VerificationKeySet
-        /// The keys in the form that is sent to other nodes, or nil if they cannot be shared.
+        /// The JWT verification keys in the form that is sent to other nodes, or nil if they must not leave this node.
         var shareable: JWKS?
         var fetchedAt: WallTime
     }
 
     private var issuers: [JWKSCoordinator.Source: [JWTIssuer]] = [:]
     private var cached: [JWKSCoordinator.Source: CachedKeys] = [:]
-    /// The sources whose failure has been logged, so that each outage is logged only once.
+    /// The JWKS files and URLs whose failure has been logged, so that each outage is logged only once.
     private var failingSources: Set<JWKSCoordinator.Source> = []
 
-    /// The files and URLs from which issuers get their keys. Keys that are inline in the gateway file have no entry.
+    /// The files and URLs from which JWT issuers get their keys. Keys that are inline in the gateway's configuration
+    /// have no entry.
     var sources: Set<JWKSCoordinator.Source> { Set(issuers.keys) }
 
     mutating func setIssuers(_ current: [JWTIssuer]) {
         issuers = [:]
         for issuer in current { add(issuer) }
         failingSources.formIntersection(sources)
-        // Replicated keys can arrive before their issuer is configured, so evict unused entries only when there are
-        // many.
+        // JWT keys that the cluster replicates can arrive before their issuer is configured on this node, so evict
+        // unused key sets only when there are many.
         if cached.count > 2 * IssuerKeys.Limit.issuers { cached = cached.filter { issuers[$0.key] != nil } }
     }
 
-    /// Registers an issuer for key updates. It may belong to an older routing table that a worker still uses.
+    /// Registers a JWT issuer, so that it receives newly fetched keys. It may belong to an older routing table that a
+    /// worker still uses.
     mutating func add(_ issuer: JWTIssuer) {
         let source = issuer.settings.keys
         if case .inline = source { return }
@@ -36,7 +38,8 @@ struct JWKSCache {
         if let cached = cached[source] { issuer.setKeys(cached.keys, fetchedAt: cached.fetchedAt) }
     }
 
-    /// Parses and stores the result of a fetch.
+    /// Parses and caches the JWT verification keys that were fetched from `source`, and passes them to the issuers that
+    /// use them.
     ///
     /// - Returns: False if the fetch failed or yielded no usable key. The previous keys then stay in use.
     mutating func store(_ result: Result<[UInt8], VerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool {
@@ -55,7 +58,7 @@ struct JWKSCache {
         }
     }
 
-    /// Stores keys that another node has fetched.
+    /// Caches JWT verification keys that another node has fetched, and passes them to the issuers that use them.
     ///
     /// - Returns: True if the keys are usable and newer than the cached ones.
     mutating func store(_ entry: IssuerKeys.Entry, from source: JWKSCoordinator.Source) -> Bool {

@@ -13,7 +13,7 @@ package struct JWKSCoordinator: Sendable {
     package typealias Source = JWTSettings.KeySource
 
     package enum Role: Equatable, Sendable {
-        /// This node fetches keys from the issuers itself, starting no earlier than `from`.
+        /// This node fetches key sets (JWKS) from the JWT issuers itself, starting no earlier than `from`.
         case fetcher(from: Instant)
         case follower(of: NodeID)
     }
@@ -27,35 +27,39 @@ package struct JWKSCoordinator: Sendable {
 
     private struct SourceState {
         var schedule = JWKSFetchSchedule()
-        /// The last time at which the known keys were confirmed to match the issuer's.
+        /// The last time at which the known JWT verification keys were confirmed to match those that the issuer
+        /// publishes.
         var fetchedAt: Instant?
         var retryAt = Instant.zero
-        /// The deadline for the leader's response, or nil if no request to the leader is pending.
+        /// The deadline for the leader's response to this node's request for the key set (JWKS), or nil if no such
+        /// request is pending.
         var leaderDeadline: Instant?
-        /// Whether the keys cannot be shared between nodes, so that this node fetches them even as a follower.
+        /// Whether this key set (JWKS) cannot be shared between nodes, so that this node fetches it itself even as a
+        /// follower.
         var isFetchedLocally = false
     }
 
     /// The interval between periodic JWKS fetches while no token names an unknown key.
     static let refreshInterval = Nanoseconds.seconds(600)
     private static let retryDelay = Nanoseconds.seconds(10)
-    /// The minimum interval between two requests to the leader for the same key set.
+    /// The minimum interval between two requests of a follower to the leader for the same JWT key set.
     private static let leaderRequestInterval = Nanoseconds.milliseconds(100)
-    /// How long a follower waits for the leader's response: slightly longer than the leader's timeout for the issuer.
+    /// How long a follower waits for the leader to deliver a JWT key set: slightly longer than the leader's timeout for
+    /// fetching it from the issuer.
     private static let leaderTimeout = Nanoseconds.seconds(12)
     private static let maxWaiters = 4096
     private static let maxEarlyRequests = 256
 
     private var role: Role
     private var states: [Source: SourceState] = [:]
-    /// Key requests from peers that arrived before this node learned that it is the leader, or before it knew the JWKS
-    /// URL.
+    /// Other nodes' requests for a JWT key set that arrived before this node learned that it is the leader, or before
+    /// it knew the JWKS URL. They are handled again when either changes.
     private var earlyRequests: [(url: String, node: NodeID)] = []
     private var outputs: [Output] = []
 
     package init(_ role: Role = .fetcher(from: .zero)) { self.role = role }
 
-    /// Replaces the set of key sources with those of the currently configured issuers.
+    /// Sets the JWKS files and URLs to fetch, which are those of the currently configured JWT issuers.
     ///
     /// - Returns: The sources that were added.
     package mutating func setSources(_ sources: Set<Source>) -> [Source] {
@@ -78,9 +82,9 @@ package struct JWKSCoordinator: Sendable {
         replayEarlyRequests()
     }
 
-    /// Schedules a fetch of the keys from `source`.
+    /// Schedules a fetch of the JWT key set from `source`.
     ///
-    /// - Parameter request: The request to resume afterwards, or nil if none is waiting.
+    /// - Parameter request: The client request to resume afterwards, or nil if none is waiting.
     package mutating func requestKeys(_ source: Source, for request: SuspendedRequest?) {
         guard let state = states[source], state.schedule.waiterCount < Self.maxWaiters else {
             if let request { outputs.append(.resume(request, .unverifiable)) }
@@ -150,14 +154,15 @@ package struct JWKSCoordinator: Sendable {
         }
     }
 
-    /// Records that the replicated state holds keys that were current at `fetchedAt`, and resumes the waiting requests.
+    /// Records that the cluster's replicated state holds JWT keys for `source` that were current at `fetchedAt`, and
+    /// resumes the requests that wait for keys.
     package mutating func recordReplicatedKeys(_ source: Source, fetchedAt: Instant) {
         guard states[source] != nil else { return }
         states[source]!.fetchedAt = max(states[source]!.fetchedAt ?? .zero, fetchedAt)
         for request in states[source]!.schedule.releaseRequests() { outputs.append(.resume(request, .unknown)) }
     }
 
-    /// The time at which `turn` must be called next.
+    /// The time of the next JWKS fetch or timeout, at which `advance` must be called.
     package var nextDeadline: Instant {
         states.reduce(.distantFuture) { earliest, element in
             let (source, state) = element
@@ -166,7 +171,8 @@ package struct JWKSCoordinator: Sendable {
         }
     }
 
-    /// The earliest time at which a fetch may start. It is zero unless this node fetches the URL for the whole cluster.
+    /// The earliest time at which a JWKS fetch may start. A node that has just taken over fetching a URL for the whole
+    /// cluster waits briefly; in all other cases the result is zero.
     private func earliestFetch(_ source: Source, _ state: SourceState) -> Instant {
         if case .fetcher(let from) = role, case .url = source, !state.isFetchedLocally { from } else { .zero }
     }
@@ -174,14 +180,14 @@ package struct JWKSCoordinator: Sendable {
     private func refreshDue(_ source: Source, _ state: SourceState) -> Instant {
         guard state.schedule.isIdle else { return .distantFuture }
         guard let fetchedAt = state.fetchedAt else { return state.retryAt }
-        // Reread key files at the short retry interval: reading is cheap, and a removed key must not stay valid for
+        // Reread a JWKS file at the short retry interval: reading is cheap, and a removed key must not stay valid for
         // long.
         guard case .url = source else { return state.retryAt }
         if case .follower = role, !state.isFetchedLocally { return .distantFuture }
         return max(fetchedAt + Self.refreshInterval, state.retryAt)
     }
 
-    /// Handles timeouts and starts the fetches that are due. Call this after each batch of events and at
+    /// Handles timeouts and starts the JWKS fetches that are due. Call this after each batch of events and at
     /// `nextDeadline`.
     ///
     /// - Returns: The actions to perform, in order.
@@ -209,8 +215,8 @@ package struct JWKSCoordinator: Sendable {
 }
 
 extension JWKSFetchOutcome {
-    /// The verdict for requests that waited for the fetch. Each request checks its token against the keys again before
-    /// the verdict applies.
+    /// The verdict for requests that waited for this JWKS fetch. It applies only if a request's JWT still cannot be
+    /// verified with the keys that are known now.
     fileprivate var verdict: CredentialVerdict {
         switch self {
         case .latest: .invalid

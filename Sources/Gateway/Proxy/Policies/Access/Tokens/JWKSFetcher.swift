@@ -22,19 +22,22 @@ package final class JWKSFetcher: Sendable {
 
     private let events: Mailbox<Event>
     private let thread = Lock<Posix.Thread?>(nil)
-    /// Sends a message to another node. It is nil until this node joins a cluster.
+    /// Sends an encoded `JWKSMessage` to another node. It is nil until this node joins a cluster.
     private let sender = Lock<(@Sendable (_ message: [UInt8], _ node: NodeID) -> Void)?>(nil)
     private let shareableKeys = Lock<[String: IssuerKeys.Entry]>([:])
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
 
-    /// - Parameter resume: Called on the fetcher's thread with the verdict, once for each waiting request.
+    /// Starts the thread that fetches JWT key sets.
+    ///
+    /// - Parameter resume: Called on that thread with the verdict, once for each waiting request.
     func start(_ resume: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
         let started = try Posix.Thread(name: "token-keys", stackBytes: 512 << 10) { [self] in run(resume) }
         thread.withLock { $0 = started }
     }
 
-    /// Sets the issuers whose keys are kept up to date. Call this before publishing the routing table that uses them.
+    /// Sets the JWT issuers whose keys are kept up to date. Call this before publishing the routing table that uses
+    /// them.
     func setIssuers(_ issuers: some Collection<JWTIssuer>) { events.post(.setIssuers(Array(issuers))) }
 
     /// Requests a fetch of the issuer's keys. Returns false if the fetcher's mailbox is full.
@@ -52,8 +55,8 @@ package final class JWKSFetcher: Sendable {
         thread.join()
     }
 
-    /// Enables messages to other nodes, and delays the first fetch so that this node can learn which node fetches for
-    /// the cluster.
+    /// Lets this node exchange JWT key sets with other nodes, and delays the first JWKS fetch so that it can learn
+    /// which node fetches for the cluster.
     package func joinCluster(_ send: @escaping @Sendable (_ message: [UInt8], _ node: NodeID) -> Void) {
         sender.withLock { $0 = send }
         setRole(.fetcher(from: .now() + JWKSFetchSchedule.minInterval))
@@ -61,7 +64,7 @@ package final class JWKSFetcher: Sendable {
 
     package func setRole(_ role: JWKSCoordinator.Role) { events.post(.setRole(role)) }
     package func handle(_ message: [UInt8], from node: NodeID) { events.post(.message(message, node)) }
-    /// Installs the issuer keys from the cluster's replicated state.
+    /// Installs the JWT issuers' keys from the cluster's replicated state.
     package func adopt(replicated keys: IssuerKeys) { events.post(.replicatedKeys(keys)) }
 
     /// The key sets that this node has fetched and may share with other nodes, by JWKS URL.

@@ -4,12 +4,12 @@ import Raft
 
 /// The outcome of a request for a JWT issuer's keys.
 package enum JWKSFetchOutcome: UInt8, Hashable, Sendable {
-    /// The fetch started after the request, so the keys are up to date.
+    /// The JWKS fetch started after the keys were requested, so they are up to date.
     case latest = 1
-    /// The fetch started before the request, so the issuer may have newer keys.
+    /// The JWKS fetch started before the keys were requested, so the issuer may have newer ones.
     case earlier = 2
     case failed = 3
-    /// The keys cannot be shared between nodes, so each node must fetch them itself.
+    /// The JWT verification keys cannot be shared between nodes, so each node must fetch them from the issuer itself.
     case secret = 4
 }
 
@@ -17,7 +17,8 @@ package enum JWKSFetchOutcome: UInt8, Hashable, Sendable {
 package enum JWKSMessage: Equatable, Sendable {
     /// A follower requests that the leader fetch the JWKS at `url`.
     case request(url: String)
-    /// The leader's response, with the last keys that it fetched successfully and the outcome of this fetch.
+    /// The leader's response to a follower's JWKS request, with the last keys that it fetched successfully and the
+    /// outcome of this fetch.
     case response(url: String, IssuerKeys.Entry?, JWKSFetchOutcome)
 
     private static let version: UInt8 = 1

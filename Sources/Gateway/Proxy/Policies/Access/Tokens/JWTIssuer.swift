@@ -20,8 +20,8 @@ package final class JWTIssuer: @unchecked Sendable {
     package let name: String
     package let settings: JWTSettings
     private let state = Lock(State())
-    /// A random number that identifies this issuer and changes whenever a key is withdrawn, which invalidates all
-    /// cached verifications.
+    /// A random number that identifies this JWT issuer and changes whenever one of its keys is withdrawn, which
+    /// invalidates the cached verifications of its tokens.
     let epoch: UnsafeMutablePointer<Atomic<UInt64>>
 
     package init(name: String, _ settings: JWTSettings) {
@@ -48,7 +48,8 @@ package final class JWTIssuer: @unchecked Sendable {
         }
     }
 
-    /// Returns the current keys, or nil if there are none or those fetched from a URL have expired.
+    /// Returns the JWT issuer's current verification keys, or nil if there are none or those fetched from a URL have
+    /// expired.
     private func keys(at time: WallTime) -> VerificationKeySet? {
         let state = state.withLock { $0 }
         guard case .url = settings.keys else { return state.keys }

@@ -17,7 +17,8 @@ final class VerifiedToken {
 struct VerifiedTokenCache: ~Copyable {
     struct Hit {
         var token: Unmanaged<VerifiedToken>
-        /// The issuer's epoch at the time when the token was verified.
+        /// The `JWTIssuer.epoch` at the time when the token was verified. The cache entry is invalid once the issuer
+        /// withdraws a key and its epoch changes.
         var epoch: UInt64
     }
 
@@ -32,7 +33,8 @@ struct VerifiedTokenCache: ~Copyable {
     /// The associativity of the cache: the number of entries in which a given token can be stored.
     private static let ways = 4
     private static let maxBytes = 16 << 20
-    /// Only this many bytes at the end of a token are hashed, because the signature there is effectively random.
+    /// Only this many bytes at the end of a JWT are hashed to locate it in the token cache, because the signature there
+    /// is effectively random.
     private static let hashedBytes = 64
 
     /// The entries of the cache, which are allocated when the first token is inserted.

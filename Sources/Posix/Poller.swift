@@ -2,15 +2,15 @@ import CLinux
 import Glibc
 
 /// A set of epoll event flags, used both to register interest and to report readiness.
-public struct Readiness: OptionSet, Sendable {
+public struct EpollEvents: OptionSet, Sendable {
     public let rawValue: UInt32
     public init(rawValue: UInt32) { self.rawValue = rawValue }
-    public static let read = Readiness(rawValue: EPOLLIN.rawValue)
-    public static let write = Readiness(rawValue: EPOLLOUT.rawValue)
-    public static let peerClosed = Readiness(rawValue: EPOLLRDHUP.rawValue)
-    public static let hangUp = Readiness(rawValue: EPOLLHUP.rawValue)
-    public static let error = Readiness(rawValue: EPOLLERR.rawValue)
-    public static let edgeTriggered = Readiness(rawValue: EPOLLET.rawValue)
+    public static let read = EpollEvents(rawValue: EPOLLIN.rawValue)
+    public static let write = EpollEvents(rawValue: EPOLLOUT.rawValue)
+    public static let peerClosed = EpollEvents(rawValue: EPOLLRDHUP.rawValue)
+    public static let hangUp = EpollEvents(rawValue: EPOLLHUP.rawValue)
+    public static let error = EpollEvents(rawValue: EPOLLERR.rawValue)
+    public static let edgeTriggered = EpollEvents(rawValue: EPOLLET.rawValue)
 }
 
 /// An epoll instance with its event buffer. Only one thread may wait on it.
@@ -29,11 +29,11 @@ public struct Poller: ~Copyable {
     deinit { events.deallocate() }
 
     /// Registers the descriptor `target`. Each of its events is reported with `token`.
-    public borrowing func add(_ target: Int32, _ interest: Readiness, token: UInt64) throws(SystemError) {
+    public borrowing func add(_ target: Int32, _ interest: EpollEvents, token: UInt64) throws(SystemError) {
         try control(EPOLL_CTL_ADD, target, interest, token)
     }
 
-    public borrowing func modify(_ target: Int32, _ interest: Readiness, token: UInt64) throws(SystemError) {
+    public borrowing func modify(_ target: Int32, _ interest: EpollEvents, token: UInt64) throws(SystemError) {
         try control(EPOLL_CTL_MOD, target, interest, token)
     }
 
@@ -54,13 +54,13 @@ public struct Poller: ~Copyable {
     }
 
     @inline(__always)
-    public borrowing func event(_ index: Int) -> (token: UInt64, readiness: Readiness) {
+    public borrowing func event(_ index: Int) -> (token: UInt64, readiness: EpollEvents) {
         let event = events[index]
-        return (event.data.u64, Readiness(rawValue: event.events))
+        return (event.data.u64, EpollEvents(rawValue: event.events))
     }
 
     private borrowing func control(
-        _ operation: Int32, _ target: Int32, _ interest: Readiness, _ token: UInt64
+        _ operation: Int32, _ target: Int32, _ interest: EpollEvents, _ token: UInt64
     ) throws(SystemError) {
         var event = epoll_event(events: interest.rawValue, data: epoll_data_t(u64: token))
         guard epoll_ctl(descriptor.raw, operation, target, &event) == 0 else { throw SystemError("epoll_ctl") }

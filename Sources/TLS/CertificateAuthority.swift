@@ -55,7 +55,7 @@ public struct CertificateAuthority {
     }
 
     private func issue(
-        for member: ClusterIdentity, altNames names: [String], usage: String, days: Int, start: Int
+        for member: ClusterCertificateSubject, altNames names: [String], usage: String, days: Int, start: Int
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
         let memberKey = try PrivateKey.generate()
         let builder = try CertificateBuilder(

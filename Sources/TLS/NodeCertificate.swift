@@ -35,7 +35,7 @@ public final class NodeCertificate {
 
     /// Returns the TLS context for new connections, after reloading the files if they changed. Checks the files at most
     /// once a second.
-    public func context(at now: Instant) -> ClusterTLSContext {
+    public func refreshedContext(at now: Instant) -> ClusterTLSContext {
         guard now >= nextReloadAt else { return current }
         nextReloadAt = now + Self.reloadInterval
         let found = Self.fingerprints(of: files)

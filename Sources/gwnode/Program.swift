@@ -10,15 +10,15 @@ package enum Program {
     /// - Parameter arguments: The command-line arguments, without the program name.
     /// - Returns: The exit code of the process.
     package static func main(_ arguments: [String]) -> Int32 {
-        InheritedProcessState.reset()
+        InheritedProcessCleanup.reset()
         SystemTrustStore.configure()
         // The gateway uses this internal command to start the guard process, which adds and removes its virtual
         // addresses.
-        if arguments.count == 2, arguments[0] == GuardProcess.subcommand {
-            return GuardProcess.run(interface: arguments[1], version: gwnodeVersion)
+        if arguments.count == 2, arguments[0] == VirtualIPGuardMain.subcommand {
+            return VirtualIPGuardMain.run(interface: arguments[1], version: gwnodeVersion)
         }
         // During an upgrade, the old process starts the new process with this internal command.
-        if arguments.count == 2, arguments[0] == NewProcess.command {
+        if arguments.count == 2, arguments[0] == UpgradeSuccessorProcess.command {
             return RunCommand.takeOver(configPath: arguments[1]).rawValue
         }
         return run(arguments).rawValue
@@ -26,14 +26,14 @@ package enum Program {
 
     private static func run(_ arguments: [String]) -> ExitCode {
         do throws(UsageError) {
-            return execute(try Invocation(arguments))
+            return execute(try CLIInvocation(arguments))
         } catch {
             Terminal.writeError(error.description)
             return .usage
         }
     }
 
-    private static func execute(_ invocation: Invocation) -> ExitCode {
+    private static func execute(_ invocation: CLIInvocation) -> ExitCode {
         do throws(CommandError) {
             switch invocation {
             case .help(let command):
@@ -64,7 +64,7 @@ package enum Program {
             case .demo(let directory, let basePort):
                 return try DemoCommand.start(directory: directory, basePort: basePort)
             case .demoBackend(let listen, let name):
-                return try SampleBackend.serve(on: listen, name: name)
+                return try DemoBackendServer.serve(on: listen, name: name)
             case .validate(let files):
                 return try ValidateCommand.run(files)
             case .status(let access, let format, let consistency, let watch, let wide):
@@ -87,7 +87,7 @@ package enum Program {
             case .top(let access, let format, let once):
                 return try TopCommand.run(client(access), format, once: once)
             case .limits(let access, let format):
-                return try LimitsCommand.run(client(access), format)
+                return try RateLimitsCommand.run(client(access), format)
             case .events(let access, let format, let consistency, let follow):
                 return try EventsCommand.run(client(access), format, consistency, follow: follow)
             case .listBackends(let access, let format):
@@ -120,13 +120,13 @@ package enum Program {
             case .transferLeadership(let access, let target):
                 return try LeaderCommands.transfer(client(access), to: target)
             case .drainNode(let access, let node):
-                return try NodeCommands.drain(client(access), node)
+                return try NodeDrainCommands.drain(client(access), node)
             case .undrainNode(let access, let node):
-                return try NodeCommands.undrain(client(access), node)
+                return try NodeDrainCommands.undrain(client(access), node)
             case .upgrade(let access):
                 return try UpgradeCommand.run(singleNodeClient(access))
             case .drill(let access, let kind, let count, let isConfirmed):
-                return try DrillCommand.run(client(access), kind, count: count, isConfirmed: isConfirmed)
+                return try FailoverDrillCommand.run(client(access), kind, count: count, isConfirmed: isConfirmed)
             case .makeAuthority(let directory, let days):
                 return try CertificateCommands.makeAuthority(in: directory, days: days)
             case .issueCertificates(let directory, let file, let node, let days, let renew):
@@ -136,13 +136,13 @@ package enum Program {
                 return try CertificateCommands.issue(
                     in: directory, nodeFile: file, forOperator: name, days: days, renew: renew)
             case .listKeys(let access, let prefix, let format, let consistency):
-                return try KeyCommands.list(client(access), prefix: prefix, format, consistency)
+                return try KeyValueCommands.list(client(access), prefix: prefix, format, consistency)
             case .getKey(let access, let key, let consistency):
-                return try KeyCommands.get(client(access), key, consistency)
+                return try KeyValueCommands.get(client(access), key, consistency)
             case .putKey(let access, let key, let value, let condition):
-                return try KeyCommands.put(client(access), key, value, condition)
+                return try KeyValueCommands.put(client(access), key, value, condition)
             case .deleteKey(let access, let key, let condition):
-                return try KeyCommands.delete(client(access), key, condition)
+                return try KeyValueCommands.delete(client(access), key, condition)
             case .listConsumers(let access, let format, let consistency):
                 return try ConsumerCommands.list(client(access), format, consistency)
             case .putConsumer(let access, let name, let groups):
@@ -175,11 +175,11 @@ package enum Program {
         }
     }
 
-    private static func client(_ access: AdminClientOptions) throws(CommandError) -> ClusterClient {
+    private static func client(_ access: AdminClientOptions) throws(CommandError) -> ClusterAdminClient {
         try access.makeClient(environment)
     }
 
-    private static func singleNodeClient(_ access: AdminClientOptions) throws(CommandError) -> ClusterClient {
+    private static func singleNodeClient(_ access: AdminClientOptions) throws(CommandError) -> ClusterAdminClient {
         try access.makeClient(environment, singleNode: true)
     }
 

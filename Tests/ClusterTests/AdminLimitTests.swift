@@ -30,7 +30,7 @@ extension ClusterTests {
             let before = try BlockingClient.get(cluster.nodes[0].admin, "/v1/consumers").body
             for id in 1...3 { cluster.kill(id) }
             for id in 1...3 {
-                var recovered = NodeStorage<FileSystem>.Recovered()
+                var recovered = NodeStorage<PosixFileSystem>.Recovered()
                 _ = try cluster.storage(of: id, into: &recovered)
                 #expect(recovered.snapshot != nil)
                 try cluster.start(id)
@@ -65,7 +65,7 @@ extension ClusterTests {
             }
             let areSaved = try becomesTrue(every: 20) {
                 try (1...3).allSatisfy { id in
-                    try FileSystem().names(in: "\(cluster.directory)/data/gw\(id)/snapshots")
+                    try PosixFileSystem().names(in: "\(cluster.directory)/data/gw\(id)/snapshots")
                         .contains { $0.hasSuffix(".snapshot") }
                 }
             }

@@ -54,7 +54,7 @@ extension ClusterTests {
 
         private static func clientHello() throws -> [UInt8] {
             let client = try TLSClientContext(PreSharedKey.random())
-            let session = try BufferedTLSConnection(connectingTo: "127.0.0.1", as: client)
+            let session = try InMemoryTLSConnection(connectingTo: "127.0.0.1", as: client)
             try session.startHandshake()
             var hello: [UInt8] = []
             session.takeOutput { hello += $0 }

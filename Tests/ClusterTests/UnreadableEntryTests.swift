@@ -31,10 +31,10 @@ extension ClusterTests {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             try #require(try cluster.runWithRetries(["keys", "put", "before", "one"]).status == 0)
             cluster.kill(1)
-            let key = RegistrationKey(upstream: String(repeating: "u", count: 257), id: "a")
-            let after = KeyChange(key: KeyName("after")!, value: Array("two".utf8), condition: .any, at: .now())
+            let key = BackendRegistrationKey(upstream: String(repeating: "u", count: 257), id: "a")
+            let after = KeyValueChange(key: KeyValueKey("after")!, value: Array("two".utf8), condition: .any, at: .now())
             let changes: [ReplicatedState.Change] = [
-                .cluster(.deregister(RegistrationRemoval(key: key, at: .now()))), .key(after),
+                .cluster(.deregister(BackendRegistrationRemoval(key: key, at: .now()))), .key(after),
             ]
             try append(changes.map { $0.encoded() }, to: 1, of: cluster)
 
@@ -48,7 +48,7 @@ extension ClusterTests {
         /// Appends commands to the log of a stopped node. The entries get the term of the last entry, so that the
         /// leader treats them as its own.
         private func append(_ commands: [[UInt8]], to node: Int, of cluster: TestCluster) throws {
-            var recovered = NodeStorage<FileSystem>.Recovered()
+            var recovered = NodeStorage<PosixFileSystem>.Recovered()
             var storage = try cluster.storage(of: node, into: &recovered)
             let last = try #require(recovered.entries.last)
             let entries = zip(UInt64(1)..., commands).map { number, command in
@@ -56,7 +56,7 @@ extension ClusterTests {
                     term: last.term, index: LogIndex(last.index.number + number),
                     payload: .command(ProposalID(node: NodeID(1), boot: 1, sequence: number), command))
             }
-            try storage.persist([WriteTicket(id: .init(1), hardState: nil, snapshot: nil, entries: entries)])
+            try storage.persist([RaftDiskWrite(id: .init(1), hardState: nil, snapshot: nil, entries: entries)])
         }
     }
 }

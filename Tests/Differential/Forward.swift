@@ -26,8 +26,8 @@ enum Forward {
     }
 
     private static func forwardRequest(_ bytes: Bytes) -> String {
-        let fields = FieldTable()
-        var progress = ParseProgress()
+        let fields = HeaderFieldTable()
+        var progress = HeadParseProgress()
         switch RequestParser.parse(bytes.buffer, fields: fields, progress: &progress) {
         case .incomplete: return "incomplete"
         case .invalid(let error): return "refused \(error)"
@@ -44,15 +44,15 @@ enum Forward {
     }
 
     private static func forwardResponse(_ bytes: Bytes, to method: HTTPMethod) -> String {
-        let fields = FieldTable()
-        var progress = ParseProgress()
+        let fields = HeaderFieldTable()
+        var progress = HeadParseProgress()
         let source = UnsafeRawBufferPointer(bytes.buffer)
         switch ResponseParser.parse(source, to: method, fields: fields, progress: &progress) {
         case .incomplete: return "incomplete"
         case .invalid(let error): return "refused \(error)"
         case .complete(let head):
             let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-            let settings = ResponseWriteSettings(
+            let settings = ResponseHeadWriteOptions(
                 framing: framing, announcesClose: false, clientVersion: .http11,
                 date: HTTPDate(WallTime(millisecondsSince1970: 0)))
             let written = Bytes.written { output in

@@ -55,7 +55,7 @@ private func submit(_ text: StaticString, _ connection: UnsafeMutablePointer<HTT
 private func checkResponse(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
     var rest = stream.pointee.inputHead.bytes
     while !rest.isEmpty {
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         let method: HTTPMethod = stream.pointee.traits.isHead ? .head : .get
         switch ResponseParser.parse(rest, to: method, fields: fields, progress: &progress) {
         case .complete(let head):

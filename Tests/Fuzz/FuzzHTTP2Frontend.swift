@@ -31,7 +31,7 @@ private func checkRequest(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
     let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: source.count, alignment: 1)
     defer { copy.deallocate() }
     copy.copyMemory(from: source)
-    var progress = ParseProgress()
+    var progress = HeadParseProgress()
     let limits = HeadLimits(bytes: 4096)
     switch RequestParser.parse(copy, fields: fields, progress: &progress, limits: limits) {
     case .complete(let head):
@@ -47,7 +47,7 @@ private func checkRequest(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
     }
 }
 
-private func respond(on stream: UnsafeMutablePointer<HTTP2Stream>, _ store: UnsafeMutablePointer<HTTP2StreamStore>) {
+private func respond(on stream: UnsafeMutablePointer<HTTP2Stream>, _ store: UnsafeMutablePointer<HTTP2WorkerState>) {
     let text: StaticString = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nDate: now\r\n\r\n"
     let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
     let traits = stream.pointee.traits

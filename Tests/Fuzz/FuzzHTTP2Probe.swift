@@ -11,8 +11,8 @@ func fuzzHTTP2Probe(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     return 0
 }
 
-private func result(of probe: HealthCheck.Probe, _ frames: [UInt8], step: Int) -> ProbeResult? {
-    var http2Probe = HTTP2Probe(probe, host: "test", isSecure: false)
+private func result(of probe: HealthCheck.Probe, _ frames: [UInt8], step: Int) -> HealthProbeResult? {
+    var http2Probe = HTTP2HealthProbe(probe, host: "test", isSecure: false)
     defer { http2Probe.deallocate() }
     _ = http2Probe.takeOutput()
     var sentBytes = 0

@@ -5,7 +5,7 @@ import Posix
 func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let input = UnsafeRawBufferPointer(start: data, count: size)
     Input.withCopy(input) { message in
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         let outcome = RequestParser.parse(message, fields: fields, progress: &progress)
         Input.withCopy(input) { pieces in
             let reparsed = Input.inPieces(pieces) { RequestParser.parse($0, fields: otherFields, progress: &$1) }
@@ -41,7 +41,7 @@ private func checkForwarded(_ head: RequestHead, _ source: UnsafeRawBufferPointe
     let written = RequestHeadWriter.write(head, of: source, fields: fields, context: context, into: headBuffer)
     guard let written else { fatalError("the forwarded head is more than three times as long") }
     let forwarded = UnsafeMutableRawBufferPointer(rebasing: headBuffer[..<written])
-    var progress = ParseProgress()
+    var progress = HeadParseProgress()
     switch RequestParser.parse(forwarded, fields: otherFields, progress: &progress) {
     case .complete(let reparsed):
         check(reparsed.byteCount == written, "the forwarded head has trailing bytes")

@@ -7,7 +7,7 @@ func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let method = HTTPMethod.allCases[Int(data[0]) % HTTPMethod.allCases.count]
     let input = UnsafeRawBufferPointer(start: data + 1, count: size - 1)
     Input.withCopy(input) { message in
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         let source = UnsafeRawBufferPointer(message)
         let outcome = ResponseParser.parse(source, to: method, fields: fields, progress: &progress)
         Input.withCopy(input) { pieces in
@@ -26,13 +26,13 @@ func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
 
 private func checkForwarded(_ head: ResponseHead, _ method: HTTPMethod, _ source: UnsafeRawBufferPointer) {
     let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-    let settings = ResponseWriteSettings(
+    let settings = ResponseHeadWriteOptions(
         framing: framing, announcesClose: false, clientVersion: .http11,
         date: HTTPDate(WallTime(millisecondsSince1970: 0)))
     let written = ResponseHeadWriter.write(head, of: source, fields: fields, settings: settings, into: headBuffer)
     guard let written else { fatalError("the forwarded head is more than three times as long") }
     let forwarded = UnsafeRawBufferPointer(rebasing: headBuffer[..<written])
-    var progress = ParseProgress()
+    var progress = HeadParseProgress()
     switch ResponseParser.parse(forwarded, to: method, fields: fields, progress: &progress) {
     case .complete(let reparsed):
         check(reparsed.byteCount == written, "the forwarded head has trailing bytes")

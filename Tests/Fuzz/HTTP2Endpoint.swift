@@ -5,8 +5,8 @@ struct HTTP2Endpoint: ~Copyable {
     /// The stream store is shared by all inputs, as it is by all connections of a worker. Allocating one per input
     /// would dominate the run time.
     nonisolated(unsafe) private static let sharedStore = {
-        let store = UnsafeMutablePointer<HTTP2StreamStore>.allocate(capacity: 1)
-        store.initialize(to: HTTP2StreamStore(capacity: 1, memory: MemoryLimits()))
+        let store = UnsafeMutablePointer<HTTP2WorkerState>.allocate(capacity: 1)
+        store.initialize(to: HTTP2WorkerState(capacity: 1, memory: WorkerMemoryLimits()))
         return store
     }()
 

@@ -13,9 +13,9 @@ enum Input {
     /// Parses the message incrementally, as if it arrived in pieces. The split points are derived from its length.
     static func inPieces<Head>(
         _ message: UnsafeMutableRawBufferPointer,
-        _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParseResult<Head>
+        _ parse: (UnsafeMutableRawBufferPointer, inout HeadParseProgress) -> HeadParseResult<Head>
     ) -> HeadParseResult<Head> {
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         var sizes = PieceSizeGenerator(message.count)
         var available = 0
         while available < message.count {
@@ -50,7 +50,7 @@ func check(_ condition: Bool, _ failure: @autoclosure () -> String) {
 
 /// Checks that decoding `bytes` as a body gives the same result at once and in pieces.
 func checkBody(
-    _ bytes: UnsafeMutableRawBufferPointer, _ framing: BodyFraming, from sender: BodySender = .client
+    _ bytes: UnsafeMutableRawBufferPointer, _ framing: BodyFraming, from sender: BodyOrigin = .client
 ) {
     var pieces = DecodedBody()
     Input.withCopy(UnsafeRawBufferPointer(bytes)) { copy in
@@ -95,7 +95,7 @@ private struct DecodedBody {
 
 // These buffers are shared by all inputs, as a worker shares them among messages. Allocating megabytes per input would
 // dominate the run time.
-nonisolated(unsafe) let fields = FieldTable()
-nonisolated(unsafe) let otherFields = FieldTable()
+nonisolated(unsafe) let fields = HeaderFieldTable()
+nonisolated(unsafe) let otherFields = HeaderFieldTable()
 nonisolated(unsafe) let headBuffer = UnsafeMutableRawBufferPointer.allocate(
     byteCount: 3 * HeadLimits.maximumBytes, alignment: 1)

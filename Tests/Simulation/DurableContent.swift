@@ -24,7 +24,7 @@ struct DurableContent: Equatable, CustomStringConvertible {
         return snapshot?.membership
     }
 
-    mutating func store(_ ticket: WriteTicket) {
+    mutating func store(_ ticket: RaftDiskWrite) {
         if let hardState = ticket.hardState { self.hardState = hardState }
         if let snapshot = ticket.snapshot {
             self.snapshot = snapshot
@@ -43,7 +43,7 @@ struct DurableContent: Equatable, CustomStringConvertible {
 
     /// Returns every state that an interrupted write of `tickets` can leave. Each ticket writes its hard state,
     /// snapshot and entries in that order.
-    func possibleContents(afterPartOf tickets: [WriteTicket]) -> [DurableContent] {
+    func possibleContents(afterPartOf tickets: [RaftDiskWrite]) -> [DurableContent] {
         var all = [self]
         for ticket in tickets {
             var content = all[all.count - 1]

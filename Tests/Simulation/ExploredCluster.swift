@@ -21,10 +21,10 @@ struct ExploredCluster: Hashable {
         var now: Instant
         var hardState = HardState()
         var entries: [LogEntry] = []
-        var pendingWrites: [WriteTicket] = []
+        var pendingWrites: [RaftDiskWrite] = []
         var startCount: UInt64 = 1
 
-        mutating func finishWrite() -> WriteTicket.ID {
+        mutating func finishWrite() -> RaftDiskWrite.ID {
             let ticket = pendingWrites.removeFirst()
             if let state = ticket.hardState { hardState = state }
             if let first = ticket.entries.first {
@@ -57,14 +57,14 @@ struct ExploredCluster: Hashable {
         self.budget = budget
         nodes = initialMembership.voters.map { id in
             Node(
-                core: Self.makeCore(of: id, startCount: 1, RecoveredState(initialMembership: initialMembership), .zero),
+                core: Self.makeCore(of: id, startCount: 1, RecoveredRaftState(initialMembership: initialMembership), .zero),
                 now: .zero)
         }
         links = Array(repeating: [], count: count * count)
         for nodeIndex in nodes.indices { nodes[nodeIndex].now = .zero + Self.timing.leaseWaitTime }
     }
 
-    private static func makeCore(of id: NodeID, startCount: UInt64, _ recovered: RecoveredState, _ now: Instant) -> Raft
+    private static func makeCore(of id: NodeID, startCount: UInt64, _ recovered: RecoveredRaftState, _ now: Instant) -> Raft
     {
         Raft(RaftSettings(id: id, timing: timing, seed: id.number * 1000 + startCount), recovered: recovered, at: now)
     }
@@ -98,7 +98,7 @@ struct ExploredCluster: Hashable {
             links[sender * nodes.count + receiver].removeFirst()
         case .write(let nodeIndex):
             let ticket = nodes[nodeIndex].finishWrite()
-            nodes[nodeIndex].core.persisted(ticket, at: nodes[nodeIndex].now)
+            nodes[nodeIndex].core.didPersist(ticket, at: nodes[nodeIndex].now)
             turn(nodeIndex)
         case .timeout(let nodeIndex):
             budget.timeouts -= 1
@@ -118,7 +118,7 @@ struct ExploredCluster: Hashable {
 
     private mutating func restart(_ nodeIndex: Int) {
         let node = nodes[nodeIndex]
-        let recovered = RecoveredState(
+        let recovered = RecoveredRaftState(
             hardState: node.hardState, entries: node.entries, initialMembership: initialMembership)
         nodes[nodeIndex].startCount += 1
         nodes[nodeIndex].pendingWrites = []
@@ -136,7 +136,7 @@ struct ExploredCluster: Hashable {
             for envelope in ready.messages { send(envelope, from: nodeIndex) }
             if let ticket = ready.write { nodes[nodeIndex].pendingWrites.append(ticket) }
             if let last = ready.committed.last {
-                nodes[nodeIndex].core.applied(through: last.index, at: nodes[nodeIndex].now)
+                nodes[nodeIndex].core.didApply(through: last.index, at: nodes[nodeIndex].now)
             }
         }
         // The search does not model clocks, so the wait for the previous leader's lease ends immediately.

@@ -9,7 +9,7 @@ extension Simulation {
     mutating func comparePaths(of message: RaftMessage, from sender: NodeID, at nodeIndex: Int) {
         let now = now(nodeIndex)
         var fast = nodes[nodeIndex].core
-        var expected = Ready()
+        var expected = RaftReady()
         switch message {
         case .heartbeat(let heartbeat):
             guard heartbeat.stamp.round % Self.samplingInterval == 0, heartbeat.grant == nil,
@@ -33,7 +33,7 @@ extension Simulation {
         let now = now(nodeIndex)
         guard now.nanoseconds % Self.samplingInterval == 0, nodes[nodeIndex].core.nextDeadline <= now else { return }
         var fast = nodes[nodeIndex].core
-        var expected = Ready()
+        var expected = RaftReady()
         let didSend = fast.sendFastHeartbeats(at: now, under: fast.lease) { heartbeat, peer in
             expected.messages.append(OutgoingMessage(to: peer, message: .heartbeat(Heartbeat(heartbeat))))
         }
@@ -43,11 +43,11 @@ extension Simulation {
     /// Runs the regular path and compares it with the fast path's result. Skips a core that has pending output, because
     /// the driver does not use the fast path then.
     private mutating func compare(
-        _ fast: Raft, _ expected: Ready, at nodeIndex: Int, _ regularPath: (inout Raft) -> Void
+        _ fast: Raft, _ expected: RaftReady, at nodeIndex: Int, _ regularPath: (inout Raft) -> Void
     ) {
         var regular = nodes[nodeIndex].core
         // Work that is due only because time has passed is left to the timer, so it must not count as a difference.
-        regular.applied(through: regular.applied, at: now(nodeIndex))
+        regular.didApply(through: regular.applied, at: now(nodeIndex))
         guard regular.ready().isEmpty else { return }
         coverage[.comparedHeartbeats] += 1
         regularPath(&regular)

@@ -4,7 +4,7 @@ import Raft
 import Synchronization
 
 /// An in-memory disk that tracks which data is durable. Tests can make it stop, fail, tear writes and flip bits.
-package final class MemoryDisk: Disk {
+package final class MemoryDisk: RaftFileSystem {
     package struct File: Sendable {
         fileprivate let inode: Int
     }

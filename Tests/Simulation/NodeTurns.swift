@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// Plays the host of each Raft core: carries out the actions in `Ready` in the required order.
+/// Plays the host of each Raft core: carries out the actions in `RaftReady` in the required order.
 extension Simulation {
     mutating func start(_ nodeIndex: Int) {
         let id = nodes[nodeIndex].id
@@ -84,7 +84,7 @@ extension Simulation {
                 queue.schedule(.snapshotWritten(nodes[nodeIndex].id, boot: boot), at: completionTime)
             case .written(let ticket):
                 trace.line(at: time, "\(nodes[nodeIndex].id) wrote ticket \(ticket.number)")
-                nodes[nodeIndex].core.persisted(ticket, at: now(nodeIndex))
+                nodes[nodeIndex].core.didPersist(ticket, at: now(nodeIndex))
                 turn(nodeIndex)
             }
         } catch {
@@ -104,7 +104,7 @@ extension Simulation {
             coverage[.snapshotsTaken] += 1
             nodes[nodeIndex].isSnapshotInProgress = false
             trace.line(at: time, "\(nodes[nodeIndex].id) wrote its snapshot \(snapshot.position)")
-            nodes[nodeIndex].core.snapshotTaken(snapshot, at: now(nodeIndex))
+            nodes[nodeIndex].core.didTakeSnapshot(snapshot, at: now(nodeIndex))
             scheduleWritten(nodeIndex)
             turn(nodeIndex)
         } catch {
@@ -126,14 +126,14 @@ extension Simulation {
     mutating func detectProcessExit(of dead: NodeID, at nodeIndex: Int, boot: Int) {
         guard nodes[nodeIndex].isRunning, nodes[nodeIndex].boot == boot else { return }
         trace.line(at: time, "\(nodes[nodeIndex].id) takes the process of \(dead) for gone")
-        nodes[nodeIndex].core.leaderProcessGone(dead, at: now(nodeIndex))
+        nodes[nodeIndex].core.handleProcessDeath(dead, at: now(nodeIndex))
         turn(nodeIndex)
     }
 
     mutating func withdrawLease(of term: Term, at nodeIndex: Int, boot: Int) {
         guard nodes[nodeIndex].isRunning, nodes[nodeIndex].boot == boot else { return }
         if nodes[nodeIndex].core.role == .leader { coverage[.transfers] += 1 }
-        nodes[nodeIndex].core.leaseWithdrawn(term, at: now(nodeIndex))
+        nodes[nodeIndex].core.didWithdrawLease(term, at: now(nodeIndex))
         turn(nodeIndex)
     }
 
@@ -165,7 +165,7 @@ extension Simulation {
         while case let ready = nodes[nodeIndex].core.ready(), !ready.isEmpty { act(on: ready, at: nodeIndex) }
     }
 
-    private mutating func act(on ready: Ready, at nodeIndex: Int) {
+    private mutating func act(on ready: RaftReady, at nodeIndex: Int) {
         let id = nodes[nodeIndex].id
         if let term = ready.surrenderedLease {
             let event = Event.withdrawLease(term, id, boot: nodes[nodeIndex].boot)
@@ -187,7 +187,7 @@ extension Simulation {
             trace.line(at: time, "\(id) installs \(snapshot.position)")
             nodes[nodeIndex].machine = RegisterMachine(decoding: snapshot.state)
             nodes[nodeIndex].lastDurableChange = snapshot.index
-            nodes[nodeIndex].core.restored(snapshot, at: now(nodeIndex))
+            nodes[nodeIndex].core.didRestore(snapshot, at: now(nodeIndex))
         }
         nodes[nodeIndex].core.recordCommit(through: nodes[nodeIndex].lastDurableChange)
         completeClientOperations(ready, at: nodeIndex)
@@ -203,7 +203,7 @@ extension Simulation {
             finishWrite(proposal, at: nodeIndex)
         }
         guard let last = entries.last else { return }
-        nodes[nodeIndex].core.applied(through: last.index, at: now(nodeIndex))
+        nodes[nodeIndex].core.didApply(through: last.index, at: now(nodeIndex))
     }
 
     private mutating func takeSnapshot(_ nodeIndex: Int) {

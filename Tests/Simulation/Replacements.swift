@@ -36,7 +36,7 @@ extension Simulation {
             switch try nodes[nodeIndex].disk.finish(upTo: .max) {
             case .nothing: break
             case .snapshotStarted: _ = try nodes[nodeIndex].disk.finishSnapshot()
-            case .written(let ticket): nodes[nodeIndex].core.persisted(ticket, at: now(nodeIndex))
+            case .written(let ticket): nodes[nodeIndex].core.didPersist(ticket, at: now(nodeIndex))
             }
         }
     }

@@ -5,7 +5,7 @@ extension Simulation {
     /// Initializes the served state after a start. A state is represented by the index of the last entry applied to it.
     mutating func startServing(at nodeIndex: Int) {
         let node = nodes[nodeIndex]
-        node.served = ServedState()
+        node.served = ServedStateSelector()
         node.lastDurableChange = node.core.applied
         guard node.core.isCommitUnknown else { return }
         coverage[.startsWithUnknownCommit] += 1

@@ -15,7 +15,7 @@ struct SimulatedClients {
 
     let keyCount: Int
     var writes: [ProposalID: PendingWrite] = [:]
-    var reads: [ReadID: PendingRead] = [:]
+    var reads: [LinearizableReadID: PendingRead] = [:]
     /// Proposals that failed with an error which guarantees that they are never applied.
     var refused: Set<ProposalID> = []
     var history = RegisterHistory()
@@ -56,7 +56,7 @@ extension Simulation {
             clients.writes[id] = SimulatedClients.PendingWrite(command: command, begin: time)
             propose(id, command, at: nodeIndex)
         } else {
-            let id = ReadID(boot: UInt64(boot), sequence: clients.issuedCount)
+            let id = LinearizableReadID(boot: UInt64(boot), sequence: clients.issuedCount)
             clients.reads[id] = SimulatedClients.PendingRead(key: key, begin: time)
             read(id, at: nodeIndex, boot: boot)
         }
@@ -70,7 +70,7 @@ extension Simulation {
         turn(nodeIndex)
     }
 
-    mutating func read(_ id: ReadID, at nodeIndex: Int, boot: Int) {
+    mutating func read(_ id: LinearizableReadID, at nodeIndex: Int, boot: Int) {
         guard nodes[nodeIndex].isUp, nodes[nodeIndex].boot == boot else { return }
         guard !nodes[nodeIndex].isPaused else {
             return nodes[nodeIndex].deferredEvents.append(.read(id, at: nodes[nodeIndex].id, boot: boot))
@@ -87,7 +87,7 @@ extension Simulation {
         if clients.endWrite(id, at: time) { coverage[.writes] += 1 }
     }
 
-    mutating func completeClientOperations(_ ready: Ready, at nodeIndex: Int) {
+    mutating func completeClientOperations(_ ready: RaftReady, at nodeIndex: Int) {
         for served in ready.servedReads {
             guard let read = clients.reads.removeValue(forKey: served.id) else { continue }
             let value = nodes[nodeIndex].machine.registers[read.key]

@@ -4,7 +4,7 @@ import Raft
 /// One node's disk: the real storage code on a `MemoryDisk`, plus a model of the contents that it must hold.
 struct SimulatedDisk {
     enum Job {
-        case write(WriteTicket)
+        case write(RaftDiskWrite)
         case snapshot(RaftSnapshot)
         case forget(before: LogIndex)
     }
@@ -13,7 +13,7 @@ struct SimulatedDisk {
     enum JobResult {
         case nothing
         /// This ticket and all earlier ones are durable.
-        case written(WriteTicket.ID)
+        case written(RaftDiskWrite.ID)
         /// A snapshot write has started and runs concurrently with the other jobs.
         case snapshotStarted
     }
@@ -52,7 +52,7 @@ struct SimulatedDisk {
 
     /// The memberships that a process started now might use. Nil stands for the initial membership.
     var possibleMemberships: Set<Membership?> {
-        let tickets = pending.compactMap { job -> WriteTicket? in
+        let tickets = pending.compactMap { job -> RaftDiskWrite? in
             guard case .write(let ticket) = job else { return nil }
             return ticket
         }
@@ -142,8 +142,8 @@ struct SimulatedDisk {
         }
     }
 
-    private func leadingTickets(_ limit: Int) -> [WriteTicket] {
-        var tickets: [WriteTicket] = []
+    private func leadingTickets(_ limit: Int) -> [RaftDiskWrite] {
+        var tickets: [RaftDiskWrite] = []
         for job in pending.prefix(limit) {
             guard case .write(let ticket) = job else { break }
             tickets.append(ticket)
@@ -152,7 +152,7 @@ struct SimulatedDisk {
     }
 
     enum StartResult {
-        case started(RecoveredState)
+        case started(RecoveredRaftState)
         /// The process was killed during startup.
         case interrupted
         /// Storage detected corruption, which is correct only if the disk was corrupted.
@@ -187,7 +187,7 @@ struct SimulatedDisk {
         durable = found
         possibleStates = [found]
         return .started(
-            RecoveredState(
+            RecoveredRaftState(
                 hardState: found.hardState, snapshot: found.snapshot, entries: found.entries,
                 commit: recovered.commit, initialMembership: initialMembership))
     }
@@ -228,7 +228,7 @@ private final class StorageBox {
 
     func close() { storage = nil }
 
-    func persist(_ tickets: [WriteTicket]) throws(StorageError) {
+    func persist(_ tickets: [RaftDiskWrite]) throws(StorageError) {
         try recordingFailure { (self) throws(StorageError) in try self.storage?.persist(tickets) }
     }
 

@@ -13,7 +13,7 @@ final class SimulatedNode {
     var disk: SimulatedDisk
     var core: Raft
     var machine: RegisterMachine
-    var served = ServedState<LogIndex>()
+    var served = ServedStateSelector<LogIndex>()
     var lastDurableChange = LogIndex.zero
     /// The index of the newest durable change that any process of this node has served.
     var newestServedChange = LogIndex.zero
@@ -34,7 +34,7 @@ final class SimulatedNode {
     var wakeGeneration = 0
     var diskFreeAt: UInt64 = 0
     /// The core's lease as of its last turn, which may have expired since.
-    var lease: Lease?
+    var lease: LeaderLease?
     /// The core's membership as of the end of its last turn.
     var membership: Membership
     var snapshotIndex = LogIndex.zero
@@ -48,14 +48,14 @@ final class SimulatedNode {
         keyCount = plan.keyCount
         entriesPerSnapshot = plan.entriesPerSnapshot
         settings = RaftSettings(id: id, timing: plan.timing, limits: plan.limits, seed: 0)
-        core = Raft(settings, recovered: RecoveredState(initialMembership: initialMembership), at: .zero)
+        core = Raft(settings, recovered: RecoveredRaftState(initialMembership: initialMembership), at: .zero)
         machine = RegisterMachine(keys: plan.keyCount)
         membership = initialMembership
     }
 
     var isRunning: Bool { isUp && !isPaused }
 
-    func start(_ recovered: RecoveredState, seed: UInt64, at time: UInt64) {
+    func start(_ recovered: RecoveredRaftState, seed: UInt64, at time: UInt64) {
         isUp = true
         hasFailed = false
         isSnapshotInProgress = false

@@ -22,7 +22,7 @@ package struct Simulation {
         /// A client issues its next read or write.
         case clientOperation
         case propose(ProposalID, RegisterCommand)
-        case read(ReadID, at: NodeID, boot: Int)
+        case read(LinearizableReadID, at: NodeID, boot: Int)
         case endOfFaults
     }
 

@@ -109,7 +109,7 @@ extension SpreadSimulation {
     }
 
     /// The guard of a crashed process removes all addresses and notifies the other nodes.
-    mutating func release(_ nodeIndex: Int, _ seed: UInt64, _ lease: Lease?, _ isBorrowed: Bool) {
+    mutating func release(_ nodeIndex: Int, _ seed: UInt64, _ lease: LeaderLease?, _ isBorrowed: Bool) {
         guard nodes[nodeIndex].releaseAll(of: seed), let lease else { return }
         for other in nodes.indices where other != nodeIndex && chance(800) {
             schedule(

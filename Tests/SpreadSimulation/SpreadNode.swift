@@ -8,7 +8,7 @@ final class SimulatedGate: VirtualIPProvider {
     /// If true, releasing an address that is held fails.
     var failsReleases = false
 
-    var fence: AddressFence { .kernel }
+    var fence: VirtualIPFenceKind { .kernel }
     var hasCarrier: Bool { true }
     func configure(addresses: [IPAddress], ports: [UInt16]) {}
     func claim(_ address: IPAddress, until end: Instant) { expiries[address] = end }
@@ -17,7 +17,7 @@ final class SimulatedGate: VirtualIPProvider {
         return true
     }
     func announce(_ address: IPAddress) {}
-    func blockIngress(_ hold: IngressBlock, for addresses: [IPAddress]) {}
+    func blockIngress(_ hold: IngressBlockLevel, for addresses: [IPAddress]) {}
     func release(_ address: IPAddress) throws(VirtualIPError) {
         if failsReleases && expiries[address] != nil { throw VirtualIPError("jammed", hint: "wait") }
         expiries[address] = nil
@@ -40,20 +40,20 @@ struct SpreadNode {
     private let rate: UInt64
 
     var core: Raft
-    private(set) var loans = AddressLoanTable()
-    private var spreader = AddressSpreader(stablePeriod: SpreadSimulation.stablePeriod)
+    private(set) var loans = VirtualIPLoanTable()
+    private var spreader = VirtualIPSpreader(stablePeriod: SpreadSimulation.stablePeriod)
     private var gate = SimulatedGate()
     /// The gates of crashed processes whose guards did not remove the addresses. These stay open until they expire.
     private var orphanedGates: [SimulatedGate] = []
-    private var manager: VirtualIPManager?
-    private(set) var durable: RecoveredState
+    private var manager: VirtualIPClaimDriver?
+    private(set) var durable: RecoveredRaftState
     private var evacuated: Set<IPAddress> = []
     /// Increases whenever consensus starts or stops on this node, which identifies stale events.
     private(set) var boot = 0
     /// The core's seed, which is also the boot ID under which the node borrows addresses.
     private(set) var seed: UInt64 = 0
-    private(set) var lastLease: Lease?
-    private(set) var lastShare = AddressShare.all
+    private(set) var lastLease: LeaderLease?
+    private(set) var lastShare = VirtualIPsToHold.all
     private(set) var deadline = Instant.distantFuture
     private(set) var resigns = false
     /// The term of a surrendered lease that cannot be reported as released until all addresses are removed.
@@ -75,7 +75,7 @@ struct SpreadNode {
         self.addresses = addresses
         clockStart = start
         self.rate = rate
-        durable = RecoveredState(initialMembership: initialMembership)
+        durable = RecoveredRaftState(initialMembership: initialMembership)
         core = Raft(RaftSettings(id: id, timing: SpreadSimulation.timing, seed: 0), recovered: durable, at: .zero)
     }
 
@@ -97,25 +97,25 @@ struct SpreadNode {
     // MARK: Processes
 
     /// Starts a new process. `initialLoans` is the state in the snapshot on disk.
-    mutating func start(seed: UInt64, loans initialLoans: AddressLoanTable, at time: UInt64) {
+    mutating func start(seed: UInt64, loans initialLoans: VirtualIPLoanTable, at time: UInt64) {
         // The new process's guard removes any addresses that an earlier process left.
         orphanedGates = []
         gate = SimulatedGate()
-        manager = VirtualIPManager(provider: gate)
+        manager = VirtualIPClaimDriver(provider: gate)
         manager?.configure(addresses: addresses, ports: [])
         startConsensus(seed: seed, loans: initialLoans, resuming: nil, at: time)
     }
 
     /// Starts a process that replaces the previous one and keeps its guard.
     mutating func startSuccessor(
-        seed: UInt64, loans initialLoans: AddressLoanTable, resuming: RaftResumeState?, at time: UInt64
+        seed: UInt64, loans initialLoans: VirtualIPLoanTable, resuming: RaftResumeState?, at time: UInt64
     ) {
         startConsensus(seed: seed, loans: initialLoans, resuming: resuming, at: time)
         if resuming != nil { self.seed = core.status.lending.boot }
     }
 
     private mutating func startConsensus(
-        seed: UInt64, loans initialLoans: AddressLoanTable, resuming: RaftResumeState?, at time: UInt64
+        seed: UInt64, loans initialLoans: VirtualIPLoanTable, resuming: RaftResumeState?, at time: UInt64
     ) {
         self.seed = seed
         boot += 1
@@ -123,13 +123,13 @@ struct SpreadNode {
         isUpgrading = false
         unable = [:]
         loans = initialLoans
-        spreader = AddressSpreader(stablePeriod: SpreadSimulation.stablePeriod)
+        spreader = VirtualIPSpreader(stablePeriod: SpreadSimulation.stablePeriod)
         evacuated = []
         surrenderedTerm = nil
         core = Raft(
             RaftSettings(id: id, timing: SpreadSimulation.timing, limits: SpreadSimulation.limits, seed: seed),
             recovered: durable, resuming: resuming, at: now(at: time))
-        if let snapshot = durable.snapshot { core.applied(through: snapshot.index, at: now(at: time)) }
+        if let snapshot = durable.snapshot { core.didApply(through: snapshot.index, at: now(at: time)) }
     }
 
     /// Stops consensus in this process, so that a new process can take over.
@@ -163,7 +163,7 @@ struct SpreadNode {
 
     // MARK: Disk and state
 
-    mutating func persist(_ ticket: WriteTicket) {
+    mutating func persist(_ ticket: RaftDiskWrite) {
         if let hardState = ticket.hardState { durable.hardState = hardState }
         if let snapshot = ticket.snapshot {
             durable.snapshot = snapshot
@@ -178,14 +178,14 @@ struct SpreadNode {
     mutating func persist(_ snapshot: RaftSnapshot, at time: UInt64) {
         durable.snapshot = snapshot
         durable.entries.removeAll { $0.index <= snapshot.index }
-        core.snapshotTaken(snapshot, at: now(at: time))
+        core.didTakeSnapshot(snapshot, at: now(at: time))
     }
 
-    mutating func apply(_ change: AddressLoanChange, appendedIn term: Term) {
+    mutating func apply(_ change: VirtualIPLoanChange, appendedIn term: Term) {
         if change.term == term { _ = loans.apply(change) }
     }
 
-    mutating func restore(_ state: AddressLoanTable) { loans = state }
+    mutating func restore(_ state: VirtualIPLoanTable) { loans = state }
 
     // MARK: Turns
 
@@ -200,15 +200,15 @@ struct SpreadNode {
     private mutating func confirmSurrender(at time: UInt64) {
         guard let term = surrenderedTerm, manager?.isClear == true else { return }
         surrenderedTerm = nil
-        core.leaseWithdrawn(term, at: now(at: time))
+        core.didWithdrawLease(term, at: now(at: time))
     }
 
     /// Does the host's work at the end of a turn and returns the loan changes to propose.
-    mutating func turn(at time: UInt64) -> [AddressLoanChange] {
+    mutating func turn(at time: UInt64) -> [VirtualIPLoanChange] {
         let now = now(at: time)
         guard let manager else { return [] }
         let decision = spreader.turn(
-            AddressSpreader.Conditions(
+            VirtualIPSpreader.Conditions(
                 now: now, raft: core.status, addresses: addresses, isSpread: true, loans: loans.all,
                 occupied: manager.occupied, evacuated: evacuated, canHold: unableSince == nil, isUpgrading: isUpgrading)
         )
@@ -220,7 +220,7 @@ struct SpreadNode {
         resigns = turn.resignation != nil && core.role == .leader
         deadline = min(decision.deadline, turn.nextDeadline)
         if !decision.departing.isEmpty { deadline = min(deadline, now + .milliseconds(1)) }
-        core.lend(decision.lent, long: decision.longGrantees, at: now)
+        core.lend(decision.lent, longGrantees: decision.longGrantees, at: now)
         core.borrow(decision.request, at: now)
         return decision.changes
     }

@@ -26,8 +26,8 @@ package struct SpreadSimulation {
     enum Event {
         case deliver(OutgoingMessage, from: Int, sentAt: UInt64)
         case wake(Int, boot: Int, number: Int)
-        case written(Int, boot: Int, WriteTicket)
-        case released(Int, seed: UInt64, Lease?, isBorrowed: Bool)
+        case written(Int, boot: Int, RaftDiskWrite)
+        case released(Int, seed: UInt64, LeaderLease?, isBorrowed: Bool)
         case notice(to: Int, about: Int, GuardNotice)
         case start(Int)
         case resume(Int)
@@ -58,8 +58,8 @@ package struct SpreadSimulation {
     var isInjectingFaults = true
     /// The proposed loan changes. A log entry contains only an index into this array, and a snapshot only an index into
     /// `states`.
-    private var changes: [AddressLoanChange] = []
-    private var states: [AddressLoanTable] = []
+    private var changes: [VirtualIPLoanChange] = []
+    private var states: [VirtualIPLoanTable] = []
     private let lossRate: Int
     private let delay: ClosedRange<UInt64>
     let faultInterval: ClosedRange<UInt64>
@@ -151,7 +151,7 @@ package struct SpreadSimulation {
         case .written(let nodeIndex, let boot, let ticket):
             guard nodes[nodeIndex].boot == boot, isRunning(nodeIndex, or: event) else { return }
             nodes[nodeIndex].persist(ticket)
-            nodes[nodeIndex].core.persisted(ticket.id, at: now(nodeIndex))
+            nodes[nodeIndex].core.didPersist(ticket.id, at: now(nodeIndex))
             turn(nodeIndex)
         case .released(let nodeIndex, let seed, let lease, let isBorrowed):
             release(nodeIndex, seed, lease, isBorrowed)
@@ -159,9 +159,9 @@ package struct SpreadSimulation {
             guard isRunning(nodeIndex, or: event) else { return }
             switch notice {
             case .borrower(let boot):
-                nodes[nodeIndex].core.borrowerGone(nodes[about].id, boot: boot, at: now(nodeIndex))
+                nodes[nodeIndex].core.handleBorrowerDeath(nodes[about].id, boot: boot, at: now(nodeIndex))
             case .leader(let term):
-                nodes[nodeIndex].core.leaderReleased(term, by: nodes[about].id, processGone: true, at: now(nodeIndex))
+                nodes[nodeIndex].core.handleLeaderRelease(term, by: nodes[about].id, processGone: true, at: now(nodeIndex))
             }
             turn(nodeIndex)
         case .start(let nodeIndex): if nodes[nodeIndex].process == .none { start(nodeIndex) }
@@ -201,7 +201,7 @@ package struct SpreadSimulation {
         nodes[leader].unable[nodes[sender].id] = reply.term
     }
 
-    private mutating func checkAbility(_ change: AddressLoanChange, by leader: Int) {
+    private mutating func checkAbility(_ change: VirtualIPLoanChange, by leader: Int) {
         guard case .lent(let node) = change.to, nodes[leader].unable[node] == change.term else { return }
         violation = "\(change.address) is lent to node \(node), which said that it can hold nothing"
     }
@@ -219,7 +219,7 @@ package struct SpreadSimulation {
         }
         if shares.reduce(0, +) != addresses.count { violation = "\(addresses.count) addresses are held as \(shares)" }
         if shares.max()! - shares.min()! > 1 { violation = "not balanced: \(shares)" }
-        if leader.loans.all.values.contains(where: \.isLong) { violation = "a loan stays long: \(leader.loans.all)" }
+        if leader.loans.all.values.contains(where: \.allowsLongGrants) { violation = "a loan stays long: \(leader.loans.all)" }
     }
 
     // MARK: Turns
@@ -266,12 +266,12 @@ package struct SpreadSimulation {
                 nodes[nodeIndex].apply(changes[Self.number(of: bytes)], appendedIn: entry.term)
             }
             if let last = ready.committed.last {
-                nodes[nodeIndex].core.applied(through: last.index, at: now(nodeIndex))
+                nodes[nodeIndex].core.didApply(through: last.index, at: now(nodeIndex))
             }
             if let snapshot = ready.restore {
                 count("snapshots installed")
                 nodes[nodeIndex].restore(states[Self.number(of: snapshot.state)])
-                nodes[nodeIndex].core.restored(snapshot, at: now(nodeIndex))
+                nodes[nodeIndex].core.didRestore(snapshot, at: now(nodeIndex))
             }
         }
         writeSnapshot(nodeIndex)
@@ -290,8 +290,8 @@ package struct SpreadSimulation {
     }
 
     /// Returns the loans in the node's snapshot, which a new process knows before it replays its log.
-    func snapshotLoans(_ nodeIndex: Int) -> AddressLoanTable {
-        nodes[nodeIndex].durable.snapshot.map { states[Self.number(of: $0.state)] } ?? AddressLoanTable()
+    func snapshotLoans(_ nodeIndex: Int) -> VirtualIPLoanTable {
+        nodes[nodeIndex].durable.snapshot.map { states[Self.number(of: $0.state)] } ?? VirtualIPLoanTable()
     }
 
     private static func bytes(of number: Int) -> [UInt8] {

@@ -6,12 +6,12 @@ import Testing
 struct BufferedTLSConnectionTests {
     /// One end of a TLS connection, with the plaintext that it received and the error that ended it.
     private final class TLSPeer {
-        let session: BufferedTLSConnection
+        let session: InMemoryTLSConnection
         var received: [UInt8] = []
         var failure: TLSError?
 
-        init(_ context: ClusterTLSContext, _ role: BufferedTLSConnection.Role) throws {
-            session = try BufferedTLSConnection(context, role)
+        init(_ context: ClusterTLSContext, _ role: InMemoryTLSConnection.Role) throws {
+            session = try InMemoryTLSConnection(context, role)
             try session.startHandshake()
         }
 
@@ -65,8 +65,8 @@ struct BufferedTLSConnectionTests {
         #expect(server.received == secret && client.received == large)
         #expect(!wire.contains(secret))
         #expect(
-            wire.count <= BufferedTLSConnection.maxCiphertextBytes(for: secret.count)
-                + BufferedTLSConnection.maxCiphertextBytes(for: large.count))
+            wire.count <= InMemoryTLSConnection.maxCiphertextBytes(for: secret.count)
+                + InMemoryTLSConnection.maxCiphertextBytes(for: large.count))
     }
 
     @Test func serverRejectsACertificateFromAnotherCA() throws {

@@ -82,15 +82,15 @@ struct NodeCertificateTests {
     @Test func reloadsRenewedFilesAndIgnoresBrokenOnes() throws {
         let directory = try CertificateDirectory()
         let certificate = try directory.load()
-        let first = certificate.context(at: .zero)
-        #expect(certificate.context(at: .zero + .seconds(2)) === first)
+        let first = certificate.refreshedContext(at: .zero)
+        #expect(certificate.refreshedContext(at: .zero + .seconds(2)) === first)
 
         try directory.issue(days: 9)
-        let second = certificate.context(at: .zero + .seconds(4))
+        let second = certificate.refreshedContext(at: .zero + .seconds(4))
         #expect(second !== first)
         #expect(certificate.expirySeconds > time(nil) + 8 * 86_400)
 
         try replaceFile(directory.files.certificate, with: Array("half a fi".utf8))
-        #expect(certificate.context(at: .zero + .seconds(6)) === second)
+        #expect(certificate.refreshedContext(at: .zero + .seconds(6)) === second)
     }
 }

@@ -14,9 +14,9 @@ enum HeadBenchmark {
 
     private static func measureRequest(_ bytes: UnsafeMutableRawBufferPointer, _ output: UnsafeMutableRawBufferPointer)
     {
-        let fields = FieldTable()
+        let fields = HeaderFieldTable()
         func parse() -> HeadParseResult<RequestHead> {
-            var progress = ParseProgress()
+            var progress = HeadParseProgress()
             return RequestParser.parse(bytes, fields: fields, progress: &progress)
         }
         let parsed = nanosecondsPerCall { parse() }
@@ -31,14 +31,14 @@ enum HeadBenchmark {
     }
 
     private static func measureResponse(_ bytes: UnsafeRawBufferPointer, _ output: UnsafeMutableRawBufferPointer) {
-        let fields = FieldTable()
+        let fields = HeaderFieldTable()
         func parse() -> HeadParseResult<ResponseHead> {
-            var progress = ParseProgress()
+            var progress = HeadParseProgress()
             return ResponseParser.parse(bytes, to: .get, fields: fields, progress: &progress)
         }
         let parsed = nanosecondsPerCall { parse() }
         guard case .complete(let head) = parse() else { fatalError("the sample response is invalid") }
-        let settings = ResponseWriteSettings(
+        let settings = ResponseHeadWriteOptions(
             framing: .length(128), announcesClose: false, clientVersion: .http11, date: HTTPDate(.now()))
         let written = nanosecondsPerCall {
             ResponseHeadWriter.write(head, of: bytes, fields: fields, settings: settings, into: output)

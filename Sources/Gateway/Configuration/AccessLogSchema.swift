@@ -31,7 +31,7 @@ extension Schema where Value == AccessLogOptions? {
         _ destination: AccessLogOptions.Destination, _ format: AccessLogFormat, _ fields: [AccessLogField],
         _ successPercent: Int
     ) -> AccessLogOptions {
-        let content = AccessLogContent(format: format, fields: fields, successPercent: successPercent)
+        let content = AccessLogContentSettings(format: format, fields: fields, successPercent: successPercent)
         return AccessLogOptions(destination: destination, content: content)
     }
 

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-extension Schema where Value == BackendEntry {
+extension Schema where Value == BackendAddressOrDNSName {
     static let backend = entry(.optional("weight", .weight, default: 1, weightDocumentation))
 
     /// The schema of a backend with a required weight, so that the operator cannot forget one.
@@ -28,7 +28,7 @@ extension Schema where Value == BackendEntry {
         return combined.orShorthand(Schema<HostPort>.backendAddress.shape) { [JSON5Member(implied: "address", $0)] }
     }
 
-    @Sendable private static func makeEntry(_ hostPort: HostPort, _ weight: Int, _ isBackup: Bool) -> BackendEntry {
+    @Sendable private static func makeEntry(_ hostPort: HostPort, _ weight: Int, _ isBackup: Bool) -> BackendAddressOrDNSName {
         if let address = hostPort.numericAddress {
             return .address(Backend(address: address, weight: weight, isBackup: isBackup))
         }

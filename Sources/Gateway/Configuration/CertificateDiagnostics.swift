@@ -76,8 +76,8 @@ extension GatewayConfiguration {
 extension CertificateDiagnostics {
     fileprivate mutating func check(at acme: ACMESettings, isAlreadyInUse: Bool, _ keyPath: String) {
         do throws(TLSError) {
-            if let authority = acme.authority { _ = try PEMFile.certificates(authority) }
-            if let account = acme.externalAccount { _ = try ExternalAccountKey.read(account.key) }
+            if let authority = acme.caFile { _ = try PEMFile.certificates(authority) }
+            if let account = acme.externalAccount { _ = try ACMEExternalAccountKey.read(account.key) }
         } catch { add("\(keyPath): \(error)", isAlreadyInUse: isAlreadyInUse) }
     }
 

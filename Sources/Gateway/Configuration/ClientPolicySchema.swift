@@ -14,7 +14,7 @@ extension Schema where Value == ClientPolicy {
             "Header in which trusted proxies pass the client's address. The other one can be forged and is removed."
         ),
         .optional(
-            "halfClose", .choice, default: HalfClose.abort,
+            "halfClose", .choice, default: ClientHalfClosePolicy.abort,
             "What to do if a client half-closes its connection before the response. \"abort\": cancel the request. "
                 + "\"allow\": complete the request and send the response."
         ).since(.second),

@@ -17,7 +17,7 @@ package struct EnvironmentExpander {
 
     private static let maximumProblems = 100
 
-    private let source: SourceText
+    private let source: ConfigurationSourceText
     private let lookup: (String) -> String?
     private var context = Context.values
     private var offset = 0
@@ -34,13 +34,13 @@ package struct EnvironmentExpander {
         else {
             return bytes
         }
-        var expander = EnvironmentExpander(SourceText(file: file, bytes: bytes), lookup)
+        var expander = EnvironmentExpander(ConfigurationSourceText(file: file, bytes: bytes), lookup)
         expander.resolveAll()
         guard expander.problems.isEmpty else { throw ConfigurationProblems(problems: expander.problems) }
         return expander.output
     }
 
-    private init(_ source: SourceText, _ lookup: @escaping (String) -> String?) {
+    private init(_ source: ConfigurationSourceText, _ lookup: @escaping (String) -> String?) {
         self.source = source
         self.lookup = lookup
         output.reserveCapacity(source.bytes.count)

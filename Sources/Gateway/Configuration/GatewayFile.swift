@@ -45,7 +45,7 @@ extension GatewayConfiguration {
                 upstreams: upstreams + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
                 tracing: tracing, rateLimits: limits, authProviders: providers)
         }
-    ).preprocessed(RouteInheritance.resolve).preprocessed(StandardListeners.resolve).rule(
+    ).preprocessed(RouteInheritance.resolve).preprocessed(DefaultACMEListeners.resolve).rule(
         at: "spreadVirtualAddresses", { !$0.spreadsAddresses || $0.virtualAddresses.count > 1 },
         message: "needs at least two virtual addresses", hint: "add addresses, or remove it"
     ).rule(
@@ -124,7 +124,7 @@ extension Schema where Value == Listener {
 
 extension SchemaField where Value == ACMESettings? {
     /// The gateway file's top-level `acme` key, a shorthand for HTTP and HTTPS listeners with ACME certificates.
-    /// `StandardListeners` expands it before the schema reads the file.
+    /// `DefaultACMEListeners` expands it before the schema reads the file.
     fileprivate static var acme: SchemaField {
         .optional(
             "acme", .acmeSettings,
@@ -137,18 +137,18 @@ extension SchemaField where Value == ACMESettings? {
 extension SchemaField where Value == [String] {
     fileprivate static var policies: SchemaField {
         .optional(
-            "policies", .array(of: RouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),
+            "policies", .array(of: InheritableRouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),
             default: [],
             "Named sets of route settings that routes can share. Each has a name and any of "
-                + RouteSettings.keyList + "."
+                + InheritableRouteSettings.keyList + "."
         ).since(.second).definingNames.documentedElsewhere.example("[{ name: \"api\", cors: true, retries: 0 }]")
     }
 }
 
-extension SchemaField where Value == RouteSettings {
+extension SchemaField where Value == InheritableRouteSettings {
     fileprivate static var routeDefaults: SchemaField {
         .optional(
-            "routeDefaults", RouteSettings.defaultsSchema, default: .none,
+            "routeDefaults", InheritableRouteSettings.defaultsSchema, default: .none,
             "Default settings for all routes. Takes the same keys as a policy, except name."
         ).since(.second).documentedElsewhere.example("{ securityHeaders: true }")
     }

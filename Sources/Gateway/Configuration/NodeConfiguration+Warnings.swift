@@ -22,7 +22,7 @@ extension NodeConfiguration {
     private func unknownListeners(of gateway: GatewayConfiguration) -> [String] {
         let known = gateway.listeners.map(\.name)
         return listen.keys.sorted().filter { !known.contains($0) }.map { name in
-            let hint = SchemaReader.suggestion(for: name, among: known, else: "remove it")
+            let hint = SchemaReadingContext.suggestion(for: name, among: known, else: "remove it")
             return "listen.\(name): the gateway file has no such listener; \(hint)"
         }
     }

@@ -75,7 +75,7 @@ extension NodeConfiguration {
         .optional(
             "virtualAddress", .virtualAddressProvider, default: .none, "How this node holds the virtual addresses."),
         .optional(
-            "timing", .choice, default: TimingProfile.lan,
+            "timing", .choice, default: FailoverTimingProfile.lan,
             "Failure detection timing; use the same on every node. \"lan\": one network. \"fast\": needs real-time "
                 + "scheduling. \"calm\": mostly idle clusters. \"cautious\": busy machines. \"wan\": different sites."),
         moveTimeoutField, upgradeTimeoutField,
@@ -93,7 +93,7 @@ extension NodeConfiguration {
             "Initial gateway file. It is applied only if the cluster has no configuration yet."),
         .optional("workers", .integer(1...256), "Number of worker threads. Default: one per processor."),
         .optional(
-            "engine", .choice, default: EngineKind.auto,
+            "engine", .choice, default: IOEngineKind.auto,
             "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll."),
         .optional("limits", .nodeLimits, default: .standard, "Connection and cache memory limits of this node."),
         .optional("accessLog", .accessLog, default: nil, "Access log: one line for each request."),
@@ -184,10 +184,10 @@ extension NodeConfiguration {
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminAddress,
         adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, peers: [Peer], join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
-        virtualAddress: VirtualAddressProvider,
-        timing: TimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
+        virtualAddress: VirtualIPProviderSettings,
+        timing: FailoverTimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
         rebuildsConnections: Bool,
-        gatewayFile: String?, workers: Int?, engine: EngineKind, limits: NodeLimits, accessLog: AccessLogOptions?,
+        gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits, accessLog: AccessLogOptions?,
         scalingHook: ScalingHook?, nameServers: [SocketAddress], logLevel: LogLevelKeyword, logFormat: LogFormat
     ) -> NodeConfiguration {
         NodeConfiguration(

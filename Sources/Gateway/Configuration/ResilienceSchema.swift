@@ -107,7 +107,7 @@ extension Schema where Value == EjectionPolicy {
     }
 }
 
-extension Schema where Value == LoadLimits {
+extension Schema where Value == UpstreamConcurrencyLimits {
     static let loadLimits = object(
         limitField("requests", "Maximum concurrent requests per node to the whole upstream. Default: no limit."),
         limitField("requestsPerBackend", "Maximum concurrent requests per node to each backend. Default: no limit."),
@@ -118,7 +118,7 @@ extension Schema where Value == LoadLimits {
             "queueTimeout", .duration(from: .milliseconds(10), to: .seconds(3600)),
             default: Value.standard.queueTimeout, "How long a request waits for a free slot before it gets 503."),
         make: { requests, requestsPerBackend, queue, queueTimeout in
-            LoadLimits(
+            UpstreamConcurrencyLimits(
                 requests: requests, requestsPerBackend: requestsPerBackend, queue: queue, queueTimeout: queueTimeout)
         })
 

@@ -12,7 +12,7 @@ extension GatewayConfiguration {
             case .object(let members)? = (try? JSON5Parser.parse(bytes))?.content,
             case .array(let routeNodes)? = members.first(where: { $0.key == "routes" })?.value.content
         else { return [] }
-        let source = SourceText(file: file, bytes: bytes)
+        let source = ConfigurationSourceText(file: file, bytes: bytes)
         return routeNodes.enumerated().flatMap { index, route -> [ConfigurationProblem] in
             guard let value = route["path"] else { return [] }
             return (value.elements ?? [value]).compactMap { value in

@@ -1,7 +1,7 @@
 import Model
 import Posix
 
-extension SchemaField where Value == StickySessions? {
+extension SchemaField where Value == StickySessionSettings? {
     static var sticky: SchemaField {
         .optional(
             "sticky", .stickySessions, default: nil,
@@ -9,17 +9,17 @@ extension SchemaField where Value == StickySessions? {
     }
 }
 
-extension Schema where Value == StickySessions? {
-    fileprivate static let stickySessions = Schema<StickySessions>.object(
+extension Schema where Value == StickySessionSettings? {
+    fileprivate static let stickySessions = Schema<StickySessionSettings>.object(
         secret, cookie, secure, sameSite, maximumAge,
         make: { secret, cookie, secure, sameSite, maximumAge in
-            StickySessions(
+            StickySessionSettings(
                 cookie: cookie, secret: secret, isSecure: secure, sameSite: sameSite, maximumAge: maximumAge)
         }
     ).rule(
         at: "sameSite", { $0.sameSite != .none || $0.isSecure }, message: "browsers refuse \"none\" without secure",
         hint: "add secure: true"
-    ).map { $0 }.orShorthand(.boolean) { $0 ? StickySessions() : nil }.map(write: { _ in "false" }) { $0 }
+    ).map { $0 }.orShorthand(.boolean) { $0 ? StickySessionSettings() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var secret: SchemaField<String?> {
         .optional(
@@ -30,7 +30,7 @@ extension Schema where Value == StickySessions? {
     }
 
     private static var cookie: SchemaField<String> {
-        .optional("cookie", .name, default: StickySessions.standardCookie, "Name of the cookie.")
+        .optional("cookie", .name, default: StickySessionSettings.standardCookie, "Name of the cookie.")
     }
 
     private static var secure: SchemaField<Bool> {
@@ -38,9 +38,9 @@ extension Schema where Value == StickySessions? {
             "secure", .boolean, default: false, "Set the Secure attribute: browsers send the cookie only over HTTPS.")
     }
 
-    private static var sameSite: SchemaField<StickySessions.SameSite> {
+    private static var sameSite: SchemaField<StickySessionSettings.SameSite> {
         .optional(
-            "sameSite", .choice, default: StickySessions.SameSite.lax,
+            "sameSite", .choice, default: StickySessionSettings.SameSite.lax,
             "SameSite attribute of the cookie. \"none\" needs secure.")
     }
 

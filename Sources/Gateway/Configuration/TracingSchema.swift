@@ -33,7 +33,7 @@ extension Schema where Value == String {
             guard 1...64 ~= bytes.count, bytes.allSatisfy({ $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") }) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a header name", hint: "use \(expected)")
             }
-            let known = KnownField.classifyPlain(bytes.span.bytes, ByteSlice(offset: 0, count: bytes.count))
+            let known = KnownField.classifyPlain(bytes.span.bytes, HeadByteRange(offset: 0, count: bytes.count))
             guard known == .unknown || known == .realIP || known == .proxyAsserted else {
                 throw SchemaValueError(
                     message: "\(quoted(text)) is reserved for another purpose",

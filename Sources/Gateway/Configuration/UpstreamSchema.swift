@@ -19,7 +19,7 @@ extension Schema where Value == Upstream {
         }
     }
 
-    private static func upstream(of backend: Schema<BackendEntry>) -> Schema {
+    private static func upstream(of backend: Schema<BackendAddressOrDNSName>) -> Schema {
         object(
             .required("name", .name.distinct(), "Name of the upstream, used in routes, commands and messages."),
             .optional(

@@ -3,7 +3,7 @@ import Model
 import Posix
 import VirtualIP
 
-extension VirtualAddressProvider {
+extension VirtualIPProviderSettings {
     /// The virtual address provider as it is written in the node file, in JSON5 syntax.
     fileprivate var text: String {
         switch self {
@@ -23,7 +23,7 @@ private enum VirtualAddressProviderKind: String, CaseIterable {
     case none
 }
 
-extension Schema where Value == VirtualAddressProvider {
+extension Schema where Value == VirtualIPProviderSettings {
     static let virtualAddressProvider = tagged(
         "provider", default: nil as VirtualAddressProviderKind?, write: { $0.text }
     ) { provider in
@@ -35,7 +35,7 @@ extension Schema where Value == VirtualAddressProvider {
                 providerField, command, timeout, statusInterval,
                 make: { _, command, timeout, interval in
                     .exec(
-                        AddressHookSettings(command: command, limits: .init(timeout: timeout, statusInterval: interval))
+                        VirtualIPHookSettings(command: command, limits: .init(timeout: timeout, statusInterval: interval))
                     )
                 })
         case .none: object(providerField, make: { _ in .none })

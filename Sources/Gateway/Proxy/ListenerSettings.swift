@@ -15,18 +15,18 @@ package final class ListenerSettings: @unchecked Sendable {
     let redirectPort: UInt16
     /// The networks of the load balancers that may connect to this listener and must send a PROXY protocol header. If
     /// empty, anyone may connect and no PROXY header is expected.
-    let proxies: [IPNetwork]
+    let proxyProtocolSources: [IPNetwork]
     /// Whether clients may use HTTP/2, negotiated by ALPN over TLS or with prior knowledge over plaintext.
     let acceptsHTTP2: Bool
 
     package init(
         name: String = "", tlsServer: TLSServerContext? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
-        proxies: [IPNetwork] = [], acceptsHTTP2: Bool = false
+        proxyProtocolSources: [IPNetwork] = [], acceptsHTTP2: Bool = false
     ) {
         self.nameHash = name.isEmpty ? 0 : StableHash.hash(name)
         self.tlsServer = tlsServer
         self.redirectPort = redirectPort
-        self.proxies = proxies
+        self.proxyProtocolSources = proxyProtocolSources
         self.acceptsHTTP2 = tlsServer?.supportsHTTP2 ?? acceptsHTTP2
         self.addedFields = UnsafeRawBufferPointer(allocateCopy(Array(addedFields.utf8)))
     }
@@ -36,9 +36,9 @@ package final class ListenerSettings: @unchecked Sendable {
     package static let plain = ListenerSettings()
 
     /// Whether another node can take over this listener's connections from their TCP state alone.
-    var allowsMigration: Bool { tlsServer == nil && proxies.isEmpty }
+    var allowsMigration: Bool { tlsServer == nil && proxyProtocolSources.isEmpty }
 
-    func allowsPeer(_ peer: IPAddress) -> Bool { proxies.isEmpty || proxies.contains { $0.contains(peer) } }
+    func allowsPeer(_ peer: IPAddress) -> Bool { proxyProtocolSources.isEmpty || proxyProtocolSources.contains { $0.contains(peer) } }
 }
 
 /// The settings of all listeners, keyed by listening address or port.

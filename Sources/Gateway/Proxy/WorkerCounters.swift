@@ -26,11 +26,11 @@ struct WorkerCounters: ~Copyable {
     /// The number of idle client connections whose descriptors the guard process holds, so that it could migrate them
     /// to another node if this process were killed now.
     let guardedConnections = Atomic<Int>(0)
-    let handshakes = HandshakeCounters()
+    let handshakes = TLSHandshakeCounters()
     let proxyHeaders = ProxyHeaderCounters()
     let http2Requests = Atomic<UInt64>(0)
     let http2Connections = Atomic<Int>(0)
-    let floods = EnumCounters<FloodKind>()
+    let floods = EnumCounters<HTTP2FloodKind>()
     let compressionInputBytes = Atomic<UInt64>(0)
     let compressionOutputBytes = Atomic<UInt64>(0)
     let compressionsSkipped = Atomic<UInt64>(0)
@@ -70,7 +70,7 @@ struct WorkerCounters: ~Copyable {
         }
         total.http2Requests += http2Requests.load(ordering: .relaxed)
         total.http2Connections += http2Connections.load(ordering: .relaxed)
-        for kind in FloodKind.allCases {
+        for kind in HTTP2FloodKind.allCases {
             total.floods[kind, default: 0] += floods[kind].pointee.load(ordering: .relaxed)
         }
         total.compressionInputBytes += compressionInputBytes.load(ordering: .relaxed)
@@ -89,7 +89,7 @@ struct WorkerCounters: ~Copyable {
         add(to: &total.moved)
     }
 
-    func add(to moved: inout MovedConnectionCounts) {
+    func add(to moved: inout MigratedConnectionCounts) {
         moved.guarded += UInt64(max(guardedConnections.load(ordering: .relaxed), 0))
     }
 

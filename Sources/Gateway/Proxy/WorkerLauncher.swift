@@ -7,7 +7,7 @@ import Synchronization
 struct WorkerLauncher: Sendable {
     let handle: WorkerHandle
     let allWorkers: [WorkerHandle]
-    let options: ProxyOptions
+    let options: DataPlaneOptions
     let table: RoutingTable
     let admission: ClientConnectionLimiter
     let accessLog: AccessLogQueue?

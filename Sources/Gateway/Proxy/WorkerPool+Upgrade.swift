@@ -25,7 +25,7 @@ extension WorkerPool {
 
     /// New duplicates of all workers' listening sockets, by address, for the new process of an in-place upgrade. The
     /// caller owns the descriptors.
-    package var sharedListeners: [SocketAddress: [Int32]] {
+    package var duplicatedListeners: [SocketAddress: [Int32]] {
         state.withLock { state in
             var shared: [SocketAddress: [Int32]] = [:]
             for (address, descriptors) in zip(state.addresses, state.listeners) where !descriptors.isEmpty {

@@ -27,20 +27,20 @@ package final class WorkerPool: Sendable {
     /// The worker that serves other nodes' cache fetches, or nil if peer fetches are disabled.
     let peerCacheWorker: WorkerHandle?
     /// The I/O engine that the workers use. It is never `auto`.
-    package let engine: EngineKind
+    package let engine: IOEngineKind
     private let backlog: Int32
-    private let accessLog: AccessLog?
-    package let moves = MigrationStats()
-    package let rebuilds = RebuildStats()
+    private let accessLog: AccessLogWriter?
+    package let moves = ConnectionMigrationStats()
+    package let rebuilds = ConnectionRebuildStats()
     package let limiter: RateLimiter
     package let cache: ResponseCache
-    private let sharing: ConnectionRecordPublisher?
+    private let connectionPublisher: ConnectionRebuildPublisher?
     private let passwords: PasswordChecker
     package let tokenKeys: JWKSFetcher
     let state = Lock(State())
 
     /// Starts the worker threads, and returns once all of them have initialized.
-    package init(_ options: ProxyOptions, table: RoutingTable) throws(SystemError) {
+    package init(_ options: DataPlaneOptions, table: RoutingTable) throws(SystemError) {
         var handles: [WorkerHandle] = []
         precondition(table.workers >= options.workers, "the routing table needs counters for every worker")
         for index in 0..<options.workers { handles.append(try WorkerHandle(index: index)) }
@@ -48,20 +48,20 @@ package final class WorkerPool: Sendable {
         peerCacheWorker = options.peerCacheServer == nil ? nil : try WorkerHandle(index: options.workers)
         let allWorkers = peerCacheWorker.map { handles + [$0] } ?? handles
         backlog = options.limits.backlog
-        sharing = options.sharing
+        connectionPublisher = options.connectionPublisher
         limiter = options.limiter
         passwords = try PasswordChecker()
         tokenKeys = try JWKSFetcher()
         cache = options.cache
         if let log = options.accessLog {
-            accessLog = try AccessLog(log, workers: options.workers)
+            accessLog = try AccessLogWriter(log, workers: options.workers)
         } else {
             accessLog = nil
         }
         let processors = sysconf(Int32(_SC_NPROCESSORS_ONLN))
         let admission = ClientConnectionLimiter(limit: options.limits.clients, seed: .random(in: 0 ... .max))
         engine = try options.engine.resolved()
-        let resumeWithVerdict = { @Sendable [handles] (request: SuspendedRequest, verdict: CredentialVerdict) in
+        let resumeWithVerdict = { @Sendable [handles] (request: SuspendedRequestHandle, verdict: CredentialVerdict) in
             handles[request.worker].post(.resume(request, .credential(verdict)))
         }
         try passwords.start(resumeWithVerdict)
@@ -75,7 +75,7 @@ package final class WorkerPool: Sendable {
                 handle: handle, allWorkers: allWorkers,
                 options: servesPeers ? options.forPeerCacheWorker : options.forClientWorker, table: table,
                 admission: servesPeers
-                    ? ClientConnectionLimiter(limit: ProxyLimits.peerCacheWorker.clients, seed: 0) : admission,
+                    ? ClientConnectionLimiter(limit: ConnectionLimits.peerCacheWorker.clients, seed: 0) : admission,
                 accessLog: servesPeers ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys)
             let startupResult = try WorkerStartupResult()
             let engine = servesPeers ? .epoll : engine
@@ -118,7 +118,7 @@ package final class WorkerPool: Sendable {
     ///
     /// - Parameters:
     ///   - descriptor: The connection's socket. The pool takes ownership of it.
-    ///   - listener: The listener name hash from the peer's `HostConnectionPreface`.
+    ///   - listener: The listener name hash from the peer's `NonRaftConnectionPreface`.
     package func servePeer(on descriptor: Int32, listener: UInt64) {
         if peerCacheWorker?.mailbox.post(.servePeer(descriptor, listener: listener)) != true { close(descriptor) }
     }
@@ -135,7 +135,7 @@ package final class WorkerPool: Sendable {
         }
         let (descriptors, bound) = try openSockets(address, options.union(.reusePort))
         let id = state.withLock { state -> ListenerID? in
-            guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.freeListener() else { return nil }
+            guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.allocateListenerID() else { return nil }
             state.listeners[id.value] = descriptors
             state.addresses[id.value] = address
             // Post the command to the workers while holding the lock, so that a command to remove this listener cannot
@@ -166,7 +166,7 @@ package final class WorkerPool: Sendable {
     }
 
     /// Resumes a request that was suspended for a rate limit decision.
-    package func resume(_ request: SuspendedRequest, _ decision: RateLimitDecision) {
+    package func resume(_ request: SuspendedRequestHandle, _ decision: RateLimitDecision) {
         workers[request.worker].post(.resume(request, .rateLimit(decision)))
     }
 
@@ -248,7 +248,7 @@ package final class WorkerPool: Sendable {
         for worker in workers { worker.counters.pointee.add(to: &total) }
         total.accessLogDropped = accessLog?.droppedLines ?? 0
         moves.add(to: &total.moved)
-        total.rebuilt = rebuilt
+        total.rebuilt = rebuiltConnectionCounts
         total.cachedResponses = cache.responseCount
         total.cachedBytes = cache.byteCount
         return total
@@ -256,15 +256,15 @@ package final class WorkerPool: Sendable {
 
     /// The counts of client connections that have migrated to or from this node, for frequent callers that do not need
     /// all of `statistics`.
-    package var moved: MovedConnectionCounts {
-        var moved = MovedConnectionCounts()
+    package var movedConnectionCounts: MigratedConnectionCounts {
+        var moved = MigratedConnectionCounts()
         for worker in workers { worker.counters.pointee.add(to: &moved) }
         moves.add(to: &moved)
         return moved
     }
 
     /// The counts of connections that were rebuilt after another machine died.
-    package var rebuilt: RebuiltConnectionCounts { rebuilds.snapshot(sharing) }
+    package var rebuiltConnectionCounts: RebuiltConnectionCounts { rebuilds.snapshot(connectionPublisher) }
 
     private func post(_ command: WorkerCommand) {
         for worker in workers { post(command, to: worker) }
@@ -300,7 +300,7 @@ package final class WorkerPool: Sendable {
 extension WorkerPool.State {
     /// Returns an unused listener ID. IDs are assigned round-robin, so that none is reused while a worker may still be
     /// closing its previous listener.
-    fileprivate mutating func freeListener() -> ListenerID? {
+    fileprivate mutating func allocateListenerID() -> ListenerID? {
         for _ in 0..<ListenerID.maximum {
             let candidate = nextListener
             nextListener = (nextListener + 1) % ListenerID.maximum

@@ -6,7 +6,7 @@ package enum BackendSource: Equatable, Sendable {
     /// The addresses that the upstreams' DNS names resolve to.
     case dns(ResolvedBackends)
     /// The backends that have registered themselves through the admin API.
-    case registrations(Registrations)
+    case registrations(BackendRegistrations)
 
     /// Returns the source's backends for `upstream`, in an order that is the same on every node.
     fileprivate func backends(of upstream: Upstream) -> [Backend] {

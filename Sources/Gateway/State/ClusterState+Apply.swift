@@ -4,7 +4,7 @@ import Raft
 
 extension ClusterState {
     /// Applies one command. A refused command changes nothing.
-    package mutating func apply(_ command: ClusterCommand) -> CommandOutcome {
+    package mutating func apply(_ command: ClusterStateCommand) -> StateCommandOutcome {
         switch command {
         case .applyConfiguration(let change): apply(change)
         case .setBackendMode(let change): apply(change)
@@ -33,13 +33,13 @@ extension ClusterState {
         }
     }
 
-    private mutating func setStickySecret(_ secret: String) -> CommandOutcome {
+    private mutating func setStickySecret(_ secret: String) -> StateCommandOutcome {
         guard stickySecret == nil else { return .unchanged }
         stickySecret = secret
         return .applied
     }
 
-    private mutating func raise(to level: FeatureLevel, author: String, at time: WallTime) -> CommandOutcome {
+    private mutating func raise(to level: FeatureLevel, author: String, at time: WallTime) -> StateCommandOutcome {
         guard self.level < level else { return .unchanged }
         self.level = level
         journal.evictsByGroup = level >= .second
@@ -47,12 +47,12 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func apply(_ change: ConfigurationChange) -> CommandOutcome {
+    private mutating func apply(_ change: ConfigurationChange) -> StateCommandOutcome {
         if let expected = change.expectedRevision, expected != revision {
             return .refused(.revisionConflict(expected: expected, current: revision))
         }
         if let configuration { appendToHistory(configuration) }
-        let record = ConfigurationRecord(
+        let record = CommittedConfiguration(
             revision: revision.next, source: change.source, virtualAddresses: change.virtualAddresses,
             spreadsAddresses: change.spreadsAddresses, author: change.author, message: change.message, at: change.at)
         configuration = record
@@ -61,13 +61,13 @@ extension ClusterState {
         let previousBackends = backends
         backends = [:]
         for key in change.backends + registeredBackends + resolvedBackends.backends {
-            backends[key] = previousBackends[key] ?? BackendRecord()
+            backends[key] = previousBackends[key] ?? ReplicatedBackendState()
         }
         journal.append(.configurationApplied(record.revision, author: change.author), at: change.at)
         return .configured(record.revision)
     }
 
-    private mutating func appendToHistory(_ record: ConfigurationRecord) {
+    private mutating func appendToHistory(_ record: CommittedConfiguration) {
         history.append(record)
         let limit = level >= .second ? Limit.historyBytes : Limit.legacyHistoryBytes
         var bytes = history.reduce(0) { $0 + $1.source.utf8.count }
@@ -76,7 +76,7 @@ extension ClusterState {
         }
     }
 
-    private mutating func apply(_ change: BackendModeChange) -> CommandOutcome {
+    private mutating func apply(_ change: BackendModeChange) -> StateCommandOutcome {
         guard let record = backends[change.backend] else {
             let upstreamExists = backends.keys.contains { $0.upstream == change.backend.upstream }
             return .refused(
@@ -90,7 +90,7 @@ extension ClusterState {
 
     /// Applies a node's health verdicts. Verdicts for backends that a newer configuration has removed are ignored,
     /// because the reporting node had not seen that configuration yet.
-    private mutating func apply(_ report: HealthReportChange) -> CommandOutcome {
+    private mutating func apply(_ report: HealthReportChange) -> StateCommandOutcome {
         if desiredRoles[report.node] == .removed { return .refused(.member(.previouslyRemoved(report.node))) }
         var changed = false
         for change in report.changes where backends[change.backend] != nil {
@@ -100,7 +100,7 @@ extension ClusterState {
         return changed ? .applied : .unchanged
     }
 
-    mutating func removeHealthReports(of nodes: [NodeID], at time: WallTime) -> CommandOutcome {
+    mutating func removeHealthReports(of nodes: [NodeID], at time: WallTime) -> StateCommandOutcome {
         var changed = false
         for key in backends.keys.sorted() {
             for node in nodes where setVerdict(nil, of: node, on: key, at: time) { changed = true }
@@ -124,7 +124,7 @@ extension ClusterState {
         return true
     }
 
-    private mutating func apply(_ record: LeaderRecord) -> CommandOutcome {
+    private mutating func apply(_ record: LeaderRecord) -> StateCommandOutcome {
         if let leader {
             if record.term < leader.term { return .refused(.staleTerm(record.term, current: leader.term)) }
             if record.term == leader.term { return .unchanged }
@@ -134,7 +134,7 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func apply(_ record: VirtualAddressRecord) -> CommandOutcome {
+    private mutating func apply(_ record: VirtualAddressHolderRecord) -> StateCommandOutcome {
         if let current = virtualAddressHolder {
             if record.term < current.term { return .refused(.staleTerm(record.term, current: current.term)) }
             // Releasing the virtual addresses is final within a Raft term, so a claim that follows the release must
@@ -143,7 +143,7 @@ extension ClusterState {
             if record.term == current.term && record.holder == current.holder { return .unchanged }
         }
         virtualAddressHolder = record
-        let event: JournalEvent =
+        let event: ClusterEvent =
             if let holder = record.holder {
                 .virtualAddressesTaken(by: holder, term: record.term)
             } else {
@@ -155,12 +155,12 @@ extension ClusterState {
 
     /// Only records the leadership transfer request in the event journal. The leader of the entry's term starts the
     /// transfer when it applies the entry.
-    private mutating func apply(_ transfer: LeadershipTransferRequest) -> CommandOutcome {
+    private mutating func apply(_ transfer: LeadershipTransferRequest) -> StateCommandOutcome {
         journal.append(.leadershipTransferRequested(to: transfer.target, author: transfer.author), at: transfer.at)
         return .applied
     }
 
-    private mutating func describe(_ record: MemberRecord, at time: WallTime) -> CommandOutcome {
+    private mutating func describe(_ record: MemberRecord, at time: WallTime) -> StateCommandOutcome {
         if desiredRoles[record.id] == .removed { return .refused(.member(.previouslyRemoved(record.id))) }
         if members[record.id] == record { return .unchanged }
         if members[record.id] == nil && members.count == Limit.members {

@@ -4,7 +4,7 @@ import Raft
 import VirtualIP
 
 extension ClusterState {
-    mutating func apply(_ change: AddressLoanChange) -> CommandOutcome {
+    mutating func apply(_ change: VirtualIPLoanChange) -> StateCommandOutcome {
         let limit = GatewayConfiguration.Limit.virtualAddresses
         guard loans.all[change.address] != nil || loans.all.count < limit else {
             return .refused(.tooMany(what: "lent addresses", limit: limit))

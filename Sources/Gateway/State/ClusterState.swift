@@ -8,31 +8,31 @@ import VirtualIP
 /// This is a value type whose `apply` depends only on the state and the command, so equal logs produce equal states.
 package struct ClusterState: Equatable, Sendable {
     /// The active configuration, or nil until the first one is applied.
-    package internal(set) var configuration: ConfigurationRecord?
+    package internal(set) var configuration: CommittedConfiguration?
     /// The previous configurations, oldest first, which are retained for rollback.
-    package internal(set) var history: [ConfigurationRecord] = []
+    package internal(set) var history: [CommittedConfiguration] = []
     /// The records of exactly those backends that are in the active configuration, have registered themselves, or were
     /// resolved from DNS names.
-    package internal(set) var backends: [BackendKey: BackendRecord] = [:]
-    package internal(set) var registrations = Registrations()
+    package internal(set) var backends: [BackendKey: ReplicatedBackendState] = [:]
+    package internal(set) var registrations = BackendRegistrations()
     package internal(set) var resolvedBackends = ResolvedBackends()
-    package internal(set) var consumers = Consumers()
+    package internal(set) var consumers = APIConsumers()
     package internal(set) var cachePurges = CachePurgeHistory()
-    package internal(set) var issuerKeys = IssuerKeys()
-    package internal(set) var certificates = ManagedCertificates()
-    package internal(set) var scaling = ScalingRecords()
+    package internal(set) var issuerKeys = ReplicatedJWTIssuerKeys()
+    package internal(set) var certificates = ReplicatedACMEState()
+    package internal(set) var scaling = ScalingDecisionRecords()
     package internal(set) var leader: LeaderRecord?
-    package internal(set) var virtualAddressHolder: VirtualAddressRecord?
+    package internal(set) var virtualAddressHolder: VirtualAddressHolderRecord?
     /// The virtual addresses that the leader has lent to other nodes, if addresses are spread over the cluster.
-    package internal(set) var loans = AddressLoanTable()
+    package internal(set) var loans = VirtualIPLoanTable()
     package internal(set) var members: [NodeID: MemberRecord] = [:]
-    package internal(set) var desiredRoles: [NodeID: DesiredRole] = [:]
+    package internal(set) var desiredRoles: [NodeID: DesiredMemberRole] = [:]
     /// The members that should lead or hold virtual addresses only if no other member can.
     package internal(set) var drained: Set<NodeID> = []
-    package internal(set) var ticketKeys = TicketKeyring()
+    package internal(set) var ticketKeys = ReplicatedSessionTicketKeys()
     /// The cluster-wide secret for sticky sessions, or nil until an upstream needs one.
     package internal(set) var stickySecret: String?
-    package internal(set) var journal = EventJournal()
+    package internal(set) var journal = ClusterEventJournal()
     /// The cluster's feature level, which determines the formats that all members can read.
     package internal(set) var level = FeatureLevel.released
 
@@ -51,18 +51,18 @@ package struct ClusterState: Equatable, Sendable {
         package static let journal = 256
     }
 
-    /// The revision of the active configuration, or `Revision.none` before the first.
-    package var revision: Revision { configuration?.revision ?? .none }
+    /// The revision of the active configuration, or `ConfigurationRevision.none` before the first.
+    package var revision: ConfigurationRevision { configuration?.revision ?? .none }
 
     /// Returns the active or historical configuration with the given revision, or nil if it is no longer retained.
-    package func configuration(at revision: Revision) -> ConfigurationRecord? {
+    package func configuration(at revision: ConfigurationRevision) -> CommittedConfiguration? {
         configuration?.revision == revision ? configuration : history.last { $0.revision == revision }
     }
 }
 
 /// A configuration that the cluster agreed on.
-package struct ConfigurationRecord: Equatable, Sendable {
-    package var revision: Revision
+package struct CommittedConfiguration: Equatable, Sendable {
+    package var revision: ConfigurationRevision
     /// The configuration's JSON5 text as the operator wrote it.
     package var source: String
     package var virtualAddresses: [IPAddress]
@@ -74,7 +74,7 @@ package struct ConfigurationRecord: Equatable, Sendable {
     package var at: WallTime
 
     package init(
-        revision: Revision, source: String, virtualAddresses: [IPAddress], spreadsAddresses: Bool = false,
+        revision: ConfigurationRevision, source: String, virtualAddresses: [IPAddress], spreadsAddresses: Bool = false,
         author: String, message: String = "", at: WallTime
     ) {
         self.revision = revision

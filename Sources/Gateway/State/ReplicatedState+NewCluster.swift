@@ -25,11 +25,11 @@ extension ReplicatedState {
 
     /// Returns the commands that shrink the cluster so that `node` is its only desired member, given the current Raft
     /// `membership`.
-    package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [ClusterCommand] {
+    package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [ClusterStateCommand] {
         let desiredMembers = cluster.desiredRoles.filter { $0.value != .removed }.keys
         let others = Set(membership.allMembers).union(desiredMembers).union(cluster.members.keys).subtracting([node])
-        func request(_ request: MemberChange.Request) -> ClusterCommand {
-            .changeMember(MemberChange(request, author: "force-new-cluster", at: time))
+        func request(_ request: MemberChangeCommand.Request) -> ClusterStateCommand {
+            .changeMember(MemberChangeCommand(request, author: "force-new-cluster", at: time))
         }
         let promotion = cluster.desiredRoles[node] == .learner ? [request(.promote(node))] : []
         return promotion + others.sorted().map { request(.remove($0)) }

@@ -10,13 +10,13 @@ package struct ReplicatedState: Equatable, Sendable {
 
     /// The decoded payload of one Raft log entry.
     package enum Change: Equatable, Sendable {
-        case cluster(ClusterCommand)
-        case key(KeyChange)
+        case cluster(ClusterStateCommand)
+        case key(KeyValueChange)
     }
 
     /// Applies one change deterministically, so that equal logs produce equal states. A refused change leaves the state
     /// untouched.
-    package mutating func apply(_ change: Change) -> CommandOutcome {
+    package mutating func apply(_ change: Change) -> StateCommandOutcome {
         switch change {
         case .cluster(let command): cluster.apply(command)
         case .key(let change): keys.apply(change)
@@ -58,8 +58,8 @@ extension ReplicatedState {
 }
 
 extension ReplicatedState.Change {
-    /// The byte that marks a Raft log entry as a key-value change. The kind bytes of `ClusterCommand` occupy the same
-    /// position and are all lower.
+    /// The byte that marks a Raft log entry as a key-value change. The kind bytes of `ClusterStateCommand` occupy the
+    /// same position and are all lower.
     private static let keyKind: UInt8 = 128
 
     /// Encodes the change for the Raft log as format version, kind and payload.
@@ -78,7 +78,7 @@ extension ReplicatedState.Change {
     /// Decodes a change. Arbitrary input either decodes or throws, and never traps.
     package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         guard bytes.count > 1, bytes[1] == Self.keyKind else {
-            self = .cluster(try ClusterCommand(decoding: bytes))
+            self = .cluster(try ClusterStateCommand(decoding: bytes))
             return
         }
         var reader = BinaryReader(bytes)

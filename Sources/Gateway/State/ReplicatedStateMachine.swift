@@ -26,7 +26,7 @@ package struct ReplicatedStateMachine: Sendable {
     /// also for a change to the key-value store.
     package mutating func apply(
         _ bytes: [UInt8], at position: LogPosition
-    ) throws(BinaryDecodingError) -> (command: ClusterCommand?, outcome: CommandOutcome) {
+    ) throws(BinaryDecodingError) -> (command: ClusterStateCommand?, outcome: StateCommandOutcome) {
         let change: ReplicatedState.Change
         do throws(BinaryDecodingError) { change = try ReplicatedState.Change(decoding: bytes) } catch {
             guard error.isBeyondLimit else { throw error }
@@ -58,13 +58,13 @@ extension BinaryDecodingError {
     fileprivate var isBeyondLimit: Bool {
         switch self {
         case .tooLong, .tooMany: true
-        case .invalid, .unexpected: offset > ClusterCommand.kindOffset
+        case .invalid, .unexpected: offset > ClusterStateCommand.kindOffset
         case .unknownVersion, .unknownLevel, .truncated, .trailingBytes: false
         }
     }
 }
 
-extension ClusterCommand {
+extension ClusterStateCommand {
     /// Whether the command must still be in effect after a restart without a quorum, because it changes how clients are
     /// served in a way that a node cannot rediscover by itself.
     fileprivate var isDurableChange: Bool {

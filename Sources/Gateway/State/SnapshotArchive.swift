@@ -11,7 +11,7 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var takenAt: String
     package var takenBy: NodeID
     /// The revision of the configuration that was active when the backup was taken.
-    package var revision: Revision
+    package var revision: ConfigurationRevision
     package var keyCount: Int
     package var term: Term
     /// The index of the last Raft log entry that the backup includes.
@@ -81,7 +81,7 @@ package struct SnapshotArchive: Equatable, Sendable {
             return number
         }
         takenBy = NodeID(try number("taken-by"))
-        revision = Revision(try number("revision"))
+        revision = ConfigurationRevision(try number("revision"))
         keyCount = Int(try number("keys"))
         term = Term(try number("term"))
         index = LogIndex(try number("index"))

@@ -27,6 +27,6 @@ extension LogEntry {
     }
 }
 
-extension WriteTicket {
+extension RaftDiskWrite {
     var bytes: Int { entries.reduce(0) { $0 + $1.size } }
 }

@@ -109,7 +109,7 @@ extension Raft {
         guard mayVote, request.last >= log.last else { return rejectVote(request, from: sender) }
         hardState.vote = sender
         electionDeadline = randomElectionDeadline()
-        following.pendingVote = PendingVote(candidate: sender, attempt: request.attempt)
+        following.pendingVote = PendingVoteReply(candidate: sender, attempt: request.attempt)
         sendPendingVote()
     }
 
@@ -173,7 +173,7 @@ extension Raft {
 
     /// Reports proof that the process of `node` is dead, not merely silent. If `node` was the leader, an election
     /// starts early.
-    package mutating func leaderProcessGone(_ node: NodeID, at now: Instant) {
+    package mutating func handleProcessDeath(_ node: NodeID, at now: Instant) {
         advanceClock(to: now)
         guard leadership == nil, contact.leader == node, !contact.isGone else { return }
         contact.isGone = true
@@ -187,7 +187,7 @@ extension Raft {
     /// If `processGone` is true, the lease died with the leader's process. Otherwise the release was triggered by the
     /// clock alone, and the leader may still assume a longer lease. In that case the only effect is that an election
     /// starts as soon as voters may vote.
-    package mutating func leaderReleased(_ term: Term, by node: NodeID, processGone: Bool, at now: Instant) {
+    package mutating func handleLeaderRelease(_ term: Term, by node: NodeID, processGone: Bool, at now: Instant) {
         advanceClock(to: now)
         guard isPlausible(term) else { return }
         if processGone { releasedThrough = max(releasedThrough, term) }

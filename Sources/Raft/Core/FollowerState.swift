@@ -12,7 +12,7 @@ struct FollowerState: Hashable, Sendable {
     var pendingAcknowledgement: LogIndex?
     /// The sequence number and send time of the newest leader heartbeat that this follower has replied to.
     var lastHeartbeat = HeartbeatStamp.never
-    var pendingVote: PendingVote?
+    var pendingVote: PendingVoteReply?
     /// The send time of the leader's unanswered request for a long lease, which covers an in-place upgrade. This voter
     /// replies once its promise to honor that lease is on disk.
     var pendingLongLeaseGrant: Instant?
@@ -27,7 +27,7 @@ struct FollowerState: Hashable, Sendable {
     }
 }
 
-struct PendingVote: Hashable, Sendable {
+struct PendingVoteReply: Hashable, Sendable {
     var candidate: NodeID
     var attempt: UInt64
 }
@@ -41,7 +41,7 @@ struct RejectedSnapshot: Hashable, Sendable {
 extension Raft {
     /// Returns true, and records the contact, if `sender` is the leader of the current term. A stale leader is notified
     /// of the newer term.
-    mutating func accepts(leaderOf term: Term, _ sender: NodeID) -> Bool {
+    mutating func acceptLeader(of term: Term, _ sender: NodeID) -> Bool {
         guard term == self.term else {
             send(.newerTerm(NewerTermNotice(term: self.term)), to: sender)
             return false
@@ -55,7 +55,7 @@ extension Raft {
     /// Replies to a heartbeat immediately, because the leader's lease must not depend on a disk write. A heartbeat
     /// whose stamp was already acknowledged gets no reply and only advances the commit index.
     mutating func handleHeartbeat(_ heartbeat: Heartbeat, from sender: NodeID) {
-        guard accepts(leaderOf: heartbeat.term, sender) else { return }
+        guard acceptLeader(of: heartbeat.term, sender) else { return }
         commit(through: min(heartbeat.commit, following.matched))
         guard heartbeat.stamp > following.lastHeartbeat else { return }
         following.lastHeartbeat = heartbeat.stamp
@@ -72,7 +72,7 @@ extension Raft {
     }
 
     mutating func handleAppendRequest(_ request: AppendRequest, from sender: NodeID) {
-        guard accepts(leaderOf: request.term, sender), request.isWellFormed else { return }
+        guard acceptLeader(of: request.term, sender), request.isWellFormed else { return }
         var previous = request.previous
         var entries = request.entries[...]
         if previous.index < commit {
@@ -103,7 +103,7 @@ extension Raft {
         chargeDiskSpace(entries[start...])
         let first = entries[start].index
         if first <= log.last.index {
-            writes.truncated(from: first)
+            writes.recordTruncation(from: first)
             for entry in log.truncate(from: first) { failIfLocalProposal(entry) }
         }
         for entry in entries[start...] { log.append(entry) }

@@ -14,7 +14,7 @@ struct LeadershipHandover: Hashable, Sendable {
 /// 3. The leader announces the release to all peers, sends `TimeoutNow` to the target and becomes a follower.
 extension Raft {
     /// Starts transferring leadership to `target`, or to the most up-to-date voter if `target` is nil. Proposals are
-    /// rejected meanwhile. The transfer either leads to `Ready.surrenderedLease` on this node or is aborted after an
+    /// rejected meanwhile. The transfer either leads to `RaftReady.surrenderedLease` on this node or is aborted after an
     /// election timeout.
     package mutating func transferLeadership(to target: NodeID?, at now: Instant) throws(LeadershipTransferError) {
         advanceClock(to: now)
@@ -54,7 +54,7 @@ extension Raft {
 
     /// Reports that the host application has withdrawn everything tied to the leader lease of `term`, such as virtual
     /// addresses, so that the peers can be told that they need not wait for that lease.
-    package mutating func leaseWithdrawn(_ term: Term, at now: Instant) {
+    package mutating func didWithdrawLease(_ term: Term, at now: Instant) {
         advanceClock(to: now)
         guard let leadership, leadership.leaseSurrendered, term == self.term else { return }
         // Announcing a released lease tells the peers that all earlier leaders' leases have ended too, so this leader

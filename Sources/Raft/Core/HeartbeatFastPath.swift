@@ -35,7 +35,7 @@ extension Raft {
     /// The parts of the Raft core's state that advance with every heartbeat: the leader lease and the next timer
     /// deadline.
     package struct HeartbeatState: Sendable {
-        package var lease: Lease?
+        package var lease: LeaderLease?
         /// The latest time at which `Raft.tick` must be called to run the Raft core's timers.
         package var deadline: Instant
     }
@@ -49,7 +49,7 @@ extension Raft {
     /// - Parameter lease: The lease from the latest `heartbeatState()`.
     /// - Returns: False if the regular path is needed. In that case only the clock may have advanced.
     package mutating func sendFastHeartbeats(
-        at now: Instant, under lease: Lease?, _ send: (FastPathHeartbeat, NodeID) -> Void
+        at now: Instant, under lease: LeaderLease?, _ send: (FastPathHeartbeat, NodeID) -> Void
     ) -> Bool {
         guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
             membership.joining.isEmpty,

@@ -45,7 +45,7 @@ package struct ProposalID: Hashable, Sendable, CustomStringConvertible {
 
 /// Uniquely identifies a read across restarts, so that a late reply meant for an earlier process cannot complete a read
 /// of the current one.
-package struct ReadID: Hashable, Sendable, CustomStringConvertible {
+package struct LinearizableReadID: Hashable, Sendable, CustomStringConvertible {
     /// A random ID that is chosen each time the node's process starts, so that read IDs are unique across restarts.
     package var boot: UInt64
     package var sequence: UInt64

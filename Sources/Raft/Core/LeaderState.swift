@@ -33,9 +33,9 @@ struct LeaderState: Hashable, Sendable {
     let firstIndexOfTerm: LogIndex
     var uncommittedSize: Int
     var handover: LeadershipHandover?
-    var longLease: LongLease?
+    var longLease: LongLeaseRound?
     /// The reads that are waiting for leadership to be confirmed, ordered by heartbeat round.
-    var unconfirmedReads: [UnconfirmedRead] = []
+    var unconfirmedReads: [UnconfirmedLinearizableRead] = []
 
     init(log: RaftLog, commit: LogIndex, self id: NodeID, claimableFrom: Instant, formerLeader: NodeID?, now: Instant) {
         firstIndexOfTerm = log.last.index.next
@@ -107,7 +107,7 @@ extension Raft {
         for position in leadership.peers.indices { leadership.peers[position].sentCommit = commit }
         self.leadership = leadership
         for (position, peer) in leadership.peers.enumerated() {
-            let grant = grant(to: position, round: leadership.stamp.round)
+            let grant = issueGrant(to: position, round: leadership.stamp.round)
             let heartbeat = Heartbeat(term: term, stamp: leadership.stamp, commit: commit, grant: grant)
             send(.heartbeat(heartbeat), to: peer.id)
         }

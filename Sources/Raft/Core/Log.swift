@@ -16,7 +16,7 @@ struct RaftLog: Hashable, Sendable {
 
     /// Builds the log from recovered state. Drops the entries that the snapshot covers, or all entries if they conflict
     /// with the snapshot.
-    init(recovered: RecoveredState) {
+    init(recovered: RecoveredRaftState) {
         snapshot = recovered.snapshot
         memberships = [MembershipRecord(index: .zero, membership: recovered.initialMembership)]
         if let snapshot = recovered.snapshot {

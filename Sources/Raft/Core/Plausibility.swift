@@ -1,6 +1,6 @@
 /// Rejects terms and indexes that are further ahead than a cluster could have advanced since this node last heard from
 /// it. A bogus number would be permanent, because an adopted value is persisted and all later values count up from it.
-struct PlausibilityCheck: Hashable, Sendable {
+struct TermAndIndexJumpCheck: Hashable, Sendable {
     /// How far a peer's term may exceed the local one before it is considered bogus. At one election every 25 ms, such
     /// a gap would take 800 years.
     static let maxTermJump: UInt64 = 1 << 40
@@ -19,9 +19,9 @@ extension Raft {
     /// Returns whether `message` should be processed at all, and records which peers claim an implausibly high term.
     /// Such a term is accepted only if a majority of the voters claims one, or if this node is joining and knows no
     /// voters yet.
-    mutating func trusts(_ message: RaftMessage, from sender: NodeID) -> Bool {
+    mutating func checkPlausibility(_ message: RaftMessage, from sender: NodeID) -> Bool {
         guard isPlausible(message.highestIndex) else { return false }
-        let limit = Term(term.number + PlausibilityCheck.maxTermJump)
+        let limit = Term(term.number + TermAndIndexJumpCheck.maxTermJump)
         guard let claimed = message.highestTerm, claimed > limit else {
             plausibility.claims[sender] = nil
             return true
@@ -36,10 +36,10 @@ extension Raft {
     }
 
     func isPlausible(_ index: LogIndex) -> Bool {
-        index.number <= log.last.index.number + PlausibilityCheck.maxIndexJump
+        index.number <= log.last.index.number + TermAndIndexJumpCheck.maxIndexJump
     }
 
-    func isPlausible(_ term: Term) -> Bool { term.number <= self.term.number + PlausibilityCheck.maxTermJump }
+    func isPlausible(_ term: Term) -> Bool { term.number <= self.term.number + TermAndIndexJumpCheck.maxTermJump }
 }
 
 extension RaftMessage {

@@ -17,7 +17,7 @@ package struct Raft: Hashable, Sendable {
     /// The persistent Raft state. Its term is never lower than the term of any entry in the log.
     package internal(set) var hardState: HardState
     var log: RaftLog
-    var writes: WriteTracker
+    var writes: LogDurabilityTracker
     /// The commit index. The invariant is `log.base` ≤ `applied` ≤ `applying` ≤ `commit` ≤ `log.last`, and the three
     /// indexes in the middle never decrease.
     package internal(set) var commit: LogIndex
@@ -44,9 +44,9 @@ package struct Raft: Hashable, Sendable {
     /// The newest term in which this node was leader or heard from one since it started.
     var newestLeaderTerm = Term.zero
     let startedAt: Instant
-    var borrowed: BorrowedResources?
+    var borrowed: LoansFromLeader?
     /// This node's preferences for borrowing virtual addresses from the leader, or nil until it takes part in lending.
-    var borrowerRequest: BorrowerRequest?
+    var borrowerRequest: LoanPreferences?
     /// The random ID by which the leader identifies this process. After an in-place upgrade the new process adopts it,
     /// and so keeps the borrowed virtual addresses.
     var boot: UInt64
@@ -57,18 +57,18 @@ package struct Raft: Hashable, Sendable {
     var replayTarget = LogPosition.zero
     var commitToRecord = LogIndex.zero
 
-    var plausibility = PlausibilityCheck()
+    var plausibility = TermAndIndexJumpCheck()
     /// The disk space that remains for the log after the writes in flight, or `Int.max` while space is plentiful.
     package var freeLogBytes = Int.max
     /// Whether the host application uses the leader lease for anything but reads, such as holding virtual addresses. If
     /// not, a single-node cluster needs no periodic heartbeats and renews the lease for each read instead.
     package var hostNeedsLease = true
-    var readsAwaitingApply: [ServedRead] = []
-    var output = Ready()
+    var readsAwaitingApply: [ConfirmedLinearizableRead] = []
+    var output = RaftReady()
 
     /// - Parameter resumeState: The state of the process that this one replaces, or nil for a normal start.
     package init(
-        _ settings: RaftSettings, recovered: RecoveredState, resuming resumeState: RaftResumeState? = nil,
+        _ settings: RaftSettings, recovered: RecoveredRaftState, resuming resumeState: RaftResumeState? = nil,
         at now: Instant
     ) {
         self.settings = settings
@@ -79,7 +79,7 @@ package struct Raft: Hashable, Sendable {
         log = RaftLog(recovered: recovered)
         let recorded = log.commit(recorded: recovered.commit)
         commit = recorded ?? log.base.index
-        writes = WriteTracker(recovered: hardState, log: log, commit: commit)
+        writes = LogDurabilityTracker(recovered: hardState, log: log, commit: commit)
         let recoveredEnd = log.last
         recoveredThrough = recoveredEnd.index
         startedAt = now
@@ -128,7 +128,7 @@ package struct Raft: Hashable, Sendable {
     /// Processes a message from another node. The caller is responsible for authenticating `sender`.
     package mutating func step(_ message: RaftMessage, from sender: NodeID, at now: Instant) {
         advanceClock(to: now)
-        guard sender != id, trusts(message, from: sender) else { return }
+        guard sender != id, checkPlausibility(message, from: sender) else { return }
         if let term = message.adoptedTerm, term > self.term { becomeFollower(in: term, of: nil) }
         switch message {
         case .preVoteRequest(let request): handlePreVoteRequest(request, from: sender)
@@ -165,9 +165,9 @@ package struct Raft: Hashable, Sendable {
     }
 
     /// Reports that all writes up to and including `ticket` are durable.
-    package mutating func persisted(_ ticket: WriteTicket.ID, at now: Instant) {
+    package mutating func didPersist(_ ticket: RaftDiskWrite.ID, at now: Instant) {
         advanceClock(to: now)
-        writes.finished(through: ticket)
+        writes.recordCompletion(through: ticket)
         sendPendingVote()
         sendPendingLongLeaseGrant()
         countLocalVote()
@@ -175,14 +175,14 @@ package struct Raft: Hashable, Sendable {
     }
 
     /// Reports that the state machine has applied all entries up to `index`.
-    package mutating func applied(through index: LogIndex, at now: Instant) {
+    package mutating func didApply(through index: LogIndex, at now: Instant) {
         advanceClock(to: now)
         applied = max(applied, min(index, applying))
         serveAppliedReads()
     }
 
     /// Returns the work that has accumulated since the previous call.
-    package mutating func ready() -> Ready {
+    package mutating func ready() -> RaftReady {
         if leadership != nil {
             sendHeartbeatsIfNeeded()
             sendAppends()
@@ -197,7 +197,7 @@ package struct Raft: Hashable, Sendable {
         // leader.
         if let snapshot = output.restore, snapshot.index <= commit || leadership != nil { output.restore = nil }
         assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "")")
-        defer { output = Ready() }
+        defer { output = RaftReady() }
         return output
     }
 

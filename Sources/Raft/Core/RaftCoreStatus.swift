@@ -9,7 +9,7 @@ package enum RaftRole: Equatable, Sendable {
 }
 
 /// The period during which a leader may act alone, for example to hold a virtual address or serve reads.
-package struct Lease: Equatable, Sendable {
+package struct LeaderLease: Equatable, Sendable {
     package var term: Term
     /// The end of the leader lease on the local clock. Compare it with the current time before every use.
     package var validUntil: Instant
@@ -46,18 +46,18 @@ package struct RaftCoreStatus: Sendable {
     package var membership: Membership
     package var committedMembership: Membership
     /// The leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered it.
-    package var lease: Lease?
+    package var lease: LeaderLease?
     /// The end of the extended lease that a majority has promised this leader for its in-place upgrade, if any.
     package var longLeaseEnd: Instant?
     /// On a leader, whether a quorum has replied within the election timeout. On other nodes, whether a leader is
     /// known.
     package var hasQuorum: Bool
     /// The status of the other members. The list is empty unless this node is the leader.
-    package var peers: [PeerStatus]
+    package var peers: [PeerReplicationStatus]
     /// The resources (virtual addresses) that a leader has lent to this node, as opposed to those that it holds as the
     /// leader itself.
-    package var borrowed: BorrowedResources?
-    package var lending: LendingStatus
+    package var borrowed: LoansFromLeader?
+    package var lending: LeaderLendingStatus
     /// The voter to which this leader would transfer leadership, or nil on other nodes.
     package var nextLeader: NodeID?
 
@@ -65,7 +65,7 @@ package struct RaftCoreStatus: Sendable {
     package var isMember: Bool { committedMembership.contains(id) }
 }
 
-package struct PeerStatus: Sendable {
+package struct PeerReplicationStatus: Sendable {
     package var id: NodeID
     /// The highest index at which the peer's log is durable and matches the leader's.
     package var matched: LogIndex
@@ -74,13 +74,13 @@ package struct PeerStatus: Sendable {
     /// Whether the peer has reported in this term that it is willing to borrow virtual addresses from the leader.
     package var acceptsLoans: Bool
     /// The lent resources (virtual addresses) that the peer wants to give back to the leader.
-    package var returned: [LendableResource]
+    package var returned: [LendableResourceID]
     /// The resources (virtual addresses) that the peer may be using now or is about to be lent. Only this term's loans
-    /// are included. See `LendingStatus` for earlier terms.
-    package var claims: [LendableResource]
+    /// are included. See `LeaderLendingStatus` for earlier terms.
+    package var claims: [LendableResourceID]
     /// The resources (virtual addresses) that the leader has already lent to the peer in a heartbeat. Unlike `claims`,
     /// this excludes those that are merely about to be lent.
-    package var granted: [LendableResource]
+    package var granted: [LendableResourceID]
     package var wantsLongGrant: Bool
     /// Whether the peer has acknowledged a loan of virtual addresses that is long enough to cover an in-place upgrade.
     package var hasLongGrant: Bool
@@ -90,7 +90,7 @@ package struct PeerStatus: Sendable {
 
     package init(
         id: NodeID, matched: LogIndex, lastContact: Instant, isReceivingSnapshot: Bool, acceptsLoans: Bool = false,
-        returned: [LendableResource] = [], claims: [LendableResource] = [], granted: [LendableResource] = [],
+        returned: [LendableResourceID] = [], claims: [LendableResourceID] = [], granted: [LendableResourceID] = [],
         wantsLongGrant: Bool = false,
         hasLongGrant: Bool = false, longGrantsEnd: Instant = .zero
     ) {
@@ -110,7 +110,7 @@ package struct PeerStatus: Sendable {
 
 /// The information that the application on top of Raft needs in order to lend virtual addresses safely, in particular
 /// about the loans of earlier leaders.
-package struct LendingStatus: Sendable {
+package struct LeaderLendingStatus: Sendable {
     /// Whether this node is the leader and has applied everything that was committed in earlier terms.
     package var hasAppliedEarlierTerms: Bool
     /// Whether this node has applied every entry that was in its log at startup.
@@ -127,7 +127,7 @@ package struct LendingStatus: Sendable {
     /// The maximum time, on any node's clock, that a regular loan of virtual addresses lasts unless it is renewed.
     package var maxGrantDuration: Nanoseconds
     /// The previous leader, which no longer uses its old virtual addresses once its lease has ended
-    /// (`Lease.claimableFrom`). Nil if it is not known.
+    /// (`LeaderLease.claimableFrom`). Nil if it is not known.
     package var formerLeader: NodeID?
     /// The random ID by which the leader identifies this process when it lends virtual addresses to it.
     package var boot: UInt64
@@ -189,13 +189,13 @@ extension Raft {
         let peers = leadership?.peers.filter { $0.removal == nil || $0.loans.isActive }.map { peer in
             var isReceivingSnapshot = false
             if case .snapshot = peer.mode { isReceivingSnapshot = true }
-            return PeerStatus(
+            return PeerReplicationStatus(
                 id: peer.id, matched: peer.matched, lastContact: peer.lastContact,
                 isReceivingSnapshot: isReceivingSnapshot,
                 acceptsLoans: peer.loans.report?.acceptsLoans == true, returned: peer.loans.report?.returned ?? [],
                 claims: peer.loans.claims, granted: peer.loans.inUse.map(\.resource),
                 wantsLongGrant: peer.loans.report?.wantsLongGrant == true,
-                hasLongGrant: peer.loans.isLong(at: peer.acknowledged.round), longGrantsEnd: peer.loans.longUntil)
+                hasLongGrant: peer.loans.holdsLongGrant(asOf: peer.acknowledged.round), longGrantsEnd: peer.loans.longGrantsEnd)
         }
         return RaftCoreStatus(
             id: id, role: role, term: term, leader: leader, commit: commit, applied: applied, last: log.last,
@@ -207,8 +207,8 @@ extension Raft {
             lending: lendingStatus, nextLeader: mostUpToDateVoter)
     }
 
-    private var lendingStatus: LendingStatus {
-        LendingStatus(
+    private var lendingStatus: LeaderLendingStatus {
+        LeaderLendingStatus(
             hasAppliedEarlierTerms: leadership.map { applied >= $0.firstIndexOfTerm.previous } ?? false,
             hasReplayed: applied >= recoveredThrough,
             inheritedGrantsEnd: leadership.map { $0.lastInheritedGrantAt + timing.leaseWaitTime } ?? .distantFuture,

@@ -22,8 +22,8 @@ package enum RaftMessage: Hashable, Sendable {
     case longLeaseGrant(LongLeaseGrant)
     case proposal(ForwardedProposal)
     case proposalRefused(ProposalRefused)
-    case readRequest(ReadRequest)
-    case readReply(ReadReply)
+    case readRequest(ReadIndexRequest)
+    case readReply(ReadIndexReply)
 
     /// The connection that carries a message. Bulk messages have their own connection, so that heartbeats never queue
     /// behind them.
@@ -130,9 +130,9 @@ package struct Heartbeat: Hashable, Sendable {
     package var commit: LogIndex
     /// The virtual addresses that the leader lends to the follower that receives this heartbeat, or nil if there are no
     /// loans.
-    package var grant: LoanGrant?
+    package var grant: LoanGrantToFollower?
 
-    package init(term: Term, stamp: HeartbeatStamp, commit: LogIndex, grant: LoanGrant? = nil) {
+    package init(term: Term, stamp: HeartbeatStamp, commit: LogIndex, grant: LoanGrantToFollower? = nil) {
         self.term = term
         self.stamp = stamp
         self.commit = commit
@@ -149,9 +149,9 @@ package struct HeartbeatReply: Hashable, Sendable {
     package var matched: LogIndex
     /// The follower's report on borrowing virtual addresses from the leader, or nil if it has borrowed none and does
     /// not take part in lending.
-    package var borrower: BorrowerReport?
+    package var borrower: LoanStatusReport?
 
-    package init(term: Term, stamp: HeartbeatStamp, matched: LogIndex, borrower: BorrowerReport? = nil) {
+    package init(term: Term, stamp: HeartbeatStamp, matched: LogIndex, borrower: LoanStatusReport? = nil) {
         self.term = term
         self.stamp = stamp
         self.matched = matched
@@ -292,22 +292,22 @@ package struct ProposalRefused: Hashable, Sendable {
     }
 }
 
-package struct ReadRequest: Hashable, Sendable {
-    package var id: ReadID
-    package init(id: ReadID) { self.id = id }
+package struct ReadIndexRequest: Hashable, Sendable {
+    package var id: LinearizableReadID
+    package init(id: LinearizableReadID) { self.id = id }
 }
 
-package struct ReadReply: Hashable, Sendable {
-    package var id: ReadID
+package struct ReadIndexReply: Hashable, Sendable {
+    package var id: LinearizableReadID
     package var outcome: Outcome
 
     package enum Outcome: Hashable, Sendable {
         /// The read index. The read is linearizable once the requesting node has applied this index.
         case index(LogIndex)
-        case refused(ReadFailure)
+        case refused(LinearizableReadFailure)
     }
 
-    package init(id: ReadID, outcome: Outcome) {
+    package init(id: LinearizableReadID, outcome: Outcome) {
         self.id = id
         self.outcome = outcome
     }

@@ -3,7 +3,7 @@ import Posix
 /// Log replication and commitment on the leader (Raft paper sections 5.3 and 5.4).
 extension Raft {
     /// Proposes a command on any node. It succeeds when an entry with this ID is applied, or fails through
-    /// `Ready.failedProposals`. Messages can be lost, so the caller needs a timeout.
+    /// `RaftReady.failedProposals`. Messages can be lost, so the caller needs a timeout.
     package mutating func propose(_ id: ProposalID, _ command: [UInt8], at now: Instant) {
         advanceClock(to: now)
         if leadership == nil, let leader, command.count <= limits.maxProposalBytes {
@@ -63,7 +63,7 @@ extension Raft {
             }
             guard let previous = log.term(at: peer.next.previous) else {
                 guard let snapshot = log.snapshot else { return }
-                leadership?.peers[position].send(snapshot)
+                leadership?.peers[position].startSending(snapshot)
                 continue
             }
             let missing = max(0, Int(lastIndexToSend(to: peer).number) - Int(peer.next.previous.number))
@@ -73,7 +73,7 @@ extension Raft {
                 term: term, previous: LogPosition(term: previous, index: peer.next.previous), entries: entries,
                 commit: commit)
             send(.appendRequest(request), to: peer.id)
-            leadership?.peers[position].sent(entries, resendAt: resendAt)
+            leadership?.peers[position].recordSent(entries, resendAt: resendAt)
             leadership?.peers[position].sentCommit = commit
         }
     }
@@ -116,7 +116,7 @@ extension Raft {
         guard index <= log.last.index else { return }
         let resendAt = self.resendAt
         let didAdvance = leadership?.peers[position].match(through: index, resendAt: resendAt) == true
-        if byAppend { leadership?.peers[position].appendAccepted() }
+        if byAppend { leadership?.peers[position].handleAcceptedAppend() }
         guard didAdvance else { return }
         advanceCommit()
         continueHandover()

@@ -37,7 +37,7 @@ struct ReplicationProgress: Hashable, Sendable {
     /// The newest heartbeat round that the member has acknowledged.
     private(set) var acknowledged = HeartbeatStamp.never
     var lastContact = Instant.zero
-    var loans = PeerLoans()
+    var loans = LoansToPeer()
     /// The state of the peer's removal from the cluster, or nil if it is a current member.
     var removal: PendingRemoval?
     var sentCommit = LogIndex.zero
@@ -57,7 +57,7 @@ struct ReplicationProgress: Hashable, Sendable {
     mutating func acknowledge(_ stamp: HeartbeatStamp) { acknowledged = max(acknowledged, stamp) }
 
     /// Records that `entries`, which start at `next`, have just been sent.
-    mutating func sent(_ entries: [LogEntry], resendAt: Instant) {
+    mutating func recordSent(_ entries: [LogEntry], resendAt: Instant) {
         switch mode {
         case .probe:
             self.resendAt = resendAt
@@ -87,7 +87,7 @@ struct ReplicationProgress: Hashable, Sendable {
     }
 
     /// Switches to replicate mode if an accepted append shows that the probe or snapshot has succeeded.
-    mutating func appendAccepted() {
+    mutating func handleAcceptedAppend() {
         switch mode {
         case .probe: if matched >= next.previous { mode = .replicate }
         case .replicate: break
@@ -104,7 +104,7 @@ struct ReplicationProgress: Hashable, Sendable {
         clearInFlight()
     }
 
-    mutating func send(_ snapshot: RaftSnapshot) {
+    mutating func startSending(_ snapshot: RaftSnapshot) {
         mode = .snapshot(OutgoingSnapshot(snapshot: snapshot))
         resendAt = .zero
         clearInFlight()

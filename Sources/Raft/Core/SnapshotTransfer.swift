@@ -83,7 +83,7 @@ extension Raft {
     }
 
     mutating func handleSnapshotChunk(_ chunk: SnapshotChunk, from sender: NodeID) {
-        guard accepts(leaderOf: chunk.term, sender), chunk.isWellFormed(within: limits) else { return }
+        guard acceptLeader(of: chunk.term, sender), chunk.isWellFormed(within: limits) else { return }
         if log.contains(chunk.last) || chunk.last.index <= commit {
             commit(through: chunk.last.index)
             following.incomingSnapshot = nil
@@ -113,23 +113,23 @@ extension Raft {
         }
     }
 
-    /// Reports that the state machine has loaded the leader's snapshot from `Ready.restore`, which now also replaces
-    /// the log. Like an append, the snapshot is acknowledged once it is durable.
-    package mutating func restored(_ snapshot: RaftSnapshot, at now: Instant) {
+    /// Reports that the state machine has loaded the leader's snapshot from `RaftReady.restore`, which now also
+    /// replaces the log. Like an append, the snapshot is acknowledged once it is durable.
+    package mutating func didRestore(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         log.restart(from: snapshot)
-        writes.restarted(from: snapshot)
+        writes.recordLogReset(from: snapshot)
         commit = snapshot.index
         applying = snapshot.index
         following.matched = snapshot.index
         following.pendingAcknowledgement = snapshot.index
-        applied(through: snapshot.index, at: now)
+        didApply(through: snapshot.index, at: now)
     }
 
-    /// Reports that the state machine could not load the leader's snapshot from `Ready.restore` and has kept its state.
-    /// The snapshot is requested again later, because the cause may be gone by then or a new leader may have a
+    /// Reports that the state machine could not load the leader's snapshot from `RaftReady.restore` and has kept its
+    /// state. The snapshot is requested again later, because the cause may be gone by then or a new leader may have a
     /// different one.
-    package mutating func rejected(_ snapshot: RaftSnapshot, at now: Instant) {
+    package mutating func didReject(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         following.rejectedSnapshot = RejectedSnapshot(
             last: snapshot.position, until: self.now + Self.snapshotRetryDelay)
@@ -146,7 +146,7 @@ extension Raft {
     }
 
     /// Reports that a locally taken snapshot is durable, and compacts the log that it covers.
-    package mutating func snapshotTaken(_ snapshot: RaftSnapshot, at now: Instant) {
+    package mutating func didTakeSnapshot(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         guard snapshot.index > snapshotIndex, snapshot.index <= applied else { return }
         log.compact(to: snapshot, retaining: limits.retainedEntries)

@@ -7,13 +7,13 @@ extension ConsensusLoop {
         leaderChangeLogger.update(status)
         if problemMonitor.isDue(at: now) { runPeriodicChecks(status, peers) }
         let result = host.turn(
-            HostTurnContext(
+            RaftApplicationTurnContext(
                 now: .now(), raft: status, connected: peers.filter(\.isConnected).map(\.id),
                 openedConnections: transport.openedCount, problems: problemMonitor.problems))
         heartbeatLoop.hostScheduler.recordTurn(status.lease, transport.connectionChanges, result, at: now)
         // Update the loans of virtual addresses before the next heartbeat can renew them, because the application has
         // already started to use the addresses that it no longer lends.
-        raft.lend(result.lent, long: result.longGrantees, at: now)
+        raft.lend(result.lent, longGrantees: result.longGrantees, at: now)
         raft.borrow(result.borrowerRequest, at: now)
         raft.hostNeedsLease = result.needsLease
         hasPendingWork = hasPendingWork || raft.hasPendingOutput

@@ -1,6 +1,6 @@
 import Posix
 
-/// Performs the work that the core requests, in the order that `Ready` prescribes.
+/// Performs the work that the core requests, in the order that `RaftReady` prescribes.
 extension ConsensusLoop {
     /// The maximum number of `ready()` calls in one iteration of the consensus loop. Remaining work waits for the next
     /// iteration, so that sockets are polled in between.
@@ -16,8 +16,8 @@ extension ConsensusLoop {
         if !isSuspending, snapshots.startIfDue(at: now) { takeSnapshot() }
     }
 
-    private func process(_ ready: Ready) {
-        if let term = ready.surrenderedLease { host.surrendered(lease: term) }
+    private func process(_ ready: RaftReady) {
+        if let term = ready.surrenderedLease { host.didSurrender(lease: term) }
         for outgoing in ready.messages { send(outgoing) }
         if let ticket = ready.write {
             writes.add(ticket.id, bytes: ticket.bytes, at: now)
@@ -26,9 +26,9 @@ extension ConsensusLoop {
         apply(ready.committed)
         if let snapshot = ready.restore, canApply { restore(snapshot) }
         raft.recordCommit(through: host.lastDurableChange)
-        for read in ready.servedReads { reads.served(read.id, index: read.index) }
+        for read in ready.servedReads { reads.handleServed(read.id, index: read.index) }
         for read in ready.failedReads {
-            reads.failed(read.id, read.reason, retryAt: now + options.timing.heartbeatInterval)
+            reads.handleFailure(read.id, read.reason, retryAt: now + options.timing.heartbeatInterval)
         }
         for proposal in ready.failedProposals { failProposal(proposal.id, proposal.reason) }
     }
@@ -43,7 +43,7 @@ extension ConsensusLoop {
     }
 
     private func failProposal(_ proposal: ProposalID, _ reason: ProposalFailure) {
-        proposals.failed(
+        proposals.handleFailure(
             proposal, reason, retryAt: now + options.timing.heartbeatInterval, limit: options.limits.maxProposalBytes)
     }
 
@@ -59,20 +59,20 @@ extension ConsensusLoop {
                 fail(.entry(entry.index, error))
             }
         }
-        if let last { raft.applied(through: last, at: now) }
+        if let last { raft.didApply(through: last, at: now) }
     }
 
     private func apply(_ entry: LogEntry) throws(UnreadableEntryError) {
         switch entry.payload {
         case .noop, .membership:
-            snapshots.applied(commandBytes: 0)
+            snapshots.recordAppliedEntry(commandBytes: 0)
         case .command(let id, let command):
             let outcome = try host.apply(command, at: entry.position)
-            snapshots.applied(commandBytes: command.count)
+            snapshots.recordAppliedEntry(commandBytes: command.count)
             if host.lastDurableChange == entry.index, entry.index > raft.recordedCommit {
-                proposals.applied(id, outcome, awaitingRecordOf: entry.index)
+                proposals.handleApplied(id, outcome, awaitingRecordOf: entry.index)
             } else {
-                proposals.applied(id, outcome)
+                proposals.handleApplied(id, outcome)
             }
         }
     }
@@ -87,13 +87,13 @@ extension ConsensusLoop {
             try host.restore(snapshot.state, through: snapshot.index)
         } catch {
             problemMonitor.record(refused: snapshot, "\(error)")
-            return raft.rejected(snapshot, at: now)
+            return raft.didReject(snapshot, at: now)
         }
         Log.info(
             "raft: installed a snapshot through index \(snapshot.index) (\(snapshot.state.count) bytes)",
             [.event("snapshot-installed"), .index(snapshot.index.number), .bytes(snapshot.state.count)])
-        raft.restored(snapshot, at: now)
-        proposals.restored()
+        raft.didRestore(snapshot, at: now)
+        proposals.handleSnapshotInstall()
     }
 
     private func takeSnapshot() {
@@ -109,7 +109,7 @@ extension ConsensusLoop {
 
     /// Queues a job for the disk thread. After a failure nothing more is written, so replies that depend on a write are
     /// never sent.
-    func submit(_ job: DiskThread<FileSystem>.Job) {
+    func submit(_ job: RaftDiskWriter<PosixFileSystem>.Job) {
         guard !hasFailed else { return }
         if !disk.submit(job) {
             fail(.storage(.behind))

@@ -2,8 +2,8 @@ import Posix
 
 /// A result that a disk thread or the DNS resolver thread sends to the consensus loop. These events are never dropped,
 /// because each one completes a request of the loop.
-private enum HelperEvent: Sendable {
-    case disk(DiskThread<FileSystem>.Completion)
+private enum DiskOrResolverEvent: Sendable {
+    case disk(RaftDiskWriter<PosixFileSystem>.Completion)
     case resolved(PeerNameResolver.Resolution)
 }
 
@@ -11,12 +11,12 @@ private enum HelperEvent: Sendable {
 /// host), and sends their output. Nothing in it blocks.
 ///
 /// One iteration (a turn) handles, in order: requests and disk completions, control connections, bulk connections,
-/// timers, the core's `Ready`, sending, `ConsensusHost.turn` and unauthenticated connections. Between turns,
-/// `HeartbeatLoop` handles heartbeats.
+/// timers, the core's `RaftReady`, sending, `RaftApplication.turn` and unauthenticated connections. Between turns,
+/// `HeartbeatFastPathLoop` handles heartbeats.
 ///
 /// The clock is read again after requests and messages have been received, so that no read is served under a lease that
 /// expired before the read was requested.
-final class ConsensusLoop<Host: ConsensusHost> {
+final class ConsensusLoop<Host: RaftApplication> {
     private enum Token {
         static var requests: UInt64 { 1 }
         static var helperEvents: UInt64 { 2 }
@@ -30,12 +30,12 @@ final class ConsensusLoop<Host: ConsensusHost> {
 
     let options: RaftNodeOptions
     let host: Host
-    let heartbeatLoop: HeartbeatLoop
+    let heartbeatLoop: HeartbeatFastPathLoop
     let transport: PeerTransport
-    let disk: DiskThread<FileSystem>
+    let disk: RaftDiskWriter<PosixFileSystem>
     var proposals: PendingProposals<Host.Outcome>
-    var reads: PendingReads
-    var writes: OutstandingWrites
+    var reads: PendingLinearizableReads
+    var writes: DiskStallDetector
     var snapshots: SnapshotSchedule
     var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
@@ -44,7 +44,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
     var now: Instant
     private let lock: DirectoryLock
     private let requests: Mailbox<RaftNode<Host>.Request>
-    private let helperEvents: Mailbox<HelperEvent>
+    private let helperEvents: Mailbox<DiskOrResolverEvent>
     private let resolver: PeerNameResolver
     let publish: (RaftStatus) -> Void
     let latencies: RaftLatencyStats
@@ -61,7 +61,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
     private(set) var resumeState: RaftResumeState?
 
     init(
-        _ resources: consuming RaftNodeResources, host: Host, requests: Mailbox<RaftNode<Host>.Request>,
+        _ resources: consuming RaftNodeStartupResources, host: Host, requests: Mailbox<RaftNode<Host>.Request>,
         latencies: RaftLatencyStats, publish: @escaping (RaftStatus) -> Void
     ) throws(RaftNodeError) {
         let options = resources.options
@@ -76,25 +76,25 @@ final class ConsensusLoop<Host: ConsensusHost> {
         now = Instant.now()
         let raft = Raft(
             RaftSettings(id: options.id, timing: options.timing, limits: options.limits, seed: boot),
-            recovered: RecoveredState(
+            recovered: RecoveredRaftState(
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
                 commit: recovered.commit, initialMembership: options.initialMembership),
             resuming: options.inherited?.resumeState, at: now)
         if raft.isCommitUnknown { host.assumeCommitted(raft.unappliedEntries) }
         do throws(SystemError) {
-            let helperEvents = try Mailbox<HelperEvent>(capacity: Self.helperEventCapacity)
+            let helperEvents = try Mailbox<DiskOrResolverEvent>(capacity: Self.helperEventCapacity)
             let resolver = try PeerNameResolver(lookUp: options.lookUp) { helperEvents.post(.resolved($0)) }
             let poller = try SharedPoller()
-            disk = try DiskThread(resources.storage, syncTimes: latencies.syncs) { helperEvents.post(.disk($0)) }
+            disk = try RaftDiskWriter(resources.storage, syncTimes: latencies.syncs) { helperEvents.post(.disk($0)) }
             transport = try PeerTransport(
                 local: .init(
-                    cluster: QualifiedClusterName(
+                    cluster: ClusterNameAndIncarnation(
                         name: options.cluster, incarnationState: Self.incarnationState(of: recovered, options)),
                     id: options.id, incarnation: identity.incarnation, starts: resources.starts),
                 certificate: resources.certificate, listener: resources.listener, registry: recovered.peers,
                 peerStarts: resources.peerStarts, poller: poller,
                 firstToken: Token.firstOfTransport, resolve: { resolver.resolve($0) })
-            heartbeatLoop = try HeartbeatLoop(raft, transport, poller, latencies) { host.leaseExtended($0) }
+            heartbeatLoop = try HeartbeatFastPathLoop(raft, transport, poller, latencies) { host.didExtendLease($0) }
             try poller.add(requests.descriptor, .read, token: Token.requests)
             try poller.add(helperEvents.descriptor, .read, token: Token.helperEvents)
             self.helperEvents = helperEvents
@@ -107,15 +107,15 @@ final class ConsensusLoop<Host: ConsensusHost> {
         self.publish = publish
         self.latencies = latencies
         proposals = PendingProposals(node: options.id, boot: boot)
-        reads = PendingReads(boot: boot)
-        writes = OutstandingWrites(stallTimeout: options.timing.diskStallTimeout)
+        reads = PendingLinearizableReads(boot: boot)
+        writes = DiskStallDetector(stallTimeout: options.timing.diskStallTimeout)
         snapshots = SnapshotSchedule(options.snapshot)
         transport.connect(to: options.peers)
     }
 
     private static func incarnationState(
-        of recovered: NodeStorage<FileSystem>.Recovered, _ options: RaftNodeOptions
-    ) -> QualifiedClusterName.IncarnationState {
+        of recovered: NodeStorage<PosixFileSystem>.Recovered, _ options: RaftNodeOptions
+    ) -> ClusterNameAndIncarnation.IncarnationState {
         if let incarnation = recovered.peers.cluster { return .later(incarnation) }
         let hasNoData =
             recovered.hardState == HardState() && recovered.snapshot == nil && recovered.entries.isEmpty
@@ -135,7 +135,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         return failure
     }
 
-    private func turn(_ events: [HeartbeatLoop.Event]) {
+    private func turn(_ events: [HeartbeatFastPathLoop.Event]) {
         now = Instant.now()
         for event in events {
             switch event.token {
@@ -167,7 +167,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
                 problemMonitor.nextCheck, stopDeadline ?? .distantFuture))
     }
 
-    private func handle(_ events: [HeartbeatLoop.Event], _ priority: PeerTransport.Priority) {
+    private func handle(_ events: [HeartbeatFastPathLoop.Event], _ priority: PeerTransport.Priority) {
         for event in events
         where event.token >= Token.firstOfTransport && transport.priority(of: event.token) == priority {
             transport.handle(token: event.token, readiness: event.readiness, at: now)
@@ -204,7 +204,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
 
     private func shutDown() {
         if isSuspending && !hasFailed { return suspend() }
-        if let lease = raft.status.lease { host.surrendered(lease: lease.term) }
+        if let lease = raft.status.lease { host.didSurrender(lease: lease.term) }
         proposals.failAll(.stopping)
         reads.failAll(.stopping)
         submit(.peerStarts(transport.peerStarts))
@@ -248,10 +248,10 @@ final class ConsensusLoop<Host: ConsensusHost> {
         case .publish(let info): transport.publish(info: info)
         case .peerMessage(let payload, let peer): transport.send(peerMessage: payload, to: peer)
         case .connect(let peers, let removed): transport.connect(to: peers, removed: removed)
-        case .leaseWithdrawn(let term): raft.leaseWithdrawn(term, at: now)
+        case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
         case .leaderReleased(let node, let term, let processGone):
-            raft.leaderReleased(term, by: node, processGone: processGone, at: now)
-        case .borrowerGone(let node, let boot): raft.borrowerGone(node, boot: boot, at: now)
+            raft.handleLeaderRelease(term, by: node, processGone: processGone, at: now)
+        case .handleBorrowerDeath(let node, let boot): raft.handleBorrowerDeath(node, boot: boot, at: now)
         case .stepDown: raft.stepDown(at: now)
         case .deprioritize(let nodes): raft.deprioritize(nodes)
         case .requestLongLease: raft.requestLongLease(at: now)
@@ -270,25 +270,25 @@ final class ConsensusLoop<Host: ConsensusHost> {
         }
     }
 
-    private func handle(_ helperEvent: HelperEvent) {
+    private func handle(_ helperEvent: DiskOrResolverEvent) {
         switch helperEvent {
-        case .resolved(let resolution): transport.resolved(resolution, at: now)
+        case .resolved(let resolution): transport.handleResolution(resolution, at: now)
         case .disk(.written(let ticket)):
-            writes.finished(through: ticket)
-            raft.persisted(ticket, at: now)
-            proposals.recorded(through: raft.recordedCommit)
+            writes.recordCompletion(through: ticket)
+            raft.didPersist(ticket, at: now)
+            proposals.handleDurableCommit(through: raft.recordedCommit)
         case .disk(.diskSpace(let space)):
             isCheckingDiskSpace = false
             problemMonitor.record(space)
             raft.freeLogBytes = space.logBytes == .max ? .max : space.logBytes - writes.bytes
-        case .disk(.snapshotPostponed): snapshots.postponed(at: now)
+        case .disk(.snapshotPostponed): snapshots.recordFailure(at: now)
         case .disk(.snapshotUnreadable(let fault)):
-            snapshots.postponed(at: now)
+            snapshots.recordFailure(at: now)
             problemMonitor.snapshotEncodingError = fault
         case .disk(.snapshotSaved(let snapshot)):
-            snapshots.saved()
+            snapshots.recordSave()
             problemMonitor.snapshotEncodingError = nil
-            raft.snapshotTaken(snapshot, at: now)
+            raft.didTakeSnapshot(snapshot, at: now)
             submit(.compact(before: snapshot.index))
         case .disk(.failed(let error)): fail(.storage(error))
         }
@@ -309,10 +309,10 @@ final class ConsensusLoop<Host: ConsensusHost> {
                 if case .heartbeatReply(let reply) = message, reply.term == raft.term {
                     latencies.recordRoundTrip(reply.stamp, from: sender, at: now)
                 }
-            case .info(let info, let sender): host.received(info: info, from: sender, at: now)
-            case .peerMessage(let payload, let sender): host.received(peerMessage: payload, from: sender)
-            case .hostConnection(let descriptor, let tag): host.received(hostConnection: descriptor, tag)
-            case .processGone(let node): raft.leaderProcessGone(node, at: now)
+            case .info(let info, let sender): host.didReceive(info: info, from: sender, at: now)
+            case .peerMessage(let payload, let sender): host.didReceive(peerMessage: payload, from: sender)
+            case .hostConnection(let descriptor, let tag): host.didReceive(hostConnection: descriptor, tag)
+            case .processGone(let node): raft.handleProcessDeath(node, at: now)
             case .removed: fail(.removed)
             case .registryChanged(let registry): submit(.peers(registry))
             case .peerStartsChanged(let peerStarts): submit(.peerStarts(peerStarts))

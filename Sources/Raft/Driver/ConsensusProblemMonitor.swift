@@ -122,7 +122,7 @@ struct ConsensusProblemMonitor {
     }
 
     private mutating func replicationProblem(_ status: RaftCoreStatus, at now: Instant) -> ConsensusProblem? {
-        let stuck = stuckFollowers.stuck(status, at: now)
+        let stuck = stuckFollowers.detectStuckFollowers(status, at: now)
         if stuck.isEmpty { return nil }
         let names = stuck.map { "node \($0)" }.joined(separator: " and ")
         let isBlocked = !status.membership.hasMajority { !stuck.contains($0) }

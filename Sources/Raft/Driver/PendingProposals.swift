@@ -50,25 +50,25 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         return id
     }
 
-    package mutating func applied(_ id: ProposalID, _ outcome: Outcome) { finish(id, .success(outcome)) }
+    package mutating func handleApplied(_ id: ProposalID, _ outcome: Outcome) { finish(id, .success(outcome)) }
 
     /// Handles an applied proposal, but delays its completion until the commit index on disk reaches `index`, so that a
     /// restart cannot revert the change, or until the proposal's deadline passes. It succeeds either way.
-    package mutating func applied(_ id: ProposalID, _ outcome: Outcome, awaitingRecordOf index: LogIndex) {
+    package mutating func handleApplied(_ id: ProposalID, _ outcome: Outcome, awaitingRecordOf index: LogIndex) {
         guard pending[id] != nil else { return }
         pending[id]!.state = .applied(outcome, at: index)
         unrecorded.insert(id)
     }
 
-    package mutating func recorded(through commit: LogIndex) {
+    package mutating func handleDurableCommit(through commit: LogIndex) {
         for id in unrecorded {
-            if case .applied(let outcome, let index) = pending[id]?.state, index <= commit { applied(id, outcome) }
+            if case .applied(let outcome, let index) = pending[id]?.state, index <= commit { handleApplied(id, outcome) }
         }
     }
 
     /// Handles a failed proposal. If another leader might accept it, it is retried at `retryAt`. Otherwise it completes
     /// with an error. `limit` is the maximum command size to report in that error.
-    package mutating func failed(_ id: ProposalID, _ reason: ProposalFailure, retryAt: Instant, limit: Int) {
+    package mutating func handleFailure(_ id: ProposalID, _ reason: ProposalFailure, retryAt: Instant, limit: Int) {
         switch reason {
         case .notLeader, .handingOver:
             guard pending[id] != nil else { return }
@@ -83,7 +83,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
 
     /// Fails the submitted proposals with an unknown outcome after a snapshot was installed, because entries that the
     /// snapshot covers are never applied individually.
-    package mutating func restored() {
+    package mutating func handleSnapshotInstall() {
         for (id, proposal) in pending {
             switch proposal.state {
             case .proposed: finish(id, .failure(.unknownOutcome))
@@ -103,7 +103,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
             case .proposed:
                 if proposal.deadline <= now { finish(id, .failure(.timedOut)) }
             case .applied(let outcome, _):
-                if proposal.deadline <= now { applied(id, outcome) }
+                if proposal.deadline <= now { handleApplied(id, outcome) }
             case .refused(_, let retryAt):
                 if proposal.deadline <= now {
                     finish(id, .failure(.noLeader))
@@ -120,7 +120,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
     }
 
     package mutating func failAll(_ error: ProposalError) {
-        recorded(through: LogIndex(.max))
+        handleDurableCommit(through: LogIndex(.max))
         for id in pending.keys { finish(id, .failure(error)) }
     }
 

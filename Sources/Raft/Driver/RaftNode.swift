@@ -8,9 +8,9 @@ import Synchronization
 /// Methods may be called from any thread, except that `stop` waits for the consensus thread and must not be called on
 /// it. Each completion is called exactly once and must not block. It runs on the consensus thread, or on the caller's
 /// if the request cannot be queued.
-package final class RaftNode<Host: ConsensusHost>: Sendable {
+package final class RaftNode<Host: RaftApplication>: Sendable {
     package typealias ProposalCompletion = @Sendable (Result<Host.Outcome, ProposalError>) -> Void
-    package typealias ReadCompletion = @Sendable (Result<LogIndex, ReadError>) -> Void
+    package typealias ReadCompletion = @Sendable (Result<LogIndex, LinearizableReadError>) -> Void
 
     enum Request: Sendable {
         case propose([UInt8], deadline: Instant, ProposalCompletion)
@@ -20,9 +20,9 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         case publish([UInt8])
         case peerMessage([UInt8], NodeID)
         case connect([PeerAddress], removed: Set<NodeID>)
-        case leaseWithdrawn(Term)
+        case didWithdrawLease(Term)
         case leaderReleased(NodeID, Term, processGone: Bool)
-        case borrowerGone(NodeID, boot: UInt64)
+        case handleBorrowerDeath(NodeID, boot: UInt64)
         case stepDown
         case deprioritize(Set<NodeID>)
         case transfer(NodeID?, @Sendable (LeadershipTransferError?) -> Void)
@@ -36,11 +36,11 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
 
     /// The address on which this node listens for peers, with the port that was actually bound.
     package let listenAddress: SocketAddress
-    package let identity: NodeIdentity
+    package let identity: DataDirectoryIdentity
     private let limits: RaftLimits
     private let requests: Mailbox<Request>
     private let isClosed = Atomic(false)
-    private let pendingResources: Lock<RaftNodeResources?>
+    private let pendingResources: Lock<RaftNodeStartupResources?>
     private let publishedStatus: Lock<RaftStatus?>
     package let latencies = RaftLatencyStats()
     private let thread = Lock<Thread?>(nil)
@@ -53,7 +53,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
 
     /// Locks and reads the data directory, and opens the peer listener. No thread runs until `start` is called.
     package init(_ options: RaftNodeOptions) throws(RaftNodeError) {
-        let resources = try RaftNodeResources.open(options)
+        let resources = try RaftNodeStartupResources.open(options)
         listenAddress = resources.listenAddress
         identity = resources.storage.identity
         limits = options.limits
@@ -124,8 +124,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     /// been sent yet.
     package func publish(info: [UInt8]) { post(.publish(info)) }
 
-    /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the application (`ConsensusHost`) on one peer.
-    /// Messages arrive in order, but one may be lost along with all that follow it until the nodes reconnect.
+    /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the application (`RaftApplication`) on one
+    /// peer. Messages arrive in order, but one may be lost along with all that follow it until the nodes reconnect.
     package func send(peerMessage: [UInt8], to peer: NodeID) { post(.peerMessage(peerMessage, peer)) }
 
     /// Replaces the list of peer addresses. A node in `removed` that reconnects is notified of its removal and stops.
@@ -135,17 +135,17 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
 
     /// Reports that the application has withdrawn everything tied to the leader lease of `term`, such as virtual
     /// addresses, so that another node can take over without waiting.
-    package func leaseWithdrawn(_ term: Term) { post(.leaseWithdrawn(term)) }
+    package func didWithdrawLease(_ term: Term) { post(.didWithdrawLease(term)) }
 
     /// Reports that `node` has withdrawn everything tied to its leader lease of `term`, such as virtual addresses,
     /// according to another process on that node. This brings the next election forward.
-    package func leaderReleased(_ term: Term, by node: NodeID, processGone: Bool) {
+    package func handleLeaderRelease(_ term: Term, by node: NodeID, processGone: Bool) {
         post(.leaderReleased(node, term, processGone: processGone))
     }
 
     /// Reports that the process of `node` with the random ID `boot` is dead, which frees the virtual addresses that
     /// were lent to it.
-    package func borrowerGone(_ node: NodeID, boot: UInt64) { post(.borrowerGone(node, boot: boot)) }
+    package func handleBorrowerDeath(_ node: NodeID, boot: UInt64) { post(.handleBorrowerDeath(node, boot: boot)) }
 
     /// Steps down as leader, for example because this node has lost its network. Has no effect on a follower.
     package func stepDown() { post(.stepDown) }
@@ -195,7 +195,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         return suspension.withLock { $0 }
     }
 
-    private func run(_ resources: consuming RaftNodeResources, _ host: Host) -> RaftNodeError? {
+    private func run(_ resources: consuming RaftNodeStartupResources, _ host: Host) -> RaftNodeError? {
         let failure: RaftNodeError?
         do throws(RaftNodeError) {
             let loop = try ConsensusLoop(resources, host: host, requests: requests, latencies: latencies) {
@@ -230,7 +230,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
             case .read(_, let completion): completion(.failure(.stopping))
             case .transfer(_, let completion): completion(.notLeader(leader: nil))
             case .change(_, let completion): completion(.notLeader(leader: nil))
-            case .perform, .inspect, .publish, .peerMessage, .connect, .leaseWithdrawn, .leaderReleased, .borrowerGone,
+            case .perform, .inspect, .publish, .peerMessage, .connect, .didWithdrawLease, .leaderReleased, .handleBorrowerDeath,
                 .stepDown,
                 .deprioritize, .requestLongLease, .suspend, .stop:
                 break

@@ -48,7 +48,7 @@ package enum ProposalError: Error, Equatable, Sendable {
     case stopping
 }
 
-package enum ReadError: Error, Equatable, Sendable {
+package enum LinearizableReadError: Error, Equatable, Sendable {
     case noLeader
     case overloaded
     case timedOut

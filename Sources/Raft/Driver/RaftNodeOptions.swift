@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 package struct RaftNodeOptions: Sendable {
-    /// The cluster's name, at most `HandshakeHello.maxClusterNameBytes` long. Nodes with a different cluster name are
+    /// The cluster's name, at most `PeerHandshakeHello.maxClusterNameBytes` long. Nodes with a different cluster name are
     /// refused.
     package var cluster: String
     package var id: NodeID

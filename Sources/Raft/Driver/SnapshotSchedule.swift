@@ -11,7 +11,7 @@ struct SnapshotSchedule {
 
     init(_ policy: SnapshotPolicy) { self.policy = policy }
 
-    mutating func applied(commandBytes: Int) {
+    mutating func recordAppliedEntry(commandBytes: Int) {
         entries += 1
         bytes += UInt64(commandBytes)
     }
@@ -28,10 +28,10 @@ struct SnapshotSchedule {
         return true
     }
 
-    mutating func saved() { isInProgress = false }
+    mutating func recordSave() { isInProgress = false }
 
     /// Records that the snapshot could not be saved. It stays due and is retried after `retryDelay`.
-    mutating func postponed(at now: Instant) {
+    mutating func recordFailure(at now: Instant) {
         isInProgress = false
         entries = max(entries, policy.entries)
         notBefore = now + Self.retryDelay

@@ -11,7 +11,7 @@ package struct StuckFollowerDetector {
     package init() {}
 
     /// Returns the live members whose match index has been stuck for `stuckTimeout`. Call this about once per second.
-    package mutating func stuck(_ status: RaftCoreStatus, at now: Instant) -> [NodeID] {
+    package mutating func detectStuckFollowers(_ status: RaftCoreStatus, at now: Instant) -> [NodeID] {
         guard status.role == .leader else {
             lastProgress = [:]
             return []

@@ -6,7 +6,7 @@ import Posix
 /// A torn or corrupt record counts as missing, which is safe (see `Raft.isCommitUnknown`). An intact but outdated
 /// record would not be safe. Releases before 0.2.0 do not update the file, so it has a name that they delete at
 /// startup.
-struct CommitIndexFile<D: Disk>: Sendable {
+struct CommitIndexFile<D: RaftFileSystem>: Sendable {
     static var name: String { "commit\(temporarySuffix)" }
     private static var version: UInt8 { 1 }
     private static var byteCount: Int { 21 }

@@ -12,7 +12,7 @@ extension NodeStorage {
         _ snapshot: RaftSnapshot, in directory: String, disk: D, owner: Owner, cluster: ClusterIncarnation
     ) throws(StorageError) {
         try expectEmpty(directory, disk)
-        let identity = NodeIdentity(
+        let identity = DataDirectoryIdentity(
             cluster: owner.cluster, node: owner.node, incarnation: owner.newIncarnation, created: owner.created,
             isComplete: true)
         var log = try makeLog(directory, disk, identity, .init())
@@ -24,7 +24,7 @@ extension NodeStorage {
             .reset(LogPosition(term: snapshot.term, index: snapshot.index)),
         ])
         do throws(SystemError) {
-            try disk.replace(PeerRegistry.fileName, in: directory, with: PeerRegistry(cluster: cluster).encoded())
+            try disk.replace(PeerIncarnationFile.fileName, in: directory, with: PeerIncarnationFile(cluster: cluster).encoded())
         } catch { throw .system(error) }
         try save(identity, directory, disk)
     }
@@ -48,7 +48,7 @@ extension NodeStorage {
     package mutating func forceNewCluster(
         after recovered: Recovered, running commands: [[UInt8]], boot: UInt64, cluster: ClusterIncarnation
     ) throws(StorageError) {
-        try save(PeerRegistry(cluster: cluster))
+        try save(PeerIncarnationFile(cluster: cluster))
         var last = recovered.entries.last?.index ?? recovered.snapshot?.index ?? .zero
         let term = recovered.hardState.term.next
         var payloads = commands.enumerated().map { sequence, command in
@@ -61,8 +61,8 @@ extension NodeStorage {
             return LogEntry(term: term, index: last, payload: payload)
         }
         try persist([
-            WriteTicket(
-                id: WriteTicket.ID(1), hardState: HardState(term: term), snapshot: nil, entries: entries)
+            RaftDiskWrite(
+                id: RaftDiskWrite.ID(1), hardState: HardState(term: term), snapshot: nil, entries: entries)
         ])
     }
 }

@@ -5,8 +5,8 @@ import Posix
 ///
 /// The data directory contains `identity`, `lock`, `peers`, `starts`, `peer-starts`, `spare`, `wal/*.wal`,
 /// `wal/commit.tmp` and `snapshots/*.snapshot`.
-package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
-    package let identity: NodeIdentity
+package struct NodeStorage<D: RaftFileSystem>: ~Copyable, Sendable {
+    package let identity: DataDirectoryIdentity
     private let disk: D
     private let directory: String
     private var log: WriteAheadLog<D>
@@ -29,7 +29,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         package var entries: [LogEntry] = []
         /// The persisted commit position, or nil if it is unknown.
         package var commit: LogPosition?
-        package var peers = PeerRegistry()
+        package var peers = PeerIncarnationFile()
         /// The offset at which a torn write was discarded from the end of the log, if any. That write was never
         /// acknowledged.
         package var tornAt: Int?
@@ -53,7 +53,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     }
 
     private init(
-        identity: NodeIdentity, disk: D, directory: String, log: consuming WriteAheadLog<D>,
+        identity: DataDirectoryIdentity, disk: D, directory: String, log: consuming WriteAheadLog<D>,
         commitFile: CommitIndexFile<D>
     ) {
         self.commitFile = commitFile
@@ -71,7 +71,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         _ directory: String, disk: D, owner: Owner, options: WriteAheadLog<D>.Options = .init(),
         into recovered: inout Recovered
     ) throws(StorageError) -> NodeStorage {
-        var identity = try identity(directory, disk, owner)
+        var identity = try loadOrCreateIdentity(directory, disk, owner)
         do throws(SystemError) {
             // Sync the directory, because an earlier process may have written the identity file and exited before it
             // was durable.
@@ -103,7 +103,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     /// Makes the requested Raft writes durable in order. Consecutive writes share a single log sync, unless a snapshot
     /// lies between them.
-    package mutating func persist(_ tickets: [WriteTicket]) throws(StorageError) {
+    package mutating func persist(_ tickets: [RaftDiskWrite]) throws(StorageError) {
         try latchingErrors { (self) throws(StorageError) in try self.write(tickets) }
     }
 
@@ -112,12 +112,12 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         try latchingErrors { (self) throws(StorageError) in try self.removeCovered(before: index) }
     }
 
-    package mutating func save(_ peers: PeerRegistry) throws(StorageError) {
-        try save(peers.encoded(), as: PeerRegistry.fileName)
+    package mutating func save(_ peers: PeerIncarnationFile) throws(StorageError) {
+        try save(peers.encoded(), as: PeerIncarnationFile.fileName)
     }
 
-    package mutating func save(_ peerStarts: PeerStartRegistry) throws(StorageError) {
-        try save(peerStarts.encoded(), as: PeerStartRegistry.fileName)
+    package mutating func save(_ peerStarts: PeerStartHistoryFile) throws(StorageError) {
+        try save(peerStarts.encoded(), as: PeerStartHistoryFile.fileName)
     }
 
     private mutating func save(_ bytes: [UInt8], as name: String) throws(StorageError) {
@@ -158,7 +158,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         }
     }
 
-    private mutating func write(_ tickets: [WriteTicket]) throws(StorageError) {
+    private mutating func write(_ tickets: [RaftDiskWrite]) throws(StorageError) {
         var records: [WALRecord] = []
         for ticket in tickets {
             if let state = ticket.hardState { records.append(.hardState(state)) }
@@ -202,13 +202,13 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     }
 
     /// Loads and verifies the identity file, or creates one that is marked as incomplete.
-    private static func identity(_ directory: String, _ disk: D, _ owner: Owner) throws(StorageError) -> NodeIdentity {
-        guard let bytes = try contents(of: NodeIdentity.fileName, in: directory, disk) else {
+    private static func loadOrCreateIdentity(_ directory: String, _ disk: D, _ owner: Owner) throws(StorageError) -> DataDirectoryIdentity {
+        guard let bytes = try contents(of: DataDirectoryIdentity.fileName, in: directory, disk) else {
             return try newIdentity(directory, disk, owner)
         }
-        let identity: NodeIdentity
-        do throws(BinaryDecodingError) { identity = try NodeIdentity.decode(bytes) } catch {
-            let file = "\(directory)/\(NodeIdentity.fileName)"
+        let identity: DataDirectoryIdentity
+        do throws(BinaryDecodingError) { identity = try DataDirectoryIdentity.decode(bytes) } catch {
+            let file = "\(directory)/\(DataDirectoryIdentity.fileName)"
             throw .damaged(file: file, offset: error.offset, problem: error.problem)
         }
         guard identity.cluster == owner.cluster, identity.node == owner.node else {
@@ -223,33 +223,33 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     private static func newIdentity(
         _ directory: String, _ disk: D, _ owner: Owner
-    ) throws(StorageError) -> NodeIdentity {
+    ) throws(StorageError) -> DataDirectoryIdentity {
         let names: [String]
         do throws(SystemError) { names = try disk.names(in: directory) } catch { throw .system(error) }
         guard !names.contains(logName), !names.contains(snapshotsName) else {
             throw .mismatch(
                 directory: directory,
                 problem:
-                    "holds a log but no file '\(NodeIdentity.fileName)'; restore that file, or empty the directory "
+                    "holds a log but no file '\(DataDirectoryIdentity.fileName)'; restore that file, or empty the directory "
                     + "and let the node rejoin")
         }
-        let identity = NodeIdentity(
+        let identity = DataDirectoryIdentity(
             cluster: owner.cluster, node: owner.node, incarnation: owner.newIncarnation, created: owner.created,
             isComplete: false)
         try save(identity, directory, disk)
         return identity
     }
 
-    static func save(_ identity: NodeIdentity, _ directory: String, _ disk: D) throws(StorageError) {
+    static func save(_ identity: DataDirectoryIdentity, _ directory: String, _ disk: D) throws(StorageError) {
         do throws(SystemError) {
-            try disk.replace(NodeIdentity.fileName, in: directory, with: identity.encoded())
+            try disk.replace(DataDirectoryIdentity.fileName, in: directory, with: identity.encoded())
         } catch { throw .system(error) }
     }
 
     /// Creates the log with its first segment. It is safe to overwrite an interrupted earlier attempt, because no node
     /// has run on that data.
     static func makeLog(
-        _ directory: String, _ disk: D, _ identity: NodeIdentity, _ options: WriteAheadLog<D>.Options
+        _ directory: String, _ disk: D, _ identity: DataDirectoryIdentity, _ options: WriteAheadLog<D>.Options
     ) throws(StorageError) -> WriteAheadLog<D> {
         do throws(SystemError) {
             try disk.createDirectory("\(directory)/\(logName)")
@@ -259,10 +259,10 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
             in: "\(directory)/\(logName)", disk: disk, incarnation: identity.incarnation, options: options)
     }
 
-    private static func peers(_ directory: String, _ disk: D) throws(StorageError) -> PeerRegistry {
-        guard let bytes = try contents(of: PeerRegistry.fileName, in: directory, disk) else { return PeerRegistry() }
-        do throws(BinaryDecodingError) { return try PeerRegistry.decode(bytes) } catch {
-            let file = "\(directory)/\(PeerRegistry.fileName)"
+    private static func peers(_ directory: String, _ disk: D) throws(StorageError) -> PeerIncarnationFile {
+        guard let bytes = try contents(of: PeerIncarnationFile.fileName, in: directory, disk) else { return PeerIncarnationFile() }
+        do throws(BinaryDecodingError) { return try PeerIncarnationFile.decode(bytes) } catch {
+            let file = "\(directory)/\(PeerIncarnationFile.fileName)"
             throw .damaged(file: file, offset: error.offset, problem: error.problem)
         }
     }

@@ -7,7 +7,7 @@ import Synchronization
 final class PreallocatedFile: Sendable {
     let path: String
     let bytes: Int
-    private let file = Lock<FileSystem.File?>(nil)
+    private let file = Lock<PosixFileSystem.File?>(nil)
     private let isFinished = Atomic(false)
     private let thread: Lock<Posix.Thread?>
 
@@ -21,7 +21,7 @@ final class PreallocatedFile: Sendable {
                 name: "prepare",
                 {
                     // Ignore errors. The creation is repeated when the file is needed, and any error is reported then.
-                    let created = try? FileSystem.make(path, filledTo: bytes)
+                    let created = try? PosixFileSystem.make(path, filledTo: bytes)
                     self.file.withLock { $0 = created }
                     self.isFinished.store(true, ordering: .releasing)
                 })
@@ -34,7 +34,7 @@ final class PreallocatedFile: Sendable {
     var hasFailed: Bool { isFinished.load(ordering: .acquiring) && !isReady }
 
     /// Waits for the background thread and returns the file, or nil if it could not be created. Call this at most once.
-    func take() -> FileSystem.File? {
+    func take() -> PosixFileSystem.File? {
         thread.withLock { $0.take() }?.join()
         return file.withLock { $0.take() }
     }

@@ -2,7 +2,7 @@ import Posix
 
 /// Manages the snapshot files of one node. Only the newest snapshot is kept, and it is durable before the log that it
 /// covers is removed.
-package struct SnapshotStore<D: Disk>: Sendable {
+package struct SnapshotStore<D: RaftFileSystem>: Sendable {
     private let disk: D
     private let directory: String
     private let incarnation: UInt64

@@ -28,7 +28,7 @@ struct WALRecovery {
     }
 
     /// Reads one segment. Segments must be read in ascending order.
-    mutating func read<D: Disk>(segment number: UInt64, from disk: D) throws(StorageError) {
+    mutating func read<D: RaftFileSystem>(segment number: UInt64, from disk: D) throws(StorageError) {
         let file = path(number)
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try disk.contents(of: file) } catch { throw .system(error) }

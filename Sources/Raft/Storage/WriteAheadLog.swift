@@ -6,7 +6,7 @@ import Posix
 /// appending the entries that replace it, and a prefix is removed by deleting whole segments that a snapshot covers.
 ///
 /// No method may be called after one has thrown.
-package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
+package struct WriteAheadLog<D: RaftFileSystem>: ~Copyable, Sendable {
     package struct Options: Sendable {
         /// The preallocated size of each segment. A batch that exceeds it gets a larger segment.
         package var segmentBytes: Int
@@ -35,10 +35,10 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     package static func create(
         in directory: String, disk: D, incarnation: UInt64, options: Options = Options()
     ) throws(StorageError) -> WriteAheadLog {
-        let first = try NewSegment(
+        let first = try NewWALSegment(
             number: 1, previousEnd: 0, firstSequence: 1, hardState: HardState(), incarnation: incarnation,
             batchBytes: options.segmentBytes, directory: directory, disk: disk)
-        try NewestSegmentMarker(number: 1).save(in: directory, disk)
+        try NewestWALSegmentMarker(number: 1).save(in: directory, disk)
         return WriteAheadLog(
             disk: disk, directory: directory, incarnation: incarnation, options: options,
             segments: [WALRecovery.Segment(number: 1, highestIndex: .zero)], file: first.file, end: first.end,
@@ -57,7 +57,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
             try disk.removeTemporaries(in: directory, names: names.filter { $0 != CommitIndexFile<D>.name })
             numbers = names.compactMap(WALSegmentHeader.number(ofFile:)).sorted()
         } catch { throw .system(error) }
-        let newest = try NewestSegmentMarker.load(from: directory, disk)
+        let newest = try NewestWALSegmentMarker.load(from: directory, disk)
         guard let last = numbers.last, last >= newest.number else {
             let file = "\(directory)/\(WALSegmentHeader.fileName(newest.number))"
             throw .damaged(file: file, offset: 0, problem: "the newest segment of the write-ahead log is missing")
@@ -78,7 +78,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
             segments: recovery.segments, file: file, end: recovery.end, capacity: recovery.capacity,
             nextSequence: recovery.nextSequence, hardState: recovery.replay.hardState)
         replayed = recovery.replay
-        if newest.number < last { try NewestSegmentMarker(number: last).save(in: directory, disk) }
+        if newest.number < last { try NewestWALSegmentMarker(number: last).save(in: directory, disk) }
         if recovery.isTorn {
             log.tornAt = recovery.end
             try log.roll(reserving: 0)
@@ -169,10 +169,10 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     /// Seals the current segment at its current end and switches to a new one with space for at least `bytes`.
     private mutating func roll(reserving bytes: Int) throws(StorageError) {
         let number = segments[segments.count - 1].number + 1
-        let segment = try NewSegment(
+        let segment = try NewWALSegment(
             number: number, previousEnd: UInt64(end), firstSequence: nextSequence, hardState: hardState,
             incarnation: incarnation, batchBytes: max(options.segmentBytes, bytes), directory: directory, disk: disk)
-        try NewestSegmentMarker(number: number).save(in: directory, disk)
+        try NewestWALSegmentMarker(number: number).save(in: directory, disk)
         segments.append(WALRecovery.Segment(number: number, highestIndex: .zero))
         file = segment.file
         end = segment.end
@@ -183,7 +183,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
 
     private mutating func prepareNext() {
         isPreparingNext = true
-        NewSegment.prepare(
+        NewWALSegment.prepare(
             number: segments[segments.count - 1].number + 1, batchBytes: options.segmentBytes, directory: directory,
             disk: disk)
     }
@@ -191,7 +191,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
 
 /// A newly created, durable segment file. It contains the header and a first batch that repeats the hard state, so that
 /// earlier segments can be deleted.
-private struct NewSegment<D: Disk> {
+private struct NewWALSegment<D: RaftFileSystem> {
     let file: D.File
     let end: Int
     let capacity: Int

@@ -4,12 +4,12 @@ import Posix
 ///
 /// The accepting node replies with a welcome, or sends a refusal with a reason and closes the connection. Raft messages
 /// flow only from the dialing node to the accepting one.
-package struct HandshakeHello: Equatable, Sendable {
+package struct PeerHandshakeHello: Equatable, Sendable {
     package static let maxClusterNameBytes = 128
     static let magic: UInt64 = 0x3154_4652_5747_5721  // The magic's bytes spell "!WGWRFT1".
     package static let version: UInt16 = 1
 
-    package var version = HandshakeHello.version
+    package var version = PeerHandshakeHello.version
     package var cluster: String
     package var from: NodeID
     package var to: NodeID
@@ -26,7 +26,7 @@ package struct HandshakeHello: Equatable, Sendable {
 }
 
 /// The reply to an accepted hello, which identifies the accepting node.
-package struct HandshakeWelcome: Equatable, Sendable {
+package struct PeerHandshakeWelcome: Equatable, Sendable {
     package var from: NodeID
     package var incarnation: UInt64
 
@@ -37,8 +37,8 @@ package struct HandshakeWelcome: Equatable, Sendable {
 }
 
 package enum PeerFrameBody: Equatable, Sendable {
-    case hello(HandshakeHello)
-    case welcome(HandshakeWelcome)
+    case hello(PeerHandshakeHello)
+    case welcome(PeerHandshakeWelcome)
     /// The reason why the connection is about to be closed, for the dialing node to log.
     case refusal(String)
     /// Sent instead of a welcome to notify the dialing node that it was removed from the cluster.
@@ -46,7 +46,7 @@ package enum PeerFrameBody: Equatable, Sendable {
     /// Data that a node publishes about itself, which is opaque to Raft.
     case info([UInt8])
     case message(RaftMessage)
-    /// A message between the applications (`ConsensusHost`) of two nodes, which is opaque to Raft.
+    /// A message between the applications (`RaftApplication`) of two nodes, which is opaque to Raft.
     case peerMessage([UInt8])
 
     package static let maxInfoBytes = 64 << 10
@@ -61,7 +61,7 @@ extension PeerFrameBody {
             switch self {
             case .hello(let hello):
                 writer.write(UInt8(1))
-                writer.write(HandshakeHello.magic)
+                writer.write(PeerHandshakeHello.magic)
                 writer.write(hello.version)
                 writer.write(UInt8(hello.lane == .control ? 0 : 1))
                 writer.write(hello.from)
@@ -97,7 +97,7 @@ extension PeerFrameBody {
         switch try reader.read(UInt8.self) {
         case 1: body = .hello(try reader.readHello())
         case 2:
-            body = .welcome(HandshakeWelcome(from: try reader.readNodeID(), incarnation: try reader.read(UInt64.self)))
+            body = .welcome(PeerHandshakeWelcome(from: try reader.readNodeID(), incarnation: try reader.read(UInt64.self)))
         case 3: body = .refusal(try reader.readString("reason", limit: maxRefusalBytes))
         case 4: body = .info(try reader.readBytes("information", limit: maxInfoBytes))
         case 5: body = .message(try reader.readMessage())
@@ -111,21 +111,21 @@ extension PeerFrameBody {
 }
 
 extension BinaryReader {
-    fileprivate mutating func readHello() throws(BinaryDecodingError) -> HandshakeHello {
-        guard try read(UInt64.self) == HandshakeHello.magic else {
+    fileprivate mutating func readHello() throws(BinaryDecodingError) -> PeerHandshakeHello {
+        guard try read(UInt64.self) == PeerHandshakeHello.magic else {
             throw .unexpected(at: offset - 8, expected: "a gwnode handshake")
         }
         let version = try read(UInt16.self)
         // Only the magic number and the version are fixed across protocol versions. The remaining fields may differ.
-        guard version == HandshakeHello.version else {
-            throw .unexpected(at: offset - 2, expected: "protocol version \(HandshakeHello.version), not \(version)")
+        guard version == PeerHandshakeHello.version else {
+            throw .unexpected(at: offset - 2, expected: "protocol version \(PeerHandshakeHello.version), not \(version)")
         }
         let isBulk = try readBool("lane")
         let from = try readNodeID()
         let to = try readNodeID()
         let incarnation = try read(UInt64.self)
-        let cluster = try readString("name of a cluster", limit: HandshakeHello.maxClusterNameBytes)
-        return HandshakeHello(
+        let cluster = try readString("name of a cluster", limit: PeerHandshakeHello.maxClusterNameBytes)
+        return PeerHandshakeHello(
             cluster: cluster, from: from, to: to, incarnation: incarnation, lane: isBulk ? .bulk : .control)
     }
 }

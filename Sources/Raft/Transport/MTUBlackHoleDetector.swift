@@ -22,7 +22,7 @@ package struct MTUBlackHoleDetector {
 
     /// Records that the connection for log entries and snapshots timed out on unacknowledged data. If the peer was
     /// heard throughout, this counts as a loss of large packets.
-    package mutating func timedOut(at now: Instant) {
+    package mutating func recordTimeout(at now: Instant) {
         if !isSilent(at: now), activeSince + PeerTransport.userTimeout <= now { lostAt = now }
     }
 

@@ -116,7 +116,7 @@ extension BinaryWriter {
         write(bytes: chunk.bytes)
     }
 
-    private mutating func write(kind: UInt8, _ reply: ReadReply) {
+    private mutating func write(kind: UInt8, _ reply: ReadIndexReply) {
         write(kind)
         write(reply.id)
         switch reply.outcome {
@@ -139,7 +139,7 @@ extension BinaryWriter {
         write(stamp.sentAt.nanoseconds)
     }
 
-    private mutating func write(_ id: ReadID) {
+    private mutating func write(_ id: LinearizableReadID) {
         write(id.boot)
         write(id.sequence)
     }
@@ -199,7 +199,7 @@ extension BinaryReader {
             let command = try readBytes("command", limit: RaftCodingLimits.maxCommandBytes)
             return .proposal(ForwardedProposal(id: id, command: command))
         case 15: return .proposalRefused(ProposalRefused(id: try readProposalID(), reason: try readProposalFailure()))
-        case 16: return .readRequest(ReadRequest(id: try readReadID()))
+        case 16: return .readRequest(ReadIndexRequest(id: try readReadID()))
         case 17: return .readReply(try readReadReply())
         case 18: return .longLeaseRequest(LongLeaseRequest(term: try readTerm(), sentAt: try readInstant()))
         case 19: return .longLeaseGrant(LongLeaseGrant(term: try readTerm(), sentAt: try readInstant()))
@@ -273,11 +273,11 @@ extension BinaryReader {
             term: term, last: last, membership: membership, totalBytes: total, offset: start, bytes: bytes)
     }
 
-    private mutating func readReadReply() throws(BinaryDecodingError) -> ReadReply {
+    private mutating func readReadReply() throws(BinaryDecodingError) -> ReadIndexReply {
         let id = try readReadID()
-        guard try readBool("refusal") else { return ReadReply(id: id, outcome: .index(try readLogIndex())) }
-        if try readBool("overload") { return ReadReply(id: id, outcome: .refused(.overloaded)) }
-        return ReadReply(id: id, outcome: .refused(.notLeader(leader: try readOptionalNodeID())))
+        guard try readBool("refusal") else { return ReadIndexReply(id: id, outcome: .index(try readLogIndex())) }
+        if try readBool("overload") { return ReadIndexReply(id: id, outcome: .refused(.overloaded)) }
+        return ReadIndexReply(id: id, outcome: .refused(.notLeader(leader: try readOptionalNodeID())))
     }
 
     private mutating func readStamp() throws(BinaryDecodingError) -> HeartbeatStamp {
@@ -290,8 +290,8 @@ extension BinaryReader {
         Instant(nanoseconds: try read(upTo: RaftCodingLimits.maxNumber, "an instant"))
     }
 
-    private mutating func readReadID() throws(BinaryDecodingError) -> ReadID {
-        ReadID(boot: try read(UInt64.self), sequence: try read(UInt64.self))
+    private mutating func readReadID() throws(BinaryDecodingError) -> LinearizableReadID {
+        LinearizableReadID(boot: try read(UInt64.self), sequence: try read(UInt64.self))
     }
 
     private mutating func readProposalFailure() throws(BinaryDecodingError) -> ProposalFailure {

@@ -29,13 +29,13 @@ final class PeerConnection {
     /// The deadline for completing the handshake, or nil once it is complete.
     var deadline: Instant?
     var parser = PeerFrameParser()
-    var output: SendQueue
-    private let session: BufferedTLSConnection?
+    var output: PeerSendQueue
+    private let session: InMemoryTLSConnection?
     /// The value of `PeerTransport.handshakeStepCount` when this unauthenticated connection last got a handshake step,
     /// so that the one that has waited longest goes next.
     var lastServedStep: UInt64 = 0
-    /// Whether the connection's first bytes have been checked for a `HostConnectionPreface`, which marks traffic that
-    /// is not Raft.
+    /// Whether the connection's first bytes have been checked for a `NonRaftConnectionPreface`, which marks traffic
+    /// that is not Raft.
     var isPrefaceChecked = false
     var isRemoved = false
     /// Whether the socket is registered with the poller for writability.
@@ -49,7 +49,7 @@ final class PeerConnection {
 
     init(
         _ socket: consuming FileDescriptor, token: UInt64, address: SocketAddress, purpose: Purpose,
-        phase: Phase, deadline: Instant, queueLimit: Int, session: BufferedTLSConnection? = nil
+        phase: Phase, deadline: Instant, queueLimit: Int, session: InMemoryTLSConnection? = nil
     ) {
         self.socket = socket
         self.token = token
@@ -58,7 +58,7 @@ final class PeerConnection {
         self.phase = phase
         self.deadline = deadline
         self.session = session
-        output = SendQueue(limit: queueLimit)
+        output = PeerSendQueue(limit: queueLimit)
     }
 
     var descriptor: Int32 { socket.raw }
@@ -114,7 +114,7 @@ final class PeerConnection {
             output.append(bytes)
             return true
         }
-        guard canSendFrames, output.hasCapacity(for: BufferedTLSConnection.maxCiphertextBytes(for: bytes.count)) else {
+        guard canSendFrames, output.hasCapacity(for: InMemoryTLSConnection.maxCiphertextBytes(for: bytes.count)) else {
             return false
         }
         do throws(TLSError) { try session.send(bytes) } catch { return false }
@@ -139,7 +139,7 @@ final class PeerConnection {
 
     /// Sends a final frame unencrypted, for a peer that does not speak TLS.
     func sendFinalPlaintextFrame(_ frame: PeerFrameBody) {
-        output = SendQueue(limit: frame.encoded().count)
+        output = PeerSendQueue(limit: frame.encoded().count)
         output.append(frame.encoded())
         try? flush()
     }

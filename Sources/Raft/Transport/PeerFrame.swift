@@ -42,9 +42,9 @@ package struct PeerFrameParser: Sendable {
 
     /// Consumes and returns the buffered bytes if they are exactly one fast-path heartbeat or reply. Otherwise returns
     /// nil and leaves them for `next`.
-    package mutating func nextFastPathFrame() -> FastPathFrame? {
+    package mutating func nextFastPathFrame() -> FastPathHeartbeatFrame? {
         let first = start
-        guard let frame = bytes.withUnsafeBytes({ FastPathFrame(UnsafeRawBufferPointer(rebasing: $0[first...])) })
+        guard let frame = bytes.withUnsafeBytes({ FastPathHeartbeatFrame(UnsafeRawBufferPointer(rebasing: $0[first...])) })
         else {
             return nil
         }

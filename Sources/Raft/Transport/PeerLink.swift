@@ -7,8 +7,8 @@ final class PeerLink {
     /// The peer's addresses in the order in which to try them. A host name is resolved again when none are left.
     private(set) var candidates: [SocketAddress]
     private let isNumeric: Bool
-    var control = LaneDialer()
-    var bulk = LaneDialer()
+    var control = PeerReconnectStateMachine()
+    var bulk = PeerReconnectStateMachine()
     var packetLoss = MTUBlackHoleDetector()
     var framesDropped: UInt64 = 0
     /// Whether the newest status data that this node published with `publish(info:)` has yet to be sent to this peer.
@@ -34,7 +34,7 @@ final class PeerLink {
     func setCandidates(_ addresses: [SocketAddress]) { candidates = addresses }
 
     /// Records that the expected peer was not reached at `address`, so that the next candidate is tried.
-    func failed(at address: SocketAddress) {
+    func recordFailure(at address: SocketAddress) {
         if !isNumeric, candidates.first == address { candidates.removeFirst() }
     }
 
@@ -52,7 +52,7 @@ final class PeerLink {
 
     private static let acceptanceDelay = Nanoseconds.seconds(1)
 
-    subscript(lane: RaftMessage.Lane) -> LaneDialer {
+    subscript(lane: RaftMessage.Lane) -> PeerReconnectStateMachine {
         get { lane == .control ? control : bulk }
         set { if lane == .control { control = newValue } else { bulk = newValue } }
     }

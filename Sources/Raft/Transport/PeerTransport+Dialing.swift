@@ -12,14 +12,14 @@ extension PeerTransport {
             // again.
             links[peer]![lane].resolve()
             let isResolving = link[lane == .control ? .bulk : .control].state == .resolving
-            if !isResolving, !resolve(link.address) { links[peer]![lane].refused(at: now) }
+            if !isResolving, !resolve(link.address) { links[peer]![lane].recordRefusal(at: now) }
             return
         }
         let token = allocateToken()
-        let session: BufferedTLSConnection?
+        let session: InMemoryTLSConnection?
         do throws(TLSError) { session = try makeSession(.client, at: now) } catch {
             warnThrottled("dial \(peer)", at: now, "raft: cannot connect to node \(peer): \(error)")
-            return links[peer]![lane].refused(at: now)
+            return links[peer]![lane].recordRefusal(at: now)
         }
         do throws(SystemError) {
             let socket = try Socket.startConnecting(to: address)
@@ -54,23 +54,23 @@ extension PeerTransport {
 
     func sendHello(on connection: PeerConnection, _ peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant) {
         connection.phase = .handshake
-        let hello = HandshakeHello(
+        let hello = PeerHandshakeHello(
             cluster: local.cluster.description, from: local.id, to: peer, incarnation: local.incarnation, lane: lane)
         connection.queue(.hello(hello))
         flush(connection, at: now)
     }
 
-    func makeSession(_ role: BufferedTLSConnection.Role, at now: Instant) throws(TLSError) -> BufferedTLSConnection? {
+    func makeSession(_ role: InMemoryTLSConnection.Role, at now: Instant) throws(TLSError) -> InMemoryTLSConnection? {
         guard let certificate else { return nil }
-        return try BufferedTLSConnection(certificate.context(at: now), role)
+        return try InMemoryTLSConnection(certificate.refreshedContext(at: now), role)
     }
 
     /// Handles the result of a host name lookup, whether it succeeded or not.
-    package func resolved(_ resolution: PeerNameResolver.Resolution, at now: Instant) {
+    package func handleResolution(_ resolution: PeerNameResolver.Resolution, at now: Instant) {
         for id in links.keys where links[id]!.address == resolution.address {
             links[id]!.setCandidates(resolution.found)
             for lane in [RaftMessage.Lane.control, .bulk] where links[id]![lane].state == .resolving {
-                links[id]![lane].lost(at: resolution.found.isEmpty ? now + LaneDialer.refusalBackoff : now)
+                links[id]![lane].recordLoss(at: resolution.found.isEmpty ? now + PeerReconnectStateMachine.refusalBackoff : now)
             }
             if resolution.found.isEmpty {
                 warnThrottled(
@@ -84,18 +84,18 @@ extension PeerTransport {
         _ peer: NodeID, _ lane: RaftMessage.Lane, at address: SocketAddress, _ error: SystemError, _ now: Instant
     ) {
         if error.code == ECONNREFUSED {
-            let isGone = links[peer]![lane].foundNoListener(at: now)
+            let isGone = links[peer]![lane].recordNoListener(at: now)
             if isGone, lane == .control { events.append(.processGone(peer)) }
         } else {
-            links[peer]![lane].lost(at: now)
+            links[peer]![lane].recordLoss(at: now)
         }
-        links[peer]!.failed(at: address)
+        links[peer]!.recordFailure(at: address)
         links[peer]!.outboundRefusal = nil
         warnThrottled("dial \(peer)", at: now, "raft: node \(peer) is unreachable: \(error)")
     }
 
     func handleWelcome(
-        _ connection: PeerConnection, by welcome: HandshakeWelcome, as peer: NodeID, _ lane: RaftMessage.Lane,
+        _ connection: PeerConnection, by welcome: PeerHandshakeWelcome, as peer: NodeID, _ lane: RaftMessage.Lane,
         at now: Instant
     ) {
         guard welcome.from == peer else {
@@ -106,12 +106,12 @@ extension PeerTransport {
         }
         connection.phase = .open
         connection.deadline = nil
-        links[peer]![lane].opened(token: connection.token)
+        links[peer]![lane].recordOpen(token: connection.token)
         openedCount += 1
         links[peer]!.needsInfo = true
         needsInfo = true
         if !local.starts.marks.isEmpty {
-            connection.queue(.peerMessage(StartHistoryMessage(history: local.starts, last: lastLogIndex).encoded()))
+            connection.queue(.peerMessage(NodeStartHistoryMessage(history: local.starts, last: lastLogIndex).encoded()))
             flush(connection, at: now)
         }
         guard lane == .control else { return }

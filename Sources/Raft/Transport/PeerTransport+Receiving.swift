@@ -64,7 +64,7 @@ extension PeerTransport {
 
     func dropConnection(_ connection: PeerConnection, _ error: SystemError, at now: Instant) {
         if case .dialed(let peer, .bulk) = connection.purpose, connection.phase == .open, error.code == ETIMEDOUT {
-            links[peer]?.packetLoss.timedOut(at: now)
+            links[peer]?.packetLoss.recordTimeout(at: now)
         }
         dropConnection(connection, error.description, at: now)
     }
@@ -80,8 +80,8 @@ extension PeerTransport {
                     "raft: lost node \(peer): \(reason)",
                     [.event("peer-lost"), .node(peer.number), .reason("\(reason)")])
             }
-            if connection.phase != .open { links[peer]!.failed(at: connection.address) }
-            links[peer]![lane].lost(at: now)
+            if connection.phase != .open { links[peer]!.recordFailure(at: connection.address) }
+            links[peer]![lane].recordLoss(at: now)
         case .unidentified:
             warnThrottled("unknown \(connection.address.ip)", at: now, "raft: \(connection.address) refused: \(reason)")
         case .accepted:
@@ -107,8 +107,8 @@ extension PeerTransport {
         _ peer: NodeID, _ lane: RaftMessage.Lane, at address: SocketAddress, _ reason: String, _ now: Instant
     ) {
         links[peer]!.outboundRefusal = reason
-        links[peer]!.failed(at: address)
-        links[peer]![lane].refused(at: now)
+        links[peer]!.recordFailure(at: address)
+        links[peer]![lane].recordRefusal(at: now)
     }
 
     private func handleFrame(_ body: PeerFrameBody, from connection: PeerConnection, at now: Instant) {
@@ -125,7 +125,7 @@ extension PeerTransport {
             recordRefusal(peer, lane, at: connection.address, "it refuses this node: \(reason)", now)
         case (.removed, .dialed(let peer, let lane), .handshake):
             removeConnection(connection.token)
-            links[peer]![lane].refused(at: now)
+            links[peer]![lane].recordRefusal(at: now)
             events.append(.removed(by: peer))
         case (.message(let message), .accepted(let peer, _), .open):
             recordActivity(peer, at: now)
@@ -143,11 +143,11 @@ extension PeerTransport {
         }
     }
 
-    private func handleHello(_ connection: PeerConnection, _ hello: HandshakeHello, at now: Instant) {
+    private func handleHello(_ connection: PeerConnection, _ hello: PeerHandshakeHello, at now: Instant) {
         if let problem = certificateProblem(of: connection, claiming: hello.from) {
             return refuse(connection, problem, at: now)
         }
-        let remote = QualifiedClusterName(hello.cluster)
+        let remote = ClusterNameAndIncarnation(hello.cluster)
         if remote.name == local.cluster.name, removed.contains(hello.from) {
             return refuseRemovedNode(connection, hello.from, at: now)
         }
@@ -163,7 +163,7 @@ extension PeerTransport {
         connection.phase = .open
         connection.deadline = nil
         connection.parser.maxBodyBytes = PeerFrame.maxBodyBytes
-        let welcome = HandshakeWelcome(from: local.id, incarnation: local.incarnation)
+        let welcome = PeerHandshakeWelcome(from: local.id, incarnation: local.incarnation)
         connection.queue(.welcome(welcome))
         flush(connection, at: now)
     }
@@ -172,14 +172,14 @@ extension PeerTransport {
         links[peer]?.recordActivity(at: now)
     }
 
-    /// Handles `payload` if it is a `StartHistoryMessage`, and returns false if it is meant for the application. A peer
-    /// sends that message before all others, so one whose data directory was rolled back is refused before anything is
-    /// accepted from it.
+    /// Handles `payload` if it is a `NodeStartHistoryMessage`, and returns false if it is meant for the application. A
+    /// peer sends that message before all others, so one whose data directory was rolled back is refused before
+    /// anything is accepted from it.
     private func handleStartHistory(
         _ payload: [UInt8], from peer: NodeID, on connection: PeerConnection, at now: Instant
     ) -> Bool {
         do throws(BinaryDecodingError) {
-            guard let message = try StartHistoryMessage(payload) else { return false }
+            guard let message = try NodeStartHistoryMessage(payload) else { return false }
             switch peerStarts.register(peer, incarnation: registry.incarnations[peer] ?? 0, message) {
             case .known: recordActivity(peer, at: now)
             case .updated:
@@ -203,7 +203,7 @@ extension PeerTransport {
 
     /// Makes a joining node without data permanently adopt the cluster incarnation (the ID that changes when a cluster
     /// is restored) of the first peer whose handshake addresses it by its node ID.
-    private func adoptIncarnation(_ state: QualifiedClusterName.IncarnationState) {
+    private func adoptIncarnation(_ state: ClusterNameAndIncarnation.IncarnationState) {
         guard local.cluster.incarnationState == .unknown, state != .unknown else { return }
         local.cluster.incarnationState = state
         if case .later(let incarnation) = state {
@@ -212,7 +212,7 @@ extension PeerTransport {
         }
     }
 
-    private func refusalReason(for hello: HandshakeHello, from remote: QualifiedClusterName) -> String? {
+    private func refusalReason(for hello: PeerHandshakeHello, from remote: ClusterNameAndIncarnation) -> String? {
         guard remote.isCompatible(with: local.cluster) else {
             let reason = "it belongs to cluster '\(remote)', but this is cluster '\(local.cluster)'"
             guard remote.name == local.cluster.name else { return reason }

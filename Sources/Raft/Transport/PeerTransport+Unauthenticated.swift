@@ -15,8 +15,8 @@ extension PeerTransport {
     /// Accepts new connections and performs one step of one handshake. Outbound connections have priority, followed by
     /// those from a peer's address, and ties go to the one that has waited longest. The poller reports the remaining
     /// connections again in the next loop iteration.
-    package func serveUnauthenticated(_ events: [(token: UInt64, readiness: Readiness)], at now: Instant) {
-        var next: (event: (token: UInt64, readiness: Readiness), rank: (UInt64, UInt64))?
+    package func serveUnauthenticated(_ events: [(token: UInt64, readiness: EpollEvents)], at now: Instant) {
+        var next: (event: (token: UInt64, readiness: EpollEvents), rank: (UInt64, UInt64))?
         for event in events {
             if event.token == listenerToken { accept(at: now) }
             guard let connection = connections[event.token], connection.isUnauthenticated, !divertToHost(connection)
@@ -64,7 +64,7 @@ extension PeerTransport {
         }
         Socket.setNoDelay(socket.raw)
         let token = allocateToken()
-        let session: BufferedTLSConnection?
+        let session: InMemoryTLSConnection?
         do throws(TLSError) { session = try makeSession(.server, at: now) } catch {
             return warnThrottled("accepted", at: now, "raft: \(address) refused: \(error)")
         }

@@ -11,13 +11,13 @@ import TLS
 /// A message that cannot be sent is dropped, because Raft resends whatever still matters.
 package final class PeerTransport {
     package struct LocalNode: Sendable {
-        package var cluster: QualifiedClusterName
+        package var cluster: ClusterNameAndIncarnation
         package var id: NodeID
         package var incarnation: UInt64
-        package var starts: StartHistory
+        package var starts: NodeStartHistory
 
         package init(
-            cluster: QualifiedClusterName, id: NodeID, incarnation: UInt64, starts: StartHistory = StartHistory()
+            cluster: ClusterNameAndIncarnation, id: NodeID, incarnation: UInt64, starts: NodeStartHistory = NodeStartHistory()
         ) {
             self.cluster = cluster
             self.id = id
@@ -31,7 +31,7 @@ package final class PeerTransport {
         case info([UInt8], from: NodeID)
         case peerMessage([UInt8], from: NodeID)
         /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
-        /// cache fetch (see `HostConnectionPreface`). The receiver owns the descriptor.
+        /// cache fetch (see `NonRaftConnectionPreface`). The receiver owns the descriptor.
         case hostConnection(Int32, tag: UInt64)
         /// The peer's connection closed and reconnecting failed with ECONNREFUSED, which proves that its process is
         /// dead.
@@ -40,10 +40,10 @@ package final class PeerTransport {
         case removed(by: NodeID)
         /// The recorded IDs of the cluster or of the peers' data directories have changed, for example on first contact
         /// with a peer, and must be persisted.
-        case registryChanged(PeerRegistry)
+        case registryChanged(PeerIncarnationFile)
         /// The record of the peers' process starts and log lengths, which detects rolled-back data directories, has
         /// changed and must be persisted.
-        case peerStartsChanged(PeerStartRegistry)
+        case peerStartsChanged(PeerStartHistoryFile)
     }
 
     static let controlQueueBytes = 1 << 20
@@ -57,8 +57,8 @@ package final class PeerTransport {
     let poller: SharedPoller
     let listener: FileDescriptor
     let listenerToken: UInt64
-    var registry: PeerRegistry
-    package internal(set) var peerStarts: PeerStartRegistry
+    var registry: PeerIncarnationFile
+    package internal(set) var peerStarts: PeerStartHistoryFile
     var hasUnsavedPeerStarts = false
     /// The last index of the local log. It is sent on each new outbound connection, so that the peer can detect a
     /// rolled-back data directory.
@@ -98,8 +98,8 @@ package final class PeerTransport {
     /// - Parameter resolve: Starts the DNS lookup of an address. The result must be passed to `handleResolution`.
     package init(
         local: LocalNode, certificate: NodeCertificate? = nil, listener: consuming FileDescriptor,
-        registry: PeerRegistry,
-        peerStarts: PeerStartRegistry = PeerStartRegistry(), poller: SharedPoller, firstToken: UInt64,
+        registry: PeerIncarnationFile,
+        peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(), poller: SharedPoller, firstToken: UInt64,
         resolve: @escaping (String) -> Bool
     ) throws(SystemError) {
         self.local = local
@@ -133,8 +133,8 @@ package final class PeerTransport {
         send(.message(message), to: peer, on: message.lane)
     }
 
-    /// Queues a message for the application (`ConsensusHost`) of `peer` on the bulk connection. Returns false if it was
-    /// dropped and will certainly not be sent.
+    /// Queues a message for the application (`RaftApplication`) of `peer` on the bulk connection. Returns false if it
+    /// was dropped and will certainly not be sent.
     @discardableResult
     package func send(peerMessage: [UInt8], to peer: NodeID) -> Bool {
         fits(peerMessage, PeerFrameBody.maxPeerMessageBytes) && send(.peerMessage(peerMessage), to: peer, on: .bulk)
@@ -204,10 +204,10 @@ package final class PeerTransport {
         }
     }
 
-    private static let readEvents: Readiness = [.read, .peerClosed, .hangUp, .error]
+    private static let readEvents: EpollEvents = [.read, .peerClosed, .hangUp, .error]
 
     /// Handles one poller event. Events of unauthenticated connections must go through `serveUnauthenticated`.
-    package func handle(token: UInt64, readiness: Readiness, at now: Instant) {
+    package func handle(token: UInt64, readiness: EpollEvents, at now: Instant) {
         if token == alreadyReadToken {
             alreadyReadToken = nil
             return

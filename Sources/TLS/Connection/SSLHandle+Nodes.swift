@@ -3,7 +3,7 @@ import COpenSSL
 /// Mutual TLS connections, on which both sides present a certificate from the cluster's CA.
 extension SSLHandle {
     /// Creates one side of a mutual TLS connection within the cluster. Returns nil if OpenSSL runs out of memory.
-    init?(_ role: BufferedTLSConnection.Role, of context: ClusterTLSContext, on bio: SharedBIO) {
+    init?(_ role: InMemoryTLSConnection.Role, of context: ClusterTLSContext, on bio: SharedBIO) {
         guard let ssl = gw_ssl_new(context.raw, bio.raw) else { return nil }
         switch role {
         case .client: SSL_set_connect_state(ssl)

@@ -4,7 +4,7 @@ import Posix
 /// fraction of a millisecond.
 package protocol VirtualIPProvider: AnyObject {
     /// The mechanism that stops this machine from serving an address after its lease has expired.
-    var fence: AddressFence { get }
+    var fence: VirtualIPFenceKind { get }
     var canHoldAddresses: Bool { get }
     /// Picks up changes to the machine's network state, such as a recreated interface. Call it before deciding which
     /// virtual addresses to claim or release.
@@ -29,7 +29,7 @@ package protocol VirtualIPProvider: AnyObject {
     var expiryLeadTime: Nanoseconds? { get }
     /// Blocks inbound traffic to `addresses` and replaces any earlier block, so that other held addresses accept new
     /// connections again.
-    func blockIngress(_ block: IngressBlock, for addresses: [IPAddress]) throws(VirtualIPError)
+    func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) throws(VirtualIPError)
     /// Stops serving `address`. It is not an error if the address is already gone.
     func release(_ address: IPAddress) throws(VirtualIPError)
     /// Returns the addresses in `held` that another program has removed since the last call, or that could not be
@@ -48,7 +48,7 @@ extension VirtualIPProvider {
 }
 
 /// The inbound traffic that is blocked for virtual addresses before they move to another node.
-package enum IngressBlock: UInt8, Hashable, Sendable {
+package enum IngressBlockLevel: UInt8, Hashable, Sendable {
     case nothing = 0
     /// SYNs are held for at most a second and then relayed to the node that takes over the virtual address. Established
     /// connections are not affected.
@@ -59,7 +59,7 @@ package enum IngressBlock: UInt8, Hashable, Sendable {
 
 /// The mechanism that stops a node from serving a virtual address after its lease expires. The cases go from strongest
 /// to weakest.
-package enum AddressFence: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
+package enum VirtualIPFenceKind: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
     /// The kernel drops packets for the virtual address once the lease has expired, even if none of the node's
     /// processes is running.
     case kernel = 1
@@ -101,16 +101,16 @@ package struct VirtualIPError: Error, Sendable, CustomStringConvertible {
 
 /// The provider for a node that never holds a virtual address, because it is a witness or an external load balancer
 /// distributes the traffic.
-package final class NullAddressProvider: VirtualIPProvider {
+package final class NullVirtualIPProvider: VirtualIPProvider {
     package init() {}
     package var canHoldAddresses: Bool { false }
-    package var fence: AddressFence { .lease }
+    package var fence: VirtualIPFenceKind { .lease }
     package var hasCarrier: Bool { true }
     package func configure(addresses: [IPAddress], ports: [UInt16]) {}
     package func claim(_ address: IPAddress, until end: Instant) {}
     package func extend(_ held: [IPAddress], until end: Instant) -> Bool { true }
     package func announce(_ address: IPAddress) {}
-    package func blockIngress(_ block: IngressBlock, for addresses: [IPAddress]) {}
+    package func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) {}
     package func release(_ address: IPAddress) {}
     package func lostAddresses(among held: [IPAddress]) -> [IPAddress] { [] }
 }

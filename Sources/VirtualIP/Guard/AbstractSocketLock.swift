@@ -6,7 +6,7 @@ import Posix
 /// releases it when its last descriptor closes, however the owner exits. Other processes identify the owner by
 /// connecting.
 ///
-/// Any user can bind an abstract address, so an owner that may not manage addresses (see `LockOwner`) delays others
+/// Any user can bind an abstract address, so an owner that may not manage addresses (see `AbstractSocketLockOwner`) delays others
 /// only until their timeout. The lock is then bound with a random suffix, and owner lookups check both names.
 struct AbstractSocketLock: ~Copyable {
     /// The listen backlog of the lock's socket. Other processes connect to it to learn who owns the lock, and once it
@@ -72,13 +72,13 @@ struct AbstractSocketLock: ~Copyable {
 
     /// Returns the process that holds the lock `name`, or nil if the lock is free or its owner lacks the privileges to
     /// manage addresses.
-    static func owner(of name: String) -> LockOwner? {
+    static func owner(of name: String) -> AbstractSocketLockOwner? {
         owner(ofExactly: name) ?? variants(of: name).lazy.compactMap { owner(ofExactly: $0) }.first
     }
 
-    private static func owner(ofExactly name: String) -> LockOwner? {
+    private static func owner(ofExactly name: String) -> AbstractSocketLockOwner? {
         guard let socket = socket(), AbstractUnixAddress(name).withSockaddr({ connect(socket.raw, $0, $1) }) == 0,
-            let owner = LockOwner(ofPeer: socket.raw), owner.mayManageAddresses
+            let owner = AbstractSocketLockOwner(ofPeer: socket.raw), owner.mayManageAddresses
         else { return nil }
         return owner
     }

@@ -6,11 +6,11 @@ import Synchronization
 /// on a dedicated thread.
 final class ConnectionImporter: Sendable {
     private enum Message: Sendable {
-        case offer(MigrationOffer, from: NodeID)
+        case offer(ConnectionMigrationOffer, from: NodeID)
         case withdrawn(move: UInt64, by: NodeID)
         case serve([IPAddress], ports: [UInt16])
-        case orphaned(AddressReleaseNotice, NoticeSigningKey, GuardNoticeListener.ReplyAddress)
-        case orphanMessage(OrphanMessage)
+        case orphaned(VirtualIPReleaseNotice, ReleaseNoticeSigningKey, ReleaseNoticeListener.ReplyAddress)
+        case orphanMessage(OrphanConnectionMessage)
         case stop
     }
 
@@ -20,14 +20,14 @@ final class ConnectionImporter: Sendable {
     private static let restoreBatchSize = 256
 
     private let interface: String
-    private let host: any MigrationHost
-    private let stats: MigrationStats
+    private let host: any ConnectionMigrationDelegate
+    private let stats: ConnectionMigrationStats
     private let rebuilder: ConnectionRebuilder?
     private let mailbox: Mailbox<Message>
     private let thread = Lock<Posix.Thread?>(nil)
 
     init(
-        on interface: String, _ host: any MigrationHost, stats: MigrationStats, rebuilder: ConnectionRebuilder?
+        on interface: String, _ host: any ConnectionMigrationDelegate, stats: ConnectionMigrationStats, rebuilder: ConnectionRebuilder?
     ) throws(SystemError) {
         self.interface = interface
         self.host = host
@@ -38,16 +38,16 @@ final class ConnectionImporter: Sendable {
         thread.withLock { $0 = started }
     }
 
-    func offered(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
+    func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
 
     /// Discards the client connections that `node` offered in the migration `move`, because it keeps them after all.
-    func withdrawn(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
+    func handleWithdrawal(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
-    func orphaned(_ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress) {
+    func handleOrphanNotice(_ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, by sender: ReleaseNoticeListener.ReplyAddress) {
         mailbox.post(.orphaned(notice, key, sender))
     }
 
-    func received(_ message: OrphanMessage) { mailbox.post(.orphanMessage(message)) }
+    func handleOrphanMessage(_ message: OrphanConnectionMessage) { mailbox.post(.orphanMessage(message)) }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) { mailbox.post(.serve(addresses, ports: ports)) }
 
@@ -58,7 +58,7 @@ final class ConnectionImporter: Sendable {
 
     private func run() {
         var imports = ImportedConnections()
-        var orphans = OrphanImporter(on: interface)
+        var orphans = OrphanConnectionImporter(on: interface)
         var (addresses, ports): ([IPAddress], [UInt16]) = ([], [])
         func isServed(_ image: TCPConnectionImage) -> Bool {
             addresses.contains(image.local.ip) && ports.contains(image.local.port)
@@ -90,11 +90,11 @@ final class ConnectionImporter: Sendable {
                 case .list(let list):
                     stats.addLost(list.ended.count)
                     let flows = takeOver(list.images.filter(isServed))
-                    rebuilder?.imported(flows, ended: list.flowsToReset(resumed: flows))
+                    rebuilder?.didImport(flows, ended: list.flowsToReset(resumed: flows))
                 case .connections(let recovered):
                     resume(with: recovered.connections)
-                    rebuilder?.imported(Set(recovered.connections.lazy.map(\.flow)), ended: recovered.ended)
-                case .unavailable: rebuilder?.imported([], ended: [])
+                    rebuilder?.didImport(Set(recovered.connections.lazy.map(\.flow)), ended: recovered.ended)
+                case .unavailable: rebuilder?.didImport([], ended: [])
                 }
             }
         }
@@ -104,8 +104,8 @@ final class ConnectionImporter: Sendable {
     /// node now holds.
     ///
     /// - Returns: The 4-tuples of the connections that were restored.
-    private func takeOver(_ images: [TCPConnectionImage]) -> Set<ConnectionRecord.Flow> {
-        var flows: Set<ConnectionRecord.Flow> = []
+    private func takeOver(_ images: [TCPConnectionImage]) -> Set<ConnectionRebuildRecord.Flow> {
+        var flows: Set<ConnectionRebuildRecord.Flow> = []
         for batch in images.chunks(of: Self.restoreBatchSize) {
             let sockets = TCPRepairSocket.restored(batch)
             stats.addLost(batch.count - sockets.count)
@@ -146,11 +146,11 @@ final class ConnectionImporter: Sendable {
 
     /// Gives up imported connections whose virtual addresses never arrived, and sends their 4-tuples to all peers. The
     /// node that does hold the addresses may not know them all, and must reset their clients.
-    private func drop(_ expired: [ConnectionRecord.Flow]) {
+    private func drop(_ expired: [ConnectionRebuildRecord.Flow]) {
         if expired.isEmpty { return }
         Log.warning("vip: dropped \(expired.count) open connections that arrived without their virtual addresses")
         stats.addLost(expired.count)
-        for records in ConnectionRecordBatch.batches(of: expired) {
+        for records in ConnectionRebuildRecordBatch.batches(of: expired) {
             host.send(.abandoned(records.encoded()), to: host.view?.connectedPeers ?? [])
         }
     }

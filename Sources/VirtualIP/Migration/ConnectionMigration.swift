@@ -7,7 +7,7 @@ package final class ConnectionMigration: Sendable {
     package let exporter: ConnectionExporter
     private let importer: ConnectionImporter
     /// Recovers connections after a machine failure. Nil if that feature is disabled.
-    private let recovery: ConnectionRecovery?
+    private let recovery: DeadMachineConnectionRecovery?
 
     /// Starts the threads that move open client connections between nodes.
     ///
@@ -15,11 +15,11 @@ package final class ConnectionMigration: Sendable {
     ///   - interface: The interface that carries the virtual addresses.
     ///   - sharing: Sends connection state to other nodes. Nil if connections need not survive a machine failure.
     package init(
-        on interface: String, _ host: any MigrationHost, sharing: ConnectionRecordPublisher?, resetFilter: ResetFilter?,
-        moves: MigrationStats, rebuilds: RebuildStats
+        on interface: String, _ host: any ConnectionMigrationDelegate, sharing: ConnectionRebuildPublisher?, resetFilter: OutgoingTCPResetFilter?,
+        moves: ConnectionMigrationStats, rebuilds: ConnectionRebuildStats
     ) throws(SystemError) {
         recovery = try sharing.map { sharing throws(SystemError) in
-            ConnectionRecovery(host, sharing, try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds))
+            DeadMachineConnectionRecovery(host, sharing, try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds))
         }
         exporter = ConnectionExporter(host, stats: moves, rebuilder: recovery?.rebuilder)
         importer = try ConnectionImporter(on: interface, host, stats: moves, rebuilder: recovery?.rebuilder)
@@ -36,18 +36,18 @@ package final class ConnectionMigration: Sendable {
 
     /// Passes the held virtual addresses and the Raft status to the code that lets connections survive a machine
     /// failure. Call it at the end of each iteration of the consensus loop.
-    package func turn(_ turn: HostTurnContext, held: [IPAddress]) { recovery?.turn(turn, held: held) }
+    package func turn(_ turn: RaftApplicationTurnContext, held: [IPAddress]) { recovery?.turn(turn, held: held) }
 
-    package func received(_ message: MigrationMessage, from node: NodeID) {
+    package func handleMessage(_ message: ConnectionMigrationMessage, from node: NodeID) {
         switch message {
         case .offer(let offer):
-            importer.offered(offer, by: node)
-            recovery?.rebuilder.moved(offer, by: node)
+            importer.handleOffer(offer, by: node)
+            recovery?.rebuilder.handleOffer(offer, by: node)
         case .acknowledgement(let move, let count):
             exporter.handleAcknowledgement(move: move, by: node, restoredCount: count)
-        case .withdrawn(let move): importer.withdrawn(move: move, by: node)
-        case .shared(let records): recovery?.rebuilder.shared(records, by: node)
-        case .abandoned(let records): recovery?.rebuilder.abandoned(records, by: node)
+        case .withdrawn(let move): importer.handleWithdrawal(move: move, by: node)
+        case .shared(let records): recovery?.rebuilder.handleSharedRecords(records, by: node)
+        case .abandoned(let records): recovery?.rebuilder.handleAbandonedRecords(records, by: node)
         }
     }
 
@@ -55,12 +55,12 @@ package final class ConnectionMigration: Sendable {
 
     /// Handles a notice that another node's gateway was killed and that its guard process has kept the client
     /// connections, which this node can then fetch.
-    package func orphaned(
-        _ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress
+    package func handleOrphanNotice(
+        _ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, by sender: ReleaseNoticeListener.ReplyAddress
     ) {
-        recovery?.rebuilder.orphaned(by: notice.node)
-        importer.orphaned(notice, key: key, by: sender)
+        recovery?.rebuilder.handleKilledGateway(on: notice.node)
+        importer.handleOrphanNotice(notice, key: key, by: sender)
     }
 
-    package func received(_ message: OrphanMessage) { importer.received(message) }
+    package func handleOrphanMessage(_ message: OrphanConnectionMessage) { importer.handleOrphanMessage(message) }
 }

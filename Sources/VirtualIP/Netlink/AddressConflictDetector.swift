@@ -37,7 +37,7 @@ package struct AddressConflictDetector: Sendable {
     package var nextDeadline: Instant { states.values.map(\.nextProbeAt).min() ?? .distantFuture }
 
     /// Returns the held virtual addresses to probe for conflicts now, and schedules their next probes.
-    package mutating func dueProbes(at now: Instant) -> [IPAddress] {
+    package mutating func takeDueProbes(at now: Instant) -> [IPAddress] {
         let due = states.filter { now >= $0.value.nextProbeAt }.keys
         for address in due { Self.recordProbe(&states[address]!, at: now) }
         return due.sorted { ($0.high, $0.low) < ($1.high, $1.low) }

@@ -63,7 +63,7 @@ package final class AddressConflictMonitor: Sendable {
                 if let address = NeighbourPacket.arpSender(bytes) { handleReply(address, sender) }
             }
             while let (address, sender) = nextAdvertisement(&buffer) { handleReply(address, sender) }
-            for address in state.withLock({ $0.detector.dueProbes(at: .now()) }) { sendProbe(for: address) }
+            for address in state.withLock({ $0.detector.takeDueProbes(at: .now()) }) { sendProbe(for: address) }
             if conflicts != before { onChange() }
         }
     }

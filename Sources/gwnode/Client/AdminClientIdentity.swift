@@ -8,7 +8,7 @@ package struct AdminClientIdentity: Sendable {
 
     package init(_ files: NodeCertificateFiles, allowsPipes: Bool) throws(TLSError) {
         let leaf = try PEMFile.certificates(files.certificate, allowsPipes: allowsPipes)[0]
-        guard let member = leaf.uris.compactMap(ClusterIdentity.init).first else {
+        guard let member = leaf.uris.compactMap(ClusterCertificateSubject.init).first else {
             throw TLSError(
                 "\(files.certificate): not a certificate of a gwnode cluster; create one with `gwnode certificates issue`"
             )

@@ -73,13 +73,13 @@ package struct AdminClientOptions: Equatable, Sendable {
     /// no other node can respond.
     package func makeClient(
         _ environment: Environment, singleNode: Bool = false
-    ) throws(CommandError) -> ClusterClient {
+    ) throws(CommandError) -> ClusterAdminClient {
         var addresses = addresses ?? Self.defaultAddresses
         var tokenPath = tokenPath ?? environment.tokenPath
         var certificate = certificate
         let isTokenFromUser = tokenPath != nil
         if let configPath {
-            let bytes = try FileIO.readConfiguration(configPath, as: .node)
+            let bytes = try CommandLineFileIO.readConfiguration(configPath, as: .node)
             do throws(ConfigurationProblems) {
                 let node = try NodeConfiguration.read(bytes, file: configPath)
                 addresses = singleNode ? [node.admin] : Self.addresses(of: node)
@@ -96,7 +96,7 @@ package struct AdminClientOptions: Equatable, Sendable {
         if singleNode && addresses.count != 1 {
             throw CommandError(.usage, "this command needs one node; select it with --config FILE or --admin ADDRESS")
         }
-        return ClusterClient(
+        return ClusterAdminClient(
             addresses: addresses, token: try Self.token(tokenPath, allowsPipes: isTokenFromUser),
             identity: try Self.identity(certificate, allowsPipes: self.certificate != nil))
     }

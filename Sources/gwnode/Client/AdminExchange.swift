@@ -103,8 +103,8 @@ package enum AdminExchange {
     private static func startTLS(
         _ connection: HTTPClientConnection, _ identity: AdminClientIdentity
     ) throws(HTTPClientError) {
-        let session: BufferedTLSConnection
-        do throws(TLSError) { session = try BufferedTLSConnection(identity.context, .client) } catch {
+        let session: InMemoryTLSConnection
+        do throws(TLSError) { session = try InMemoryTLSConnection(identity.context, .client) } catch {
             throw .tlsSetupFailed(error)
         }
         try connection.startTLS(session)

@@ -25,7 +25,7 @@ extension CommandName {
         summary: "Creates or revokes an API key for a consumer.",
         details: """
             The key is the last line of the output, and it is shown only once. A consumer can have \
-            \(Consumers.Limit.keys) keys, so you can rotate a key without downtime.
+            \(APIConsumers.Limit.keys) keys, so you can rotate a key without downtime.
             """,
         examples: [
             ("gwnode consumers key mobile", "Create a key"),

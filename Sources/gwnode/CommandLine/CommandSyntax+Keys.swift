@@ -24,7 +24,7 @@ extension CommandName {
         summary: "Sets a key.",
         details: """
             All nodes share the keys. The command returns when a majority of nodes has the value on disk. A key is \
-            \(KeyName.syntaxDescription). A value has at most \(KeyValueStore.Limit.valueBytes) bytes, and the store at most \
+            \(KeyValueKey.syntaxDescription). A value has at most \(KeyValueStore.Limit.valueBytes) bytes, and the store at most \
             \(KeyValueStore.Limit.keys) keys.
             """,
         examples: [

@@ -5,7 +5,7 @@ package enum HelpText {
 
     package static var overview: String {
         let nameWidth = CommandName.allCases.map(\.rawValue.count).max() ?? 0
-        let topics = CommandTopic.allCases.map { topic in
+        let topics = CommandHelpSection.allCases.map { topic in
             let commands = topic.commands.map { (left: $0.rawValue, right: $0.syntax.summary) }
             return "\(topic.rawValue):\n" + columns(commands, leftWidth: nameWidth)
         }

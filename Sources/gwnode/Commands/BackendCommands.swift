@@ -6,27 +6,27 @@ import Posix
 import State
 
 enum BackendCommands {
-    static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
+    static func list(_ client: ClusterAdminClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
         let upstreams = try client.status().upstreams
         switch format {
         case .json:
             let document = BackendsDocument(upstreams: upstreams)
             Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
         case .table:
-            let lines = StatusReport.backends(upstreams).lines(coloured: Terminal.isColoured)
+            let lines = ClusterStatusFormatter.backends(upstreams).lines(coloured: Terminal.isColoured)
             Terminal.write(lines.map { $0 + "\n" }.joined())
         }
         return .success
     }
 
     static func setMode(
-        _ client: ClusterClient, _ mode: BackendMode, upstream: String?, _ address: SocketAddress, isConfirmed: Bool
+        _ client: ClusterAdminClient, _ mode: BackendAdminMode, upstream: String?, _ address: SocketAddress, isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
         let upstreams = if let upstream { [upstream] } else { try upstreamNames(with: address, client) }
         if mode != .enabled {
             try ConfirmationPrompt.require(
                 for: mode == .draining ? "Drain \(address)" : "Disable \(address)",
-                ImpactWarnings.removingBackend(address.description, from: upstreams, in: try client.status()),
+                ClientDisruptionWarnings.removingBackend(address.description, from: upstreams, in: try client.status()),
                 isConfirmed: isConfirmed)
         }
         guard let body = try? JSONEncoder().encode(BackendModeDocument(mode: mode)) else {
@@ -41,7 +41,7 @@ enum BackendCommands {
     }
 
     static func put(
-        _ client: ClusterClient, _ backend: BackendKey, weight: Int?, mustExist: Bool, ifRevision: Revision?
+        _ client: ClusterAdminClient, _ backend: BackendKey, weight: Int?, mustExist: Bool, ifRevision: ConfigurationRevision?
     ) throws(CommandError) -> ExitCode {
         if mustExist { try requireBackend(backend, client) }
         let body = MemberCommands.encoded(BackendWeightDocument(weight: weight))
@@ -51,11 +51,11 @@ enum BackendCommands {
     }
 
     static func remove(
-        _ client: ClusterClient, _ backend: BackendKey, ifRevision: Revision?, isConfirmed: Bool
+        _ client: ClusterAdminClient, _ backend: BackendKey, ifRevision: ConfigurationRevision?, isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
         try ConfirmationPrompt.require(
             for: "Remove \(backend)",
-            ImpactWarnings.removingBackend(
+            ClientDisruptionWarnings.removingBackend(
                 backend.address.description, from: [backend.upstream], in: try client.status()),
             isConfirmed: isConfirmed)
         var request = AdminClientRequest.delete(target(backend))
@@ -64,7 +64,7 @@ enum BackendCommands {
     }
 
     static func register(
-        _ client: ClusterClient, _ key: RegistrationKey, _ registration: Registration
+        _ client: ClusterAdminClient, _ key: BackendRegistrationKey, _ registration: BackendRegistration
     ) throws(CommandError) -> ExitCode {
         let body = MemberCommands.encoded(RegistrationDocument(registration))
         let response = try client.send(expecting: RegisteredDocument.self, .put(target(key), body))
@@ -74,18 +74,18 @@ enum BackendCommands {
         return .success
     }
 
-    static func deregister(_ client: ClusterClient, _ key: RegistrationKey) throws(CommandError) -> ExitCode {
+    static func deregister(_ client: ClusterAdminClient, _ key: BackendRegistrationKey) throws(CommandError) -> ExitCode {
         _ = try client.send(.delete(target(key)))
         Terminal.write(printable("\(key) is deregistered") + "\n")
         return .success
     }
 
-    private static func target(_ key: RegistrationKey) -> String {
+    private static func target(_ key: BackendRegistrationKey) -> String {
         "/v1/upstreams/\(PercentEncoding.encode(key.upstream))/registrations/\(PercentEncoding.encode(key.id))"
     }
 
     private static func edit(
-        _ client: ClusterClient, _ request: AdminClientRequest, _ successMessage: (UInt64) -> String
+        _ client: ClusterAdminClient, _ request: AdminClientRequest, _ successMessage: (UInt64) -> String
     ) throws(CommandError) -> ExitCode {
         guard let revision = try client.send(expecting: RevisionDocument.self, request).revision else {
             throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
@@ -99,7 +99,7 @@ enum BackendCommands {
             + PercentEncoding.encode(backend.address.description)
     }
 
-    private static func requireBackend(_ backend: BackendKey, _ client: ClusterClient) throws(CommandError) {
+    private static func requireBackend(_ backend: BackendKey, _ client: ClusterAdminClient) throws(CommandError) {
         let upstreams = try client.status().upstreams
         guard let upstream = upstreams.first(where: { $0.name == backend.upstream }) else {
             let hint = NameSuggestion.text(for: backend.upstream, among: upstreams.map(\.name))
@@ -112,7 +112,7 @@ enum BackendCommands {
     }
 
     private static func upstreamNames(
-        with address: SocketAddress, _ client: ClusterClient
+        with address: SocketAddress, _ client: ClusterAdminClient
     ) throws(CommandError) -> [String] {
         let upstreams = try client.status().upstreams
         let names =

@@ -2,7 +2,7 @@ import Admin
 import Posix
 
 enum CacheCommands {
-    static func purge(_ client: ClusterClient, _ document: CachePurgeDocument) throws(CommandError)
+    static func purge(_ client: ClusterAdminClient, _ document: CachePurgeDocument) throws(CommandError)
         -> ExitCode
     {
         _ = try client.send(.post("/v1/cache/purge", MemberCommands.encoded(document)))

@@ -17,8 +17,8 @@ enum CertificateCommands {
         do throws(SystemError) { try makeDirectories(directory) } catch {
             throw CommandError(.failure, "\(error); \(error.hint)")
         }
-        try FileIO.write(key.pem, to: files.key)
-        try FileIO.write(authority.certificate.pem, to: files.certificate, mode: 0o644)
+        try CommandLineFileIO.write(key.pem, to: files.key)
+        try CommandLineFileIO.write(authority.certificate.pem, to: files.certificate, mode: 0o644)
         Terminal.write(
             """
             \(files.certificate): the CA certificate; copy it to every node
@@ -85,8 +85,8 @@ enum CertificateCommands {
     private static func write(
         _ certificate: Certificate, _ key: PrivateKey, to files: IssuedCertificatePaths
     ) throws(CommandError) {
-        try FileIO.write(key.pem, to: files.key)
-        try FileIO.write(certificate.pem, to: files.certificate, mode: 0o644)
+        try CommandLineFileIO.write(key.pem, to: files.key)
+        try CommandLineFileIO.write(certificate.pem, to: files.certificate, mode: 0o644)
     }
 
     /// Returns the host names and IP addresses at which the peer is reached, for its certificate's subject alternative
@@ -100,15 +100,15 @@ enum CertificateCommands {
     }
 
     private static func read(_ nodeFile: String) throws(CommandError) -> NodeConfiguration {
-        let bytes = try FileIO.readConfiguration(nodeFile, as: .node)
+        let bytes = try CommandLineFileIO.readConfiguration(nodeFile, as: .node)
         do throws(ConfigurationProblems) { return try NodeConfiguration.read(bytes, file: nodeFile) } catch {
             throw CommandError(.failure, lines: error.problems.map(\.description))
         }
     }
 
     private static func loadAuthority(_ files: CertificateAuthorityPaths) throws(CommandError) -> CertificateAuthority {
-        let certificate = try FileIO.read(files.certificate)
-        let key = try FileIO.read(files.key)
+        let certificate = try CommandLineFileIO.read(files.certificate)
+        let key = try CommandLineFileIO.read(files.key)
         return try mappingErrors { () throws(TLSError) in
             do throws(TLSError) {
                 return try CertificateAuthority(Certificate.readAll(certificate)[0], PrivateKey.read(key))

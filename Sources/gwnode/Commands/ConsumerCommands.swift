@@ -3,7 +3,7 @@ import Posix
 
 enum ConsumerCommands {
     static func list(
-        _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency
+        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> ExitCode {
         let document = try client.send(expecting: ConsumersDocument.self, .get("/v1/consumers", [], consistency))
         switch format {
@@ -23,7 +23,7 @@ enum ConsumerCommands {
         return .success
     }
 
-    static func put(_ client: ClusterClient, _ name: String, groups: [String]) throws(CommandError) -> ExitCode {
+    static func put(_ client: ClusterAdminClient, _ name: String, groups: [String]) throws(CommandError) -> ExitCode {
         let body = MemberCommands.encoded(ConsumerDocument(groups: groups))
         _ = try client.send(.put(path(of: name), body))
         let groupList = groups.isEmpty ? "no group" : "the groups \(groups.joined(separator: ", "))"
@@ -32,14 +32,14 @@ enum ConsumerCommands {
         return .success
     }
 
-    static func remove(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
+    static func remove(_ client: ClusterAdminClient, _ name: String) throws(CommandError) -> ExitCode {
         _ = try client.send(.delete(path(of: name)))
         Terminal.write(printable("consumer \(name) is removed") + "\n")
         return .success
     }
 
     /// Creates an API key and prints it alone on the last line of the output, so that scripts can extract it.
-    static func makeKey(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
+    static func makeKey(_ client: ClusterAdminClient, _ name: String) throws(CommandError) -> ExitCode {
         let response = try client.send(expecting: NewKeyDocument.self, .post("\(path(of: name))/keys", []))
         Terminal.write(printable("New key for \(name). It will not be shown again:") + "\n")
         Terminal.write(printable(response.key) + "\n")
@@ -47,14 +47,14 @@ enum ConsumerCommands {
     }
 
     static func revokeKey(
-        _ client: ClusterClient, _ name: String, _ key: String
+        _ client: ClusterAdminClient, _ name: String, _ key: String
     ) throws(CommandError) -> ExitCode {
         _ = try client.send(.delete("\(path(of: name))/keys/\(PercentEncoding.encode(key))"))
         Terminal.write(printable("key \(key) of \(name) is revoked") + "\n")
         return .success
     }
 
-    static func setPassword(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
+    static func setPassword(_ client: ClusterAdminClient, _ name: String) throws(CommandError) -> ExitCode {
         let password = try PasswordPrompt.read("New password for \(printable(name)): ")
         _ = try client.send(
             .put("\(path(of: name))/password", MemberCommands.encoded(PasswordDocument(password: password))))
@@ -62,7 +62,7 @@ enum ConsumerCommands {
         return .success
     }
 
-    static func removePassword(_ client: ClusterClient, _ name: String) throws(CommandError) -> ExitCode {
+    static func removePassword(_ client: ClusterAdminClient, _ name: String) throws(CommandError) -> ExitCode {
         _ = try client.send(.delete("\(path(of: name))/password"))
         Terminal.write(printable("the password of \(name) is removed") + "\n")
         return .success

@@ -7,7 +7,7 @@ enum EventsCommand {
     private static let pollIntervalMicroseconds: UInt32 = 500_000
 
     static func run(
-        _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, follow: Bool
+        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, follow: Bool
     ) throws(CommandError) -> ExitCode {
         var last = try show(client, format, consistency, after: 0)
         while follow {
@@ -23,7 +23,7 @@ enum EventsCommand {
     /// Prints the cluster events after number `sequence`, and returns the sequence number from which the next call
     /// continues.
     private static func show(
-        _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency,
+        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency,
         after sequence: UInt64
     ) throws(CommandError) -> UInt64 {
         let request = AdminClientRequest.get("/v1/events", ["after=\(sequence)"], consistency)

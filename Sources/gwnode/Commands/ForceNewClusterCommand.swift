@@ -8,7 +8,7 @@ import State
 /// lost.
 enum ForceNewClusterCommand {
     static func run(configPath: String, isConfirmed: Bool) throws(CommandError) -> ExitCode {
-        let stopped = try StoppedNode(configPath: configPath)
+        let stopped = try OfflineDataDirectory(configPath: configPath)
         let node = stopped.configuration.node
         guard access("\(stopped.directory)/identity", F_OK) == 0 else {
             throw CommandError(
@@ -31,7 +31,7 @@ enum ForceNewClusterCommand {
                 Next: start this node, then add new nodes with new ids (gwnode members add)
 
                 """
-            return StoppedNode.ForcedClusterChange(commands: plan.commands, cluster: incarnation)
+            return OfflineDataDirectory.ForcedClusterChange(commands: plan.commands, cluster: incarnation)
         }
         Terminal.write(report)
         return .success
@@ -45,7 +45,7 @@ enum ForceNewClusterCommand {
         var stateSummary: String
 
         init(
-            _ recovered: NodeStorage<FileSystem>.Recovered, for node: NodeID, in directory: String
+            _ recovered: NodeStorage<PosixFileSystem>.Recovered, for node: NodeID, in directory: String
         ) throws(CommandError) {
             guard recovered.snapshot != nil || !recovered.entries.isEmpty else {
                 throw CommandError(

@@ -5,32 +5,32 @@ import Posix
 enum MemberCommands {
     private static let removalTimeout = Nanoseconds.seconds(10)
 
-    static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
+    static func list(_ client: ClusterAdminClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
         let members = try client.status().nodes
         switch format {
         case .json:
             let document = MembersDocument(members: members)
             Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
         case .table:
-            let lines = MemberReport.table(members).lines(coloured: Terminal.isColoured)
+            let lines = MemberListFormatter.table(members).lines(coloured: Terminal.isColoured)
             Terminal.write(lines.map { $0 + "\n" }.joined())
         }
         return .success
     }
 
     static func add(
-        _ client: ClusterClient, id: UInt64, _ document: NewMemberDocument
+        _ client: ClusterAdminClient, id: UInt64, _ document: NewMemberDocument
     ) throws(CommandError) -> ExitCode {
         _ = try client.send(.put("/v1/members/\(id)", encoded(document)))
         let name = printable(document.name)
         let futureRole = document.votes ? "becomes a voter once it has started and caught up" : "stays a learner"
         Terminal.write("\(name) (\(id)) was added to the cluster; it \(futureRole)\n")
         Terminal.write("Its node file needs `join: true` and these peers:\n")
-        Terminal.write(MemberReport.peers(try client.status().nodes))
+        Terminal.write(MemberListFormatter.peers(try client.status().nodes))
         return .success
     }
 
-    static func promote(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
+    static func promote(_ client: ClusterAdminClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
         _ = try client.send(.put("/v1/members/\(member.id)/vote", []))
         Terminal.write("\(printable(member.name)) (\(member.id)) becomes a voter once it has caught up\n")
@@ -39,11 +39,11 @@ enum MemberCommands {
 
     /// Removes a node from the cluster and waits until it is no longer a member.
     static func remove(
-        _ client: ClusterClient, _ node: String, isConfirmed: Bool
+        _ client: ClusterAdminClient, _ node: String, isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
         try ConfirmationPrompt.require(
-            for: "Permanently remove \(member.name)", ImpactWarnings.removingMember(member, from: try client.status()),
+            for: "Permanently remove \(member.name)", ClientDisruptionWarnings.removingMember(member, from: try client.status()),
             isConfirmed: isConfirmed)
         let name = "\(printable(member.name)) (\(member.id))"
         _ = try client.send(.delete("/v1/members/\(member.id)"))
@@ -66,7 +66,7 @@ enum MemberCommands {
 
 enum LeaderCommands {
     /// Transfers leadership and waits until `node` is the leader, or any other node if `node` is nil.
-    static func transfer(_ client: ClusterClient, to node: String?) throws(CommandError) -> ExitCode {
+    static func transfer(_ client: ClusterAdminClient, to node: String?) throws(CommandError) -> ExitCode {
         let before = try client.status()
         var target: StatusDocument.Node?
         if let node { target = try client.member(node) }

@@ -6,7 +6,7 @@ import Posix
 /// Implements `gwnode explain` and `gwnode route weight`.
 enum RouteCommands {
     static func explain(
-        _ client: ClusterClient, _ request: RequestToExplain, _ format: OutputFormat,
+        _ client: ClusterAdminClient, _ request: RequestToExplain, _ format: OutputFormat,
         _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> ExitCode {
         let parameters = [
@@ -17,13 +17,13 @@ enum RouteCommands {
         let document = try client.send(expecting: ExplanationDocument.self, .get("/v1/explain", query, consistency))
         switch format {
         case .json: Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
-        case .table: Terminal.write(ExplanationReport.text(document))
+        case .table: Terminal.write(RouteExplanationFormatter.text(document))
         }
         return .success
     }
 
     static func setWeight(
-        _ client: ClusterClient, _ edit: RouteWeightEdit, ifRevision: Revision?
+        _ client: ClusterAdminClient, _ edit: RouteWeightEdit, ifRevision: ConfigurationRevision?
     ) throws(CommandError) -> ExitCode {
         let target =
             "/v1/routes/\(PercentEncoding.encode(edit.route))/weights/\(PercentEncoding.encode(edit.upstream))"

@@ -7,13 +7,13 @@ import State
 
 enum SnapshotCommands {
     static func save(
-        _ client: ClusterClient, to file: String, _ consistency: AdminServices.Consistency
+        _ client: ClusterAdminClient, to file: String, _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> ExitCode {
         let response = try client.send(.get("/v1/snapshot", [], consistency))
         let archive = try decoded(response.body, from: "the node's response")
         if file.hasSuffix("/") { throw CommandError(.failure, "\(file) is a directory; name a file in it") }
-        let isPiped = FileIO.isStandardOutput(file)
-        try FileIO.write(response.body, to: file)
+        let isPiped = CommandLineFileIO.isStandardOutput(file)
+        try CommandLineFileIO.write(response.body, to: file)
         let line = "\(isPiped ? "standard output" : printable(file)): \(summary(of: archive))"
         // If the backup goes to standard output, the summary must go to standard error.
         if isPiped { Terminal.writeNotice(line) } else { Terminal.write(line + "\n") }
@@ -41,7 +41,7 @@ enum SnapshotCommands {
     ) throws(CommandError) -> ExitCode {
         let archive = try read(file)
         var state = try replicatedState(of: archive, file)
-        let node = try StoppedNode(configPath: configPath)
+        let node = try OfflineDataDirectory(configPath: configPath)
         guard archive.cluster == node.configuration.cluster else {
             throw CommandError(
                 .failure,
@@ -73,7 +73,7 @@ enum SnapshotCommands {
     }
 
     private static func read(_ file: String) throws(CommandError) -> SnapshotArchive {
-        try decoded(try FileIO.read(file, limit: SnapshotArchive.maxFileBytes), from: file)
+        try decoded(try CommandLineFileIO.read(file, limit: SnapshotArchive.maxFileBytes), from: file)
     }
 
     private static func decoded(_ bytes: [UInt8], from source: String) throws(CommandError) -> SnapshotArchive {

@@ -5,7 +5,7 @@ enum StatusCommand {
     private static let watchIntervalSeconds: UInt32 = 1
 
     static func run(
-        _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, watch: Bool,
+        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, watch: Bool,
         wide: Bool
     ) throws(CommandError) -> ExitCode {
         guard watch else { return try show(client, format, consistency, wide: wide) }
@@ -21,14 +21,14 @@ enum StatusCommand {
     }
 
     private static func show(
-        _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, wide: Bool,
+        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, wide: Bool,
         clearsScreen: Bool = false
     ) throws(CommandError) -> ExitCode {
         let status = try client.status(consistency)
         let text =
             switch format {
             case .json: String(decoding: AdminResponse.json(status).body, as: UTF8.self)
-            case .table: StatusReport.text(status, coloured: Terminal.isColoured, wide: wide)
+            case .table: ClusterStatusFormatter.text(status, coloured: Terminal.isColoured, wide: wide)
             }
         Terminal.write(clearsScreen ? Terminal.clearScreen + text : text)
         return ClusterHealth(status).exitCode

@@ -8,7 +8,7 @@ enum TopCommand {
 
     /// Redraws the live statistics every second. Prints a single sample instead if `once` is set, the format is JSON,
     /// or standard output is not a terminal.
-    static func run(_ client: ClusterClient, _ format: OutputFormat, once: Bool) throws(CommandError) -> ExitCode {
+    static func run(_ client: ClusterAdminClient, _ format: OutputFormat, once: Bool) throws(CommandError) -> ExitCode {
         guard !once, format == .table, Terminal.isInteractive else { return try show(client, format) }
         let signals: SignalDescriptor
         do throws(SystemError) {
@@ -25,27 +25,27 @@ enum TopCommand {
         }
     }
 
-    private static func show(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
+    private static func show(_ client: ClusterAdminClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
         let live = try fetchStats(client)
         switch format {
         case .json: Terminal.write(bytes: AdminResponse.json(live).body)
         case .table:
-            for line in TopReport.lines(live, coloured: Terminal.isColoured) { Terminal.write(line + "\n") }
+            for line in TopScreenFormatter.lines(live, coloured: Terminal.isColoured) { Terminal.write(line + "\n") }
         }
         return .success
     }
 
-    private static func draw(_ client: ClusterClient) {
+    private static func draw(_ client: ClusterAdminClient) {
         let size = Terminal.size
         let lines: [String]
         do throws(CommandError) {
-            lines = TopReport.lines(
+            lines = TopScreenFormatter.lines(
                 try fetchStats(client), coloured: Terminal.isColoured, rows: size?.rows, columns: size?.columns)
         } catch { lines = error.lines }
         Terminal.write(Terminal.clearScreen + lines.joined(separator: "\r\n"))
     }
 
-    private static func fetchStats(_ client: ClusterClient) throws(CommandError) -> LiveDocument {
+    private static func fetchStats(_ client: ClusterAdminClient) throws(CommandError) -> LiveDocument {
         try client.send(expecting: LiveDocument.self, .get("/v1/live"))
     }
 }

@@ -2,7 +2,7 @@ import Admin
 import Posix
 
 enum UpgradeCommand {
-    static func run(_ client: ClusterClient) throws(CommandError) -> ExitCode {
+    static func run(_ client: ClusterAdminClient) throws(CommandError) -> ExitCode {
         let node = try client.send(expecting: NodeDocument.self, .get("/v1/node"))
         Terminal.writeNotice(
             "\(printable(node.name)) (\(node.id)), process \(node.pid), runs version \(node.version)")

@@ -17,8 +17,8 @@ package enum ValidateCommand {
         var problems: [String] = []
         for file in files {
             do throws(CommandError) {
-                let result = validate(try FileIO.readConfiguration(file), file: file) { path throws(CommandError) in
-                    try FileIO.readConfiguration(path, allowsPipes: false)
+                let result = validate(try CommandLineFileIO.readConfiguration(file), file: file) { path throws(CommandError) in
+                    try CommandLineFileIO.readConfiguration(path, allowsPipes: false)
                 }
                 for line in result.warnings { Terminal.writeNotice("\(file): \(line)") }
                 if result.problems.isEmpty { Terminal.write("\(file): \(result.summary)\n") }
@@ -37,7 +37,7 @@ package enum ValidateCommand {
         _ bytes: [UInt8], file: String, readGatewayFile: (String) throws(CommandError) -> [UInt8]
     ) -> ValidationResult {
         do throws(ConfigurationProblems) {
-            guard ConfigurationFileKind(of: bytes) == .node else {
+            guard NodeOrGatewayFileKind(of: bytes) == .node else {
                 let gateway = try GatewayConfiguration.read(bytes, file: file)
                 let findings = gateway.certificateDiagnostics()
                 let problems =

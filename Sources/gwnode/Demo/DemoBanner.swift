@@ -13,10 +13,10 @@ enum DemoBanner {
     ///
     /// - Parameter program: The shell command that runs this binary.
     static func text(
-        _ layout: DemoLayout, _ processes: DemoProcesses, _ status: StatusDocument, program: String
+        _ layout: DemoPortsAndPaths, _ processes: DemoProcesses, _ status: StatusDocument, program: String
     ) -> String {
         let address = layout.virtualAddress
-        let leader = (1...DemoLayout.nodeCount).first { UInt64($0) == status.leader } ?? 1
+        let leader = (1...DemoPortsAndPaths.nodeCount).first { UInt64($0) == status.leader } ?? 1
         let steps = tour(layout, leader: leader, pid: processes.pid("gw\(leader)"), program).enumerated()
         let follower = leader == 1 ? 2 : 1
         return """
@@ -38,10 +38,10 @@ enum DemoBanner {
             """
     }
 
-    private static func tour(_ layout: DemoLayout, leader: Int, pid: Int32?, _ program: String) -> [TourStep] {
+    private static func tour(_ layout: DemoPortsAndPaths, leader: Int, pid: Int32?, _ program: String) -> [TourStep] {
         let curl = "curl http://\(layout.virtualAddress)/"
         let admins = layout.admins.map(\.description).joined(separator: ",")
-        let usesDefaultPorts = layout.basePort == DemoLayout.defaultBasePort
+        let usesDefaultPorts = layout.basePort == DemoPortsAndPaths.defaultBasePort
         let preparation = TourStep(
             description: "Set the addresses of the nodes.", command: "export GWNODE_ADMIN=\(admins)")
         return (usesDefaultPorts ? [] : [preparation]) + [
@@ -61,14 +61,14 @@ enum DemoBanner {
         ]
     }
 
-    private static func processTable(_ layout: DemoLayout, _ processes: DemoProcesses) -> String {
+    private static func processTable(_ layout: DemoPortsAndPaths, _ processes: DemoProcesses) -> String {
         var table = TextTable(columns: [.left, .left, .left, .left])
         func add(_ title: String, _ address: SocketAddress, _ details: String) {
             let pid = processes.pid(title).map { "pid \($0)" } ?? ""
             table.add([title, pid, "http://\(address)/", details].map { TextTable.Cell($0) })
         }
-        for node in 1...DemoLayout.nodeCount { add("gw\(node)", layout.proxy(node), "admin API \(layout.admin(node))") }
-        for number in 1...DemoLayout.backendCount { add("b\(number)", layout.backend(number), "sample backend") }
+        for node in 1...DemoPortsAndPaths.nodeCount { add("gw\(node)", layout.proxy(node), "admin API \(layout.admin(node))") }
+        for number in 1...DemoPortsAndPaths.backendCount { add("b\(number)", layout.backend(number), "sample backend") }
         let lines = table.lines(coloured: false) + ["Logs, files and data: \(layout.directory)"]
         return lines.map { "  \($0)" }.joined(separator: "\n")
     }

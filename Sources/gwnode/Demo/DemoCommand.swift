@@ -22,7 +22,7 @@ enum DemoCommand {
 
     private static func run(directory: String?, basePort: UInt16) throws(DemoError) {
         let signals = try stopSignals()
-        if let occupied = DemoLayout.occupiedAddress(basePort: basePort) {
+        if let occupied = DemoPortsAndPaths.occupiedAddress(basePort: basePort) {
             throw DemoError("\(occupied); stop that listener or choose other ports with --base-port N")
         }
         let isTemporary = directory == nil
@@ -32,7 +32,7 @@ enum DemoCommand {
         } catch {
             throw DemoError("\(error); \(error.hint)")
         }
-        let layout = DemoLayout(directory: dataDirectory, basePort: basePort)
+        let layout = DemoPortsAndPaths(directory: dataDirectory, basePort: basePort)
         try layout.writeFiles()
         guard let binary = executablePath() else { throw DemoError("cannot read /proc/self/exe") }
 
@@ -67,7 +67,7 @@ enum DemoCommand {
     /// Waits until all demo nodes are up and one of them holds the virtual address. Returns nil if the user interrupts
     /// the start.
     private static func waitUntilServing(
-        _ layout: DemoLayout, _ processes: inout DemoProcesses, _ signals: borrowing SignalDescriptor
+        _ layout: DemoPortsAndPaths, _ processes: inout DemoProcesses, _ signals: borrowing SignalDescriptor
     ) throws(DemoError) -> StatusDocument? {
         Terminal.write("starting three nodes and three backends in \(layout.directory)\n")
         let deadline = Instant.now() + startTimeout

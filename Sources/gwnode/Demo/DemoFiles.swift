@@ -3,7 +3,7 @@ import Posix
 
 /// Generates the demo's configuration files. With the default base port, they are identical to those in
 /// `cluster-configs/three-node`.
-extension DemoLayout {
+extension DemoPortsAndPaths {
     package func nodeFile(_ node: Int) -> String {
         let peers = (1...Self.nodeCount).map { peer in
             "        { id: \(peer), name: \"gw\(peer)\", raft: \"\(raft(peer))\", admin: \"\(admin(peer))\" },\n"

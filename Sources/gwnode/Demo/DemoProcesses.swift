@@ -18,21 +18,21 @@ struct DemoProcesses {
     static let restartDelay = Nanoseconds.seconds(5)
     private static let scanInterval = Nanoseconds.seconds(1)
 
-    let layout: DemoLayout
+    let layout: DemoPortsAndPaths
     private let binary: String
     private var children: [SupervisedProcess] = []
     private var nextScan = Instant.zero
 
-    init(layout: DemoLayout, binary: String) {
+    init(layout: DemoPortsAndPaths, binary: String) {
         self.layout = layout
         self.binary = binary
     }
 
     mutating func startAll() throws(DemoError) {
-        for number in 1...DemoLayout.backendCount {
+        for number in 1...DemoPortsAndPaths.backendCount {
             try start("b\(number)", backendArguments(number), logs: "\(layout.directory)/b\(number).log")
         }
-        for node in 1...DemoLayout.nodeCount {
+        for node in 1...DemoPortsAndPaths.nodeCount {
             try start("gw\(node)", nodeArguments(node), logs: layout.log(node))
         }
     }
@@ -132,7 +132,7 @@ struct DemoProcesses {
     /// process.
     private func externallyStartedPIDs() -> [pid_t] {
         let commands =
-            (1...DemoLayout.nodeCount).map(nodeArguments) + (1...DemoLayout.backendCount).map(backendArguments)
+            (1...DemoPortsAndPaths.nodeCount).map(nodeArguments) + (1...DemoPortsAndPaths.backendCount).map(backendArguments)
         let childPIDs = Set(children.map(\.process.pid))
         return runningProcesses().filter { pid in
             !childPIDs.contains(pid) && commands.contains(Array(commandLine(of: pid).dropFirst()))

@@ -8,13 +8,13 @@ import Synchronization
 final class DrillStatusPoller: Sendable {
     private static let intervalMilliseconds: Int32 = 2
 
-    private let samples = Lock<[DrillTimeline.StatusSample]>([])
+    private let samples = Lock<[FailoverDrillTimeline.StatusSample]>([])
     private let isStopping = Atomic(false)
     private let threads = Lock<[Thread]>([])
 
     /// Starts polling the cluster status from each node. Each admin API client in `nodes` must contact exactly one
     /// node.
-    init(_ nodes: [ClusterClient]) throws(SystemError) {
+    init(_ nodes: [ClusterAdminClient]) throws(SystemError) {
         for node in nodes {
             let thread = try Thread(name: "drill-watch") { [self] in
                 while !isStopping.load(ordering: .acquiring) {
@@ -32,16 +32,16 @@ final class DrillStatusPoller: Sendable {
     }
 
     /// Returns the status samples collected since the last call.
-    func takeSamples() -> [DrillTimeline.StatusSample] {
+    func takeSamples() -> [FailoverDrillTimeline.StatusSample] {
         samples.withLock { samples in
             defer { samples = [] }
             return samples
         }
     }
 
-    private func pollStatus(_ node: ClusterClient) {
+    private func pollStatus(_ node: ClusterAdminClient) {
         guard let status = try? node.status(.stale) else { return }
-        let sample = DrillTimeline.StatusSample(
+        let sample = FailoverDrillTimeline.StatusSample(
             at: Instant.now(), term: status.term, leader: status.leader, holders: status.virtualAddresses.map(\.holder))
         samples.withLock { $0.append(sample) }
     }

@@ -20,7 +20,7 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     private struct Results {
-        var completed: [DrillTimeline.Request] = []
+        var completed: [FailoverDrillTimeline.Request] = []
         var oldestPendingStart: Instant?
     }
 
@@ -39,7 +39,7 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     /// Returns the requests that have succeeded or failed since the last call.
-    func takeCompleted() -> [DrillTimeline.Request] {
+    func takeCompleted() -> [FailoverDrillTimeline.Request] {
         results.withLock { results in
             defer { results.completed = [] }
             return results.completed
@@ -50,7 +50,7 @@ final class DrillTrafficGenerator: Sendable {
 
     private func run(_ address: SocketAddress) {
         let request = HTTPClientRequest.serialized(.get, "/", host: "\(address)", userAgent: "gwnode-drill")
-        let fields = FieldTable()
+        let fields = HeaderFieldTable()
         var pending: [PendingRequest] = []
         var due = Instant.now()
         while !isStopping.load(ordering: .acquiring) {
@@ -78,7 +78,7 @@ final class DrillTrafficGenerator: Sendable {
         _ = poll(&polls, nfds_t(polls.count), Int32((remaining + 999_999) / 1_000_000))
     }
 
-    private func advance(_ pending: inout [PendingRequest], _ request: [UInt8], _ fields: borrowing FieldTable) {
+    private func advance(_ pending: inout [PendingRequest], _ request: [UInt8], _ fields: borrowing HeaderFieldTable) {
         var stillPending: [PendingRequest] = []
         for var attempt in pending {
             switch Self.advance(&attempt, request, fields) {
@@ -93,7 +93,7 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     /// Advances one request without blocking. Returns whether it succeeded, or nil if it is still in flight.
-    private static func advance(_ attempt: inout PendingRequest, _ request: [UInt8], _ fields: borrowing FieldTable)
+    private static func advance(_ attempt: inout PendingRequest, _ request: [UInt8], _ fields: borrowing HeaderFieldTable)
         -> Bool?
     {
         var awaited = attempt.socket.pollEntry
@@ -115,7 +115,7 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     private func record(_ startTime: Instant, succeeded: Bool) {
-        let request = DrillTimeline.Request(startTime: startTime, endTime: Instant.now(), succeeded: succeeded)
+        let request = FailoverDrillTimeline.Request(startTime: startTime, endTime: Instant.now(), succeeded: succeeded)
         results.withLock { $0.completed.append(request) }
     }
 }

@@ -39,7 +39,7 @@ final class LocalNodeProcess {
         var argv = Self.readNullSeparated("/proc/\(pid)/cmdline")
         // Detect a process that an in-place upgrade started. Its arguments work only while its predecessor runs, so it
         // must be restarted with `gwnode run` instead.
-        let hasTakenOver = argv.count == 3 && argv[1] == NewProcess.command
+        let hasTakenOver = argv.count == 3 && argv[1] == UpgradeSuccessorProcess.command
         if hasTakenOver { argv[1...] = ["run", "--config", argv[2]] }
         guard let program = Self.readLink("/proc/\(pid)/exe"), let directory = Self.readLink("/proc/\(pid)/cwd") else {
             throw UnusableProcessError(reason: "belongs to another user")
@@ -50,7 +50,7 @@ final class LocalNodeProcess {
         }
         let environment = Self.readNullSeparated("/proc/\(pid)/environ")
         guard let file = Self.nodeFile(argv.dropFirst()),
-            let bytes = try? FileIO.readConfiguration(
+            let bytes = try? CommandLineFileIO.readConfiguration(
                 Self.absolute(file, in: directory), in: { Self.variable($0, in: environment) }),
             let configuration = try? NodeConfiguration.read(bytes, file: Self.absolute(file, in: directory)),
             configuration.cluster == cluster, configuration.node.id.number == node.id
@@ -100,7 +100,7 @@ final class LocalNodeProcess {
     }
 
     private static func nodeFile(_ arguments: ArraySlice<String>) -> String? {
-        guard let invocation = try? Invocation(Array(arguments)), case .run(let path) = invocation else { return nil }
+        guard let invocation = try? CLIInvocation(Array(arguments)), case .run(let path) = invocation else { return nil }
         return path
     }
 

@@ -31,8 +31,8 @@ enum ProxyCommand {
         let workingDirectory = try prepareDirectory(directory)
         defer { if directory == nil { TemporaryDirectory.remove(workingDirectory) } }
         let path = "\(workingDirectory)/\(ProxyCommandConfiguration.nodeFileName)"
-        try FileIO.write(Array(plan.nodeFile.utf8), to: path, mode: 0o644)
-        try FileIO.write(
+        try CommandLineFileIO.write(Array(plan.nodeFile.utf8), to: path, mode: 0o644)
+        try CommandLineFileIO.write(
             Array(plan.gatewayFile.utf8), to: "\(workingDirectory)/\(ProxyCommandConfiguration.gatewayFileName)",
             mode: 0o644)
         defer { Log.flush() }

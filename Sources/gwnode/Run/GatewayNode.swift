@@ -16,17 +16,17 @@ final class GatewayNode: Sendable {
     private static let drainTimeout = Nanoseconds.seconds(30)
 
     let configuration: NodeConfiguration
-    let view: SharedClusterView
+    let view: SharedClusterStateView
     let dataPlane: DataPlaneState
     let workers: WorkerPool
     let prober: HealthProber
     let names: DNSResolverThread
-    let raft: RaftNode<ClusterHost>
-    let mover: AddressMover
+    let raft: RaftNode<GatewayRaftApplication>
+    let mover: VirtualIPMover
     let migration: ConnectionMigration?
     let limits: RateLimitController
     let admin: AdminServer
-    let notices: GuardNoticeListener?
+    let notices: ReleaseNoticeListener?
     private let events: Mailbox<ControlLoop.Event>
     private let control: Posix.Thread
     private let failure = Lock<RaftNodeError?>(nil)
@@ -36,7 +36,7 @@ final class GatewayNode: Sendable {
     let programPath: String
     /// Returns the state and descriptors with which the new process of an in-place upgrade takes over the guard
     /// process, which holds the virtual addresses. Nil if there is no guard process.
-    let passGuard: (@Sendable () -> GuardHandoff?)?
+    let passGuard: (@Sendable () -> VirtualIPGuardUpgradeHandoff?)?
     /// The progress of an in-place upgrade that replaces this process.
     let upgradeState = Lock(UpgradeState.none)
     /// False while this process was started by an in-place upgrade that the old process may still roll back.
@@ -45,7 +45,7 @@ final class GatewayNode: Sendable {
     /// Starts all components, taking over from `oldProcess` if this is an upgrade. Errors are thrown with a one-line
     /// message.
     init(
-        _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, oldProcess: OldProcess?
+        _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, oldProcess: UpgradePredecessorProcess?
     ) throws(StartupError) {
         configPath = path
         programPath = installedPath() ?? ""
@@ -56,39 +56,39 @@ final class GatewayNode: Sendable {
         }
         let token = try GatewayNode.adminToken(configuration)
         let renewals = SharedRegistrationRenewals()
-        let view = SharedClusterView { events.post(.viewChanged) }
+        let view = SharedClusterStateView { events.post(.viewChanged) }
         let migrationSetup = try ConnectionMigrationSetup(configuration)
         let limits = try StartupError.wrap { () throws(SystemError) in try RateLimitController() }
-        var proxy = try ProxyOptions(configuration, migrationSetup, limits.limiter)
+        var proxy = try DataPlaneOptions(configuration, migrationSetup, limits.limiter)
         let cacheSecret = PreSharedKey.random()
         proxy.peerCacheServer = try? TLSServerContext(cacheSecret)
         let dataPlane = DataPlaneState(
-            firstStep: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
+            roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
         if proxy.peerCacheServer != nil { dataPlane.reportExtension.update { $0.cacheSecret = cacheSecret } }
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in
             try WorkerPool(proxy, table: dataPlane.emptyTable())
         }
-        let localOffer = UpgradeOffer(configuration, workers: workers.count, guardVersion: GuardCommand.version)
+        let localOffer = UpgradeOffer(configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)
         let inherited = try oldProcess?.takeOver(configuration, localOffer, version: gwnodeVersion)
         workers.inherit(inherited?.listeners ?? [:])
         let raft = try Self.makeRaft(configuration, inheriting: inherited?.raft)
         workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
-        let addressProblems = AddressProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
+        let addressProblems = VirtualIPProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
         // The virtual address controller is created on this thread so that its errors fail the startup. Only the
         // consensus thread uses it afterwards.
         nonisolated(unsafe) let virtualIP = try VirtualAddressSetup.makeController(
             configuration, workers, migrationSetup.descriptorStore, inheriting: inherited?.guard,
             onChange: { raft.perform { _ in } }, reportProblems: addressProblems.report)
-        let noticeKey = NoticeSigningKey.random()
+        let noticeKey = ReleaseNoticeSigningKey.random()
         let migration = try migrationSetup.makeMigration(raft, workers, view)
-        let mover = AddressMover(
+        let mover = VirtualIPMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
             exporter: migration?.exporter)
-        passGuard = (virtualIP as? GuardAddressController)?.makeHandoff
-        let setGuardPeers = (virtualIP as? GuardAddressController)?.setNoticePeers
+        passGuard = (virtualIP as? GuardVirtualIPController)?.handOffGuard
+        let setGuardPeers = (virtualIP as? GuardVirtualIPController)?.setNoticePeers
         let prober = try Self.makeProber(dataPlane, events)
         let names = try StartupError.wrap { () throws(SystemError) in
-            try DNSResolverThread(DNSSources(servers: configuration.nameServers)) { events.post(.perform {}) }
+            try DNSResolverThread(DNSConfigurationSources(servers: configuration.nameServers)) { events.post(.perform {}) }
         }
 
         self.configuration = configuration
@@ -105,7 +105,7 @@ final class GatewayNode: Sendable {
         notices = VirtualAddressSetup.makeNoticeListener(
             on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration)
         let services = NodeAdminServices(
-            configuration, view: view, dataPlane: dataPlane, liveStats: LiveStatsStore(), raft: raft,
+            configuration, view: view, dataPlane: dataPlane, liveStats: LiveTrafficStatsStore(), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
             upgrades: upgrades, limiter: limits.limiter)
         let encryptionKeys = EncryptionKeyInbox()
@@ -120,7 +120,7 @@ final class GatewayNode: Sendable {
                     isUpgrade: inherited != nil,
                     notifyWatchers: { admin.notifySubscribers() }
                 ) { peers in
-                    setGuardPeers?(NoticePeers(node: configuration.node.id, key: noticeKey, peers: peers))
+                    setGuardPeers?(ReleaseNoticeRecipients(node: configuration.node.id, key: noticeKey, peers: peers))
                 }
             }
         }
@@ -131,7 +131,7 @@ final class GatewayNode: Sendable {
         do throws(RaftNodeError) {
             try raft.start(
                 makeHost: {
-                    ClusterHost(
+                    GatewayRaftApplication(
                         on: $0, virtualIP: virtualIP, noticeKey: noticeKey, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys,
@@ -164,7 +164,7 @@ final class GatewayNode: Sendable {
 
     private static func makeRaft(
         _ configuration: NodeConfiguration, inheriting inherited: InheritedRaftState?
-    ) throws(StartupError) -> RaftNode<ClusterHost> {
+    ) throws(StartupError) -> RaftNode<GatewayRaftApplication> {
         try StartupError.wrap { () throws(SystemError) in try makeDirectories(configuration.dataDirectory) }
         var options = try RaftNodeOptions(configuration)
         options.inherited = inherited

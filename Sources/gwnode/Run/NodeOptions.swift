@@ -10,7 +10,7 @@ import Synchronization
 import TLS
 import VirtualIP
 
-extension ProxyOptions {
+extension DataPlaneOptions {
     init(
         _ configuration: NodeConfiguration, _ migrationSetup: ConnectionMigrationSetup, _ limiter: RateLimiter
     ) throws(StartupError) {
@@ -23,11 +23,11 @@ extension ProxyOptions {
                     + "`ulimit -Hn`)")
         }
         self.init(
-            workers: workers, limits: ProxyLimits(limits, workers: workers),
-            timings: ProxyTimings(amongNodesWith: RaftTiming(configuration.timing)),
+            workers: workers, limits: ConnectionLimits(limits, workers: workers),
+            timings: DataPlaneTimings(amongNodesWith: RaftTiming(configuration.timing)),
             engine: try StartupError.wrap { () throws(SystemError) in try configuration.engine.resolved() },
             accessLog: configuration.accessLog, descriptorStore: migrationSetup.descriptorStore,
-            sharing: migrationSetup.sharing,
+            connectionPublisher: migrationSetup.sharing,
             limiter: limiter, cache: ResponseCache(memoryLimit: configuration.limits.cacheBytes))
     }
 }
@@ -47,12 +47,12 @@ extension RaftNodeOptions {
             })
         certificate = configuration.certificate
         timing = RaftTiming(configuration.timing)
-        lookUp = DNSSources(servers: configuration.nameServers).lookUp
+        lookUp = DNSConfigurationSources(servers: configuration.nameServers).lookUp
     }
 }
 
 extension RaftTiming {
-    init(_ profile: TimingProfile) {
+    init(_ profile: FailoverTimingProfile) {
         switch profile {
         case .fast: self = .fast
         case .lan: self = .lan

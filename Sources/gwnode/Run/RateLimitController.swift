@@ -30,7 +30,7 @@ final class RateLimitController: Sendable {
 
     /// Passes changes of Raft role and connectivity to the rate limit thread. Call on the control thread after every
     /// cluster event.
-    func update(_ view: ClusterView?) {
+    func update(_ view: ClusterStateView?) {
         guard let view else { return }
         let current = RateLimitCoordinator.ClusterSnapshot(view)
         let hasChanged = lastClusterState.withLock { lastClusterState in
@@ -41,7 +41,7 @@ final class RateLimitController: Sendable {
     }
 
     /// Queues a rate limit message from another node. Called on the consensus thread.
-    func received(_ message: [UInt8], from node: NodeID) { events.post(.message(message, node)) }
+    func enqueue(_ message: [UInt8], from node: NodeID) { events.post(.message(message, node)) }
 
     /// Sends the unreported request counts to the other nodes and stops the rate limit thread. Later requests are
     /// admitted or rejected from local state alone.
@@ -70,7 +70,7 @@ final class RateLimitController: Sendable {
                 case .clusterChanged(let lastClusterState): agent.update(lastClusterState, at: now)
                 case .message(let bytes, let node):
                     do throws(BinaryDecodingError) {
-                        agent.handle(try RateLimitMessage(decoding: bytes), from: node, at: now)
+                        agent.handle(try RateLimitSyncMessage(decoding: bytes), from: node, at: now)
                     } catch {
                         Log.debug("limits: cannot decode a message from node \(node): \(error)")
                     }
@@ -80,16 +80,16 @@ final class RateLimitController: Sendable {
                     // Admit or reject the requests that were queued while the rate limit thread was stopping, so that
                     // none waits forever.
                     for case .check(let limitRequest) in events.drain() { agent.check(limitRequest, at: now) }
-                    return perform(agent.turn(at: now))
+                    return perform(agent.advance(at: now))
                 }
             }
-            perform(agent.turn(at: now))
+            perform(agent.advance(at: now))
         }
     }
 }
 
 extension RateLimitCoordinator.ClusterSnapshot {
-    fileprivate init(_ view: ClusterView) {
+    fileprivate init(_ view: ClusterStateView) {
         let raft = view.raft
         let role: Role =
             if raft.role == .leader, raft.hasQuorum {

@@ -23,7 +23,7 @@ enum RunCommand {
 
     /// Runs the node as the new process of an upgrade, taking over from the old process that started this one.
     static func takeOver(configPath: String) -> ExitCode {
-        guard let oldProcess = OldProcess() else { return .failure }
+        guard let oldProcess = UpgradePredecessorProcess() else { return .failure }
         defer { Log.flush() }
         do throws(StartupError) {
             return try run(configPath, in: oldProcess)
@@ -37,7 +37,7 @@ enum RunCommand {
     /// Runs the node until it stops.
     ///
     /// - Parameter oldProcess: The process to take over from, or nil for a fresh start.
-    private static func run(_ path: String, in oldProcess: OldProcess?) throws(StartupError) -> ExitCode {
+    private static func run(_ path: String, in oldProcess: UpgradePredecessorProcess?) throws(StartupError) -> ExitCode {
         // nohup(1) sets SIGHUP to be ignored, and an ignored signal is never delivered. Restore the default so that
         // reloading still works.
         signal(SIGHUP, SIG_DFL)
@@ -138,7 +138,7 @@ enum RunCommand {
 
     private static func read(_ path: String) throws(StartupError) -> NodeConfiguration {
         let bytes: [UInt8]
-        do throws(CommandError) { bytes = try FileIO.readConfiguration(path, as: .node) } catch {
+        do throws(CommandError) { bytes = try CommandLineFileIO.readConfiguration(path, as: .node) } catch {
             throw StartupError(error.lines.joined(separator: "\n"))
         }
         do throws(ConfigurationProblems) { return try NodeConfiguration.read(bytes, file: path) } catch {

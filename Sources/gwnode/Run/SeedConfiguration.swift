@@ -26,7 +26,7 @@ struct SeedConfiguration: Sendable {
     init(path: String) throws(LoadError) {
         self.path = path
         let bytes: [UInt8]
-        do throws(SystemError) { bytes = try readFile(path, limit: ClusterCommand.Limit.sourceBytes) } catch {
+        do throws(SystemError) { bytes = try readFile(path, limit: ClusterStateCommand.Limit.sourceBytes) } catch {
             throw .unreadable(error)
         }
         do throws(ConfigurationProblems) {
@@ -43,12 +43,12 @@ struct SeedConfiguration: Sendable {
 
     /// The Raft command that installs this gateway file as the first configuration. It has no effect if the cluster
     /// already has one.
-    var command: ClusterCommand { .applyConfiguration(Self.change(source, configuration, author: path)) }
+    var command: ClusterStateCommand { .applyConfiguration(Self.change(source, configuration, author: path)) }
 
     private static func change(
         _ source: String, _ configuration: GatewayConfiguration, author: String
     ) -> ConfigurationChange {
         ConfigurationChange(
-            source: source, configuration: configuration, expectedRevision: Revision.none, author: author, at: .now())
+            source: source, configuration: configuration, expectedRevision: ConfigurationRevision.none, author: author, at: .now())
     }
 }

@@ -11,12 +11,12 @@ final class FaultyNode {
     private let transport: PeerTransport
 
     init(_ id: Int, of cluster: TestCluster) throws {
-        var recovered = NodeStorage<FileSystem>.Recovered()
+        var recovered = NodeStorage<PosixFileSystem>.Recovered()
         let incarnation = try cluster.storage(of: id, into: &recovered).identity.incarnation
         term = recovered.hardState.term
         poller = try SharedPoller()
         transport = try PeerTransport(
-            local: .init(cluster: QualifiedClusterName("test"), id: NodeID(UInt64(id)), incarnation: incarnation),
+            local: .init(cluster: ClusterNameAndIncarnation("test"), id: NodeID(UInt64(id)), incarnation: incarnation),
             listener: try Socket.listen(on: SocketAddress("127.0.0.1:0")!), registry: recovered.peers, poller: poller,
             firstToken: 1, resolve: { _ in true })
         transport.connect(to: cluster.nodes.map { PeerAddress(id: NodeID(UInt64($0.id)), address: "\($0.raft)") })
@@ -42,10 +42,10 @@ final class FaultyNode {
 extension TestCluster {
     /// Opens the storage of a node, which must not be running.
     func storage(
-        of id: Int, into recovered: inout NodeStorage<FileSystem>.Recovered
-    ) throws -> NodeStorage<FileSystem> {
-        let owner = NodeStorage<FileSystem>.Owner(
+        of id: Int, into recovered: inout NodeStorage<PosixFileSystem>.Recovered
+    ) throws -> NodeStorage<PosixFileSystem> {
+        let owner = NodeStorage<PosixFileSystem>.Owner(
             cluster: "test", node: NodeID(UInt64(id)), newIncarnation: 1, created: "now")
-        return try NodeStorage.open("\(directory)/data/gw\(id)", disk: FileSystem(), owner: owner, into: &recovered)
+        return try NodeStorage.open("\(directory)/data/gw\(id)", disk: PosixFileSystem(), owner: owner, into: &recovered)
     }
 }

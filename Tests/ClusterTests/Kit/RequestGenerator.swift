@@ -14,9 +14,9 @@ struct RequestGenerator {
     }
 
     private static let byteLimits = [
-        Consumers.Limit.nameBytes, KeyValueStore.Limit.nameBytes, GatewayLimits.nameBytes,
-        ClusterCommand.Limit.addressBytes,
-        CachePurge.Limit.pathBytes, IssuerKeys.Limit.urlBytes,
+        APIConsumers.Limit.nameBytes, KeyValueStore.Limit.nameBytes, GatewayLimits.nameBytes,
+        ClusterStateCommand.Limit.addressBytes,
+        CachePurgeSelector.Limit.pathBytes, ReplicatedJWTIssuerKeys.Limit.urlBytes,
     ]
     private static let boundaryNumbers = [
         "-1", "0", "1", "1000", "1001", "3600", "3601", "65535", "65536", "4294967296", "4611686018427387905",

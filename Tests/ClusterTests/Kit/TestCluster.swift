@@ -28,7 +28,7 @@ final class TestCluster {
     let directory: String
     /// The Raft timing of the nodes. With `cautious`, a busy machine rarely causes a spurious election. `wan` is for
     /// tests that tolerate no election, and takes two seconds longer to start.
-    let timing: TimingProfile
+    let timing: FailoverTimingProfile
     let virtualAddress: SocketAddress
     private(set) var nodes: [Node]
     private(set) var backends: [Backend]
@@ -38,7 +38,7 @@ final class TestCluster {
     /// Starts the backends and all nodes, and waits until the virtual address is served. `extraSettings` is added to
     /// every node file.
     init(
-        nodes count: Int = 3, backends backendCount: Int = 3, timing: TimingProfile = .cautious,
+        nodes count: Int = 3, backends backendCount: Int = 3, timing: FailoverTimingProfile = .cautious,
         extraSettings: String = ""
     ) throws {
         self.timing = timing

@@ -2,8 +2,8 @@ import Glibc
 import Posix
 import Raft
 
-/// A `Disk` that serves a fixed set of files from memory and discards all writes.
-struct ReadOnlyMemoryDisk: Disk {
+/// A `RaftFileSystem` that serves a fixed set of files from memory and discards all writes.
+struct ReadOnlyMemoryDisk: RaftFileSystem {
     struct File: Sendable {}
 
     /// The file contents, keyed by path.

@@ -8,7 +8,7 @@ import Testing
 /// Tests the deadlines of an admin connection with a simulated clock.
 @Suite final class AdminConnectionTests {
     private let pair: AdminSocketPair
-    private let fields = FieldTable()
+    private let fields = HeaderFieldTable()
     private let start = Instant.zero + .seconds(1000)
 
     init() throws { pair = try AdminSocketPair(at: start) }

@@ -96,7 +96,7 @@ extension AdminServerTests {
             for complete in batch { complete() }
         }
         #expect(statuses.withLock { $0 } == [UInt16](repeating: 200, count: 100))
-        #expect(node.storage.withLock { $0.state.revision } == Revision(102))
+        #expect(node.storage.withLock { $0.state.revision } == ConfigurationRevision(102))
     }
 
     @Test func matchingIfNoneMatchGives304() throws {

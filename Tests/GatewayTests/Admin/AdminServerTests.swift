@@ -224,7 +224,7 @@ import Testing
         }
         #expect(try put("/v1/keys", "").hasPrefix("HTTP/1.1 405 "))
         #expect(try exchange(head("GET /v1/keys?prefix=%20")).hasPrefix("HTTP/1.1 400 "))
-        #expect(node.storage.withLock { $0.keys.revision } == KeyRevision(1))
+        #expect(node.storage.withLock { $0.keys.revision } == KeyValueRevision(1))
     }
 
     @Test func backendModesAreSet() throws {

@@ -110,7 +110,7 @@ import Testing
 /// Tests the output side of an event stream with a simulated clock.
 @Suite final class AdminStreamOutputTests {
     private let pair: AdminSocketPair
-    private let fields = FieldTable()
+    private let fields = HeaderFieldTable()
     private let start = Instant.zero + .seconds(1000)
 
     init() throws {

@@ -60,24 +60,24 @@ import Testing
 
     @Test(arguments: AdminOperation.allCases)
     func allButPublicOperationsRequireToken(operation: AdminOperation) throws {
-        func find(_ authorization: String?) throws -> AdminAction {
+        func find(_ authorization: String?) throws -> ParsedAdminOperation {
             let path = operation.endpoint.template.split(separator: "/").map { $0.hasPrefix("{") ? "1" : String($0) }
             let request = AdminRequest(
                 method: operation.endpoint.method, path: path,
                 fields: .init(host: "127.0.0.1", authorization: authorization), author: "127.0.0.1")
-            return try AdminAction.parse(request, allowedHosts: [], token: AdminToken(Self.text))
+            return try ParsedAdminOperation.parse(request, allowedHosts: [], token: AdminToken(Self.text))
         }
         for authorization in [nil, "Bearer \(Self.text)x"] {
             do {
                 _ = try find(authorization)
                 #expect([.getDashboard, .getLiveness, .getReadiness].contains(operation))
             } catch {
-                let response = try #require(error as? AdminAction.Rejection).response
+                let response = try #require(error as? ParsedAdminOperation.Rejection).response
                 #expect(response.status == 401 && response.challenge == "Bearer realm=\"gwnode\"")
             }
         }
         do { _ = try find("Bearer \(Self.text)") } catch {
-            #expect(try #require(error as? AdminAction.Rejection).response.status != 401)
+            #expect(try #require(error as? ParsedAdminOperation.Rejection).response.status != 401)
         }
     }
 }

@@ -67,7 +67,7 @@ import Testing
             { upstreams: [{ name: "a", backends: ["app:80", { service: "_http._tcp.app" }, "10.0.0.1:80"] }] }
             """
         let backend = BackendKey(upstream: "a", address: SocketAddress("10.0.0.1:80")!)
-        let edited = try BackendEdit.remove(backend).applied(to: text)
+        let edited = try BackendConfigurationEdit.remove(backend).applied(to: text)
         #expect(edited?.contains("[\"app:80\", { service: \"_http._tcp.app\" }, ]") == true, "\(edited as Any)")
     }
 

@@ -47,7 +47,7 @@ import Testing
         """
 
     @Test(arguments: [
-        (BackendEdit.put(key("10.0.0.3:80"), weight: 7), lines, added),
+        (BackendConfigurationEdit.put(key("10.0.0.3:80"), weight: 7), lines, added),
         (
             .put(key("10.0.0.4:80"), weight: nil), added,
             added.replacing("7 },", with: "7 },\n            { address: \"10.0.0.4:80\" },")
@@ -76,27 +76,27 @@ import Testing
         ),
         (.put(key("10.0.0.1:80"), weight: 3), "['10.0.0.1:80']", "[{ address: \"10.0.0.1:80\", weight: 3 }]"),
     ])
-    func changesOnlyTheEditedBackend(edit: BackendEdit, before: String, after: String) throws {
+    func changesOnlyTheEditedBackend(edit: BackendConfigurationEdit, before: String, after: String) throws {
         let edited = try #require(try edit.applied(to: Self.file(before)))
         #expect(edited == Self.file(after))
         _ = try GatewayConfiguration.read(Array(edited.utf8), file: "edited")
     }
 
     @Test func redundantEditChangesNothing() throws {
-        #expect(try BackendEdit.put(Self.key("10.0.0.1:80"), weight: nil).applied(to: Self.file(Self.lines)) == nil)
-        #expect(try BackendEdit.put(Self.key("10.0.0.2:80"), weight: 5).applied(to: Self.file(Self.lines)) == nil)
+        #expect(try BackendConfigurationEdit.put(Self.key("10.0.0.1:80"), weight: nil).applied(to: Self.file(Self.lines)) == nil)
+        #expect(try BackendConfigurationEdit.put(Self.key("10.0.0.2:80"), weight: 5).applied(to: Self.file(Self.lines)) == nil)
     }
 
     @Test func unknownNameErrorListsKnownNames() {
         let text = Self.file(Self.lines)
-        #expect(throws: BackendEdit.EditError.unknownUpstream("aqp", known: ["other", "app"])) {
-            try BackendEdit.remove(Self.key("10.0.0.1:80", upstream: "aqp")).applied(to: text)
+        #expect(throws: BackendConfigurationEdit.EditError.unknownUpstream("aqp", known: ["other", "app"])) {
+            try BackendConfigurationEdit.remove(Self.key("10.0.0.1:80", upstream: "aqp")).applied(to: text)
         }
         let unknown = Self.key("10.0.0.9:80")
-        #expect(throws: BackendEdit.EditError.unknownBackend(unknown, known: ["10.0.0.1:80", "10.0.0.2:80"])) {
-            try BackendEdit.remove(unknown).applied(to: text)
+        #expect(throws: BackendConfigurationEdit.EditError.unknownBackend(unknown, known: ["10.0.0.1:80", "10.0.0.2:80"])) {
+            try BackendConfigurationEdit.remove(unknown).applied(to: text)
         }
-        #expect(throws: BackendEdit.EditError.unreadable) { try BackendEdit.remove(unknown).applied(to: "{") }
+        #expect(throws: BackendConfigurationEdit.EditError.unreadable) { try BackendConfigurationEdit.remove(unknown).applied(to: "{") }
     }
 
     /// After any sequence of additions and removals, the text is a valid file with exactly the expected backends.
@@ -109,11 +109,11 @@ import Testing
         for _ in 0..<30 {
             let key = Self.key("10.0.0.\(1 + random.below(5)):80")
             if random.below(3) == 0, expected[key.address] != nil {
-                text = try BackendEdit.remove(key).applied(to: text) ?? text
+                text = try BackendConfigurationEdit.remove(key).applied(to: text) ?? text
                 expected[key.address] = nil
             } else {
                 let weight = Int(1 + random.below(9))
-                text = try BackendEdit.put(key, weight: weight).applied(to: text) ?? text
+                text = try BackendConfigurationEdit.put(key, weight: weight).applied(to: text) ?? text
                 expected[key.address] = weight
             }
             let upstream = try GatewayConfiguration.read(Array(text.utf8), file: "edited").upstreams[1]

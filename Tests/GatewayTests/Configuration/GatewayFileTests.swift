@@ -107,10 +107,10 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
                     ejection: EjectionPolicy(
                         consecutiveFailures: 7, excessPercent: 20, minimumRequests: 50, interval: .seconds(5),
                         time: .seconds(1), maximumTime: .seconds(60), maximumPercent: 30),
-                    limits: LoadLimits(
+                    limits: UpstreamConcurrencyLimits(
                         requests: 100, requestsPerBackend: 50, queue: 20, queueTimeout: .seconds(3)),
                     slowStart: .seconds(30),
-                    sticky: StickySessions(
+                    sticky: StickySessionSettings(
                         cookie: "where", secret: "sixteen bytes at least", isSecure: true, sameSite: .none,
                         maximumAge: .seconds(3600)))
             ],

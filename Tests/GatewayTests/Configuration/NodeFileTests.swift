@@ -65,7 +65,7 @@ private func problems(in text: String) -> [String] {
             configuration.accessLog
                 == AccessLogOptions(
                     destination: .file(path: "/etc/gwnode/log/access.log"),
-                    content: AccessLogContent(format: .json, fields: [.status, .requestId], successPercent: 5)))
+                    content: AccessLogContentSettings(format: .json, fields: [.status, .requestId], successPercent: 5)))
         #expect(configuration.logLevel == .warning)
         #expect(configuration.logFormat == .json)
     }
@@ -82,7 +82,7 @@ private func problems(in text: String) -> [String] {
         #expect(try read(file(rest: "accessLog: {to: 'off'}")).accessLog == nil)
         #expect(
             try read(file(rest: "accessLog: {to: 'stdout'}")).accessLog
-                == AccessLogOptions(destination: .standardOutput, content: AccessLogContent(format: .combined)))
+                == AccessLogOptions(destination: .standardOutput, content: AccessLogContentSettings(format: .combined)))
         #expect(
             problems(in: file(rest: "accessLog: {to: 'file', format: 'xml'}"))
                 == [

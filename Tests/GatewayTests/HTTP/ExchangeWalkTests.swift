@@ -91,7 +91,7 @@ private struct ExchangeWalk {
         if upstream != .none { events.append(.timeout(.total)) }
         if exchange.canRetrySafely { events.append(.retry(.backendRefused(503))) }
         if exchange.canRetry { events.append(.declinedByBackend) }
-        let delivery = RequestDelivery.allCases[random.below(RequestDelivery.allCases.count)]
+        let delivery = RequestDeliveryProgress.allCases[random.below(RequestDeliveryProgress.allCases.count)]
         switch upstream {
         case .none: return events
         case .connecting:

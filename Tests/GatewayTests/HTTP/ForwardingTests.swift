@@ -87,7 +87,7 @@ import Testing
 
     @Test func responseOfUnknownLengthIsChunkedForTheClient() throws {
         let message = "HTTP/1.0 200 OK\r\nServer: x\r\nConnection: close, X-A\r\nX-A: 1\r\nKeep-Alive: 5\r\n\r\n"
-        let settings = ResponseWriteSettings(
+        let settings = ResponseHeadWriteOptions(
             framing: .chunked, announcesClose: false, clientVersion: .http11,
             date: HTTPDate(WallTime(millisecondsSince1970: 784_111_777_000)))
         #expect(
@@ -126,7 +126,7 @@ import Testing
         return try #require(message.rewritten(head, context))
     }
 
-    private func forwarded(response text: String, _ settings: ResponseWriteSettings) throws -> String {
+    private func forwarded(response text: String, _ settings: ResponseHeadWriteOptions) throws -> String {
         let message = Message(text)
         let head = try message.responseHead(to: .get)
         return try #require(message.rewritten(head, settings))

@@ -5,10 +5,10 @@ import Testing
 @testable import GatewayTestKit
 
 @Suite struct GRPCCallTests {
-    private func call(_ fields: String) throws -> GRPCCall? {
+    private func call(_ fields: String) throws -> GRPCRequestInfo? {
         let message = Message("POST /a.B/C HTTP/1.1\r\nHost: test\r\n\(fields)\r\n")
         let head = try message.requestHead()
-        return GRPCCall(head, of: UnsafeRawBufferPointer(message.bytes), message.fields)
+        return GRPCRequestInfo(head, of: UnsafeRawBufferPointer(message.bytes), message.fields)
     }
 
     private static let types: [(String, Bool)] = [

@@ -54,7 +54,7 @@ import Testing
     }
 
     private func checkBody(
-        _ message: Message, _ framing: BodyFraming, of sender: BodySender, from start: Int,
+        _ message: Message, _ framing: BodyFraming, of sender: BodyOrigin, from start: Int,
         _ random: inout MessageMutator,
         _ name: String
     ) {
@@ -118,7 +118,7 @@ import Testing
         guard case .complete(let head) = message.parseResponse(to: .get) else { return }
         _ = message.body(framing: head.traits.framing, of: .backend, from: head.byteCount)
         let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-        let settings = ResponseWriteSettings(
+        let settings = ResponseHeadWriteOptions(
             framing: framing, announcesClose: false, clientVersion: .http11,
             date: HTTPDate(WallTime(millisecondsSince1970: 0)))
         guard let forwarded = message.rewritten(head, settings) else { return }

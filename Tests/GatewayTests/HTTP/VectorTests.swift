@@ -62,8 +62,8 @@ import Testing
     }
 
     /// Returns the settings that the exchange would choose for an HTTP/1.1 client with a persistent connection.
-    private func settings(_ head: ResponseHead) -> ResponseWriteSettings {
-        ResponseWriteSettings(
+    private func settings(_ head: ResponseHead) -> ResponseHeadWriteOptions {
+        ResponseHeadWriteOptions(
             framing: head.traits.framing == .untilClose ? .chunked : head.traits.framing, announcesClose: false,
             clientVersion: .http11, date: HTTPDate(WallTime(millisecondsSince1970: 0)))
     }

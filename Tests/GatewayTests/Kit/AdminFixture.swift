@@ -14,9 +14,9 @@ import VirtualIP
 final class FakeNode: Sendable {
     struct FakeStorage {
         var state = ClusterState()
-        var modes: [BackendKey: BackendMode] = [:]
+        var modes: [BackendKey: BackendAdminMode] = [:]
         var lastUpload: ConfigurationUpload?
-        var memberRequests: [MemberChange.Request] = []
+        var memberRequests: [MemberChangeCommand.Request] = []
         var transferTargets: [NodeID?] = []
         var keys = KeyValueStore()
 
@@ -118,7 +118,7 @@ final class FakeNode: Sendable {
     private var registrations: AdminServices.RegistrationServices {
         AdminServices.RegistrationServices(
             put: { key, registration, completion in
-                let change = RegistrationChange(
+                let change = BackendRegistrationChange(
                     key: key, registration: registration, at: WallTime(millisecondsSince1970: 0))
                 switch self.storage.withLock({ $0.state.apply(.register(change)) }) {
                 case .refused(let refusal): completion(.failure(.refused(refusal)))
@@ -127,7 +127,7 @@ final class FakeNode: Sendable {
                 }
             },
             remove: { key, completion in
-                let removal = RegistrationRemoval(key: key, at: WallTime(millisecondsSince1970: 0))
+                let removal = BackendRegistrationRemoval(key: key, at: WallTime(millisecondsSince1970: 0))
                 switch self.storage.withLock({ $0.state.apply(.deregister(removal)) }) {
                 case .refused(let refusal): completion(.failure(.refused(refusal)))
                 case .unchanged, .applied, .configured, .keyChanged: completion(.success(()))
@@ -186,14 +186,14 @@ enum Sample {
         NodeReport(
             pid: pid, version: "0.1.0", role: role, term: Term(3), commitIndex: LogIndex(17),
             appliedIndex: LogIndex(applied), heldAddresses: heldAddresses, fence: .guard,
-            engine: .epoll, noticeKey: NoticeSigningKey(first: 1, second: 2),
+            engine: .epoll, noticeKey: ReleaseNoticeSigningKey(first: 1, second: 2),
             activeRequests: active == 0 ? [:] : [FakeNode.backend: active])
     }
 
     /// The tracker is shared so that repeated evaluations report the same start time for a problem.
     private static let problemStartTimes = ProblemStartTimeTracker()
 
-    static func sources() -> StatusSources {
+    static func sources() -> ClusterStatusInputs {
         let now = Instant.zero + .seconds(100)
         var state = ClusterState()
         let timestamp = WallTime(millisecondsSince1970: 0)
@@ -216,7 +216,7 @@ enum Sample {
             cluster: "demo", node: .init(id: NodeID(2), name: "gw2"), dataDirectory: "data",
             admin: .tcp(HostPort(host: "127.0.0.1", port: 8092)), peers: peers)
         let directory = MemberDirectory(node: node, state: state, membership: voters, committed: voters)
-        var sources = StatusSources(
+        var sources = ClusterStatusInputs(
             cluster: "demo", now: now, node: NodeID(2), directory: directory, leader: NodeID(1), hasQuorum: true,
             isStale: false,
             localReport: report(.follower, pid: 102, applied: 15, active: 2),
@@ -232,9 +232,9 @@ enum Sample {
         return sources
     }
 
-    static var view: LiveClusterView {
+    static var view: EventStreamClusterSnapshot {
         let live = sources().liveDocument(at: WallTime(millisecondsSince1970: 0))
-        return LiveClusterView(
+        return EventStreamClusterSnapshot(
             node: NodeDocument(
                 id: 2, name: "gw2", cluster: "demo", pid: 1, version: "0.1.0", startedAt: "2026-11-22T13:07:05.123Z"),
             status: sources().document(), live: live, history: [live.point], journal: sources().state.journal)

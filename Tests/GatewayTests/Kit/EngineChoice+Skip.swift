@@ -2,7 +2,7 @@ import Model
 import Proxy
 import Testing
 
-extension EngineKind {
+extension IOEngineKind {
     /// Cancels the current test case where the kernel lacks or forbids the engine.
     func skipIfUnavailable() throws {
         guard self == .ioUring, let obstacle = IOUringEngine.setupError() else { return }

@@ -8,7 +8,7 @@ import VirtualIP
 
 /// Wraps any engine for tests and turns its completions into comparable values.
 final class EngineHarness {
-    static let engines: [EngineKind] = [.epoll, .ioUring]
+    static let engines: [IOEngineKind] = [.epoll, .ioUring]
 
     enum ObservedEvent: Equatable {
         case accepted(ListenerID), acceptFinished(ListenerID)
@@ -28,11 +28,11 @@ final class EngineHarness {
         // Ignore SIGPIPE as a worker does, because not every way of sending can suppress the signal.
         ignoreBrokenPipes()
         let wake = try WakeEvent()
-        engine = try E(capacity: 8, clients: 4, wake: wake.raw, memory: MemoryLimits())
+        engine = try E(capacity: 8, clients: 4, wake: wake.raw, memory: WorkerMemoryLimits())
         self.wake = wake
     }
 
-    static func make(_ engine: EngineKind) throws -> EngineHarness {
+    static func make(_ engine: IOEngineKind) throws -> EngineHarness {
         try engine.skipIfUnavailable()
         switch engine {
         case .ioUring:
@@ -119,7 +119,7 @@ final class EngineHarness {
         return events.last
     }
 
-    private func makeEvent(_ completion: EngineCompletion) -> ObservedEvent {
+    private func makeEvent(_ completion: IOCompletion) -> ObservedEvent {
         switch completion {
         case .accepted(let listener, let descriptor, _):
             lastAcceptedDescriptor = descriptor

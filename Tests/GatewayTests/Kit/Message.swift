@@ -9,7 +9,7 @@ final class Message {
     }
 
     let bytes: UnsafeMutableRawBufferPointer
-    let fields = FieldTable()
+    let fields = HeaderFieldTable()
 
     init(_ content: some Collection<UInt8>) {
         bytes = .allocate(byteCount: content.count, alignment: 1)
@@ -21,12 +21,12 @@ final class Message {
     deinit { bytes.deallocate() }
 
     func parseRequest() -> HeadParseResult<RequestHead> {
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         return RequestParser.parse(bytes, fields: fields, progress: &progress)
     }
 
     func parseResponse(to method: HTTPMethod) -> HeadParseResult<ResponseHead> {
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         return ResponseParser.parse(UnsafeRawBufferPointer(bytes), to: method, fields: fields, progress: &progress)
     }
 
@@ -46,7 +46,7 @@ final class Message {
         }
     }
 
-    func text(_ slice: ByteSlice) -> String { String(decoding: bytes[slice.range], as: UTF8.self) }
+    func text(_ slice: HeadByteRange) -> String { String(decoding: bytes[slice.range], as: UTF8.self) }
 
     var description: String { String(decoding: bytes, as: UTF8.self) }
 
@@ -63,7 +63,7 @@ final class Message {
     }
 
     /// Returns the response head as it is sent to the client, or nil if it does not fit.
-    func rewritten(_ head: ResponseHead, _ settings: ResponseWriteSettings) -> String? {
+    func rewritten(_ head: ResponseHead, _ settings: ResponseHeadWriteOptions) -> String? {
         written {
             ResponseHeadWriter.write(
                 head, of: UnsafeRawBufferPointer(bytes), fields: fields, settings: settings, into: $0)
@@ -79,9 +79,9 @@ final class Message {
     /// Parses the message incrementally in pieces of random size, as if it arrived from a socket.
     func parseInPieces<Head>(
         _ random: inout MessageMutator,
-        _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParseResult<Head>
+        _ parse: (UnsafeMutableRawBufferPointer, inout HeadParseProgress) -> HeadParseResult<Head>
     ) -> HeadParseResult<Head> {
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         let largest = 1 + random.below(max(1, bytes.count))
         var available = 0
         while available < bytes.count {
@@ -95,7 +95,7 @@ final class Message {
 
     /// Decodes a copy of the body in pieces of random sizes.
     func bodyInPieces(
-        framing: BodyFraming, of sender: BodySender = .client, from start: Int, _ random: inout MessageMutator
+        framing: BodyFraming, of sender: BodyOrigin = .client, from start: Int, _ random: inout MessageMutator
     ) -> Body {
         var decoder = BodyDecoder(framing, from: sender)
         var body = Body()
@@ -138,7 +138,7 @@ extension Message {
     }
 
     /// Decodes a copy of the body in one piece.
-    func body(framing: BodyFraming, of sender: BodySender = .client, from start: Int) -> Body {
+    func body(framing: BodyFraming, of sender: BodyOrigin = .client, from start: Int) -> Body {
         var decoder = BodyDecoder(framing, from: sender)
         let input = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes.count - start, alignment: 1)
         defer { input.deallocate() }

@@ -2,20 +2,20 @@ import Model
 import Posix
 import State
 
-extension Consumers {
+extension APIConsumers {
     /// Returns the consumers that a cluster has after applying these changes.
-    static func after(_ changes: [(name: String, change: ConsumerChange.Change)]) -> Consumers {
+    static func after(_ changes: [(name: String, change: APIConsumerChange.Change)]) -> APIConsumers {
         var state = ClusterState()
         let time = WallTime(millisecondsSince1970: 0)
         for (name, change) in changes {
-            _ = state.apply(.changeConsumer(ConsumerChange(name: name, change, author: "a", at: time)))
+            _ = state.apply(.changeConsumer(APIConsumerChange(name: name, change, author: "a", at: time)))
         }
         return state.consumers
     }
 }
 
-extension ConsumerChange.Change {
-    static func add(_ secret: ConsumerSecret) -> Self {
-        .addKey(ConsumerKey(secret, at: WallTime(millisecondsSince1970: 0)))
+extension APIConsumerChange.Change {
+    static func add(_ secret: PlaintextAPIKey) -> Self {
+        .addKey(StoredAPIKey(secret, at: WallTime(millisecondsSince1970: 0)))
     }
 }

@@ -11,7 +11,7 @@ final class TestGateway {
     let pool: WorkerPool
     let address: SocketAddress
     let listener: ListenerID
-    private(set) var registry: RuntimeRegistry
+    private(set) var registry: CrossReloadStateRegistry
     private var generation: UInt64 = 1
     /// The certificates of the TLS listener, or nil if clients use plain HTTP.
     let pki: TestPKI?
@@ -19,7 +19,7 @@ final class TestGateway {
     /// Routes `/` to `backends`.
     convenience init(
         _ backends: [SocketAddress], timeouts: UpstreamTimeouts = TestGateway.timeouts, retries: Int = 2,
-        clients: ClientPolicy = .standard, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
+        clients: ClientPolicy = .standard, options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits),
         acceptsHTTP2: Bool = false
     ) throws {
         let configuration = TestGateway.configuration(
@@ -28,15 +28,15 @@ final class TestGateway {
     }
 
     init(
-        _ configuration: GatewayConfiguration, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
-        pki: TestPKI? = TestPKI.ifTLSForced, securities: BackendSecurityTable = .none,
+        _ configuration: GatewayConfiguration, options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits),
+        pki: TestPKI? = TestPKI.ifTLSForced, securities: UpstreamTLSClientTable = .none,
         listener name: String = "", at endpoint: SocketAddress = SocketAddress("127.0.0.1:0")!,
         acceptsHTTP2: Bool = false,
         isUsable: (BackendKey) -> Bool = { _ in true }
     ) throws {
         try options.engine.skipIfUnavailable()
         self.pki = pki
-        registry = RuntimeRegistry(roundRobinOffset: 0, workers: options.workers)
+        registry = CrossReloadStateRegistry(roundRobinOffset: 0, workers: options.workers)
         let table = RoutingTable(
             configuration, generation: 1, registry: &registry, oldestAdopted: 0, securityTable: securities,
             isUsable: isUsable)
@@ -56,7 +56,7 @@ final class TestGateway {
     deinit { pool.stop() }
 
     /// Small limits, because a stopping worker scans all of its slots, which adds time to every test.
-    static let limits = ProxyLimits(clients: 4096, streams: 4096, backendConnections: 1024, idlePerBackend: 64)
+    static let limits = ConnectionLimits(clients: 4096, streams: 4096, backendConnections: 1024, idlePerBackend: 64)
 
     /// Long timeouts, because a backend's thread can stall for longer than the default allows for a TLS or HTTP/2
     /// handshake.
@@ -76,8 +76,8 @@ final class TestGateway {
     }
 
     func publish(
-        _ configuration: GatewayConfiguration, securities: BackendSecurityTable = .none,
-        consumers: ConsumerDirectory = .none, cacheNodes: CachePeers = .none,
+        _ configuration: GatewayConfiguration, securities: UpstreamTLSClientTable = .none,
+        consumers: APIConsumerDirectory = .none, cacheNodes: CachePeers = .none,
         isUsable: (BackendKey) -> Bool = { _ in true }
     ) {
         generation += 1
@@ -111,7 +111,7 @@ final class TestGateway {
 
     func stats(route label: String) -> RouteStats { registry.stats(route: label) ?? RouteStats() }
 
-    func avoidance(_ backend: SocketAddress) -> BackendAvoidance? {
+    func avoidance(_ backend: SocketAddress) -> BackendAvoidanceReason? {
         registry.avoidance(BackendKey(upstream: "main", address: backend), at: .now())
     }
 

@@ -19,7 +19,7 @@ import Testing
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: [AccessLogFormat?.none, .json], EngineHarness.engines)
-    func keepAliveRequestsDoNotAllocate(format: AccessLogFormat?, engine: EngineKind) throws {
+    func keepAliveRequestsDoNotAllocate(format: AccessLogFormat?, engine: IOEngineKind) throws {
         let backend = try TestBackend(named: "one")
         let log = try TestLog(format ?? .combined)
         var options = log.options
@@ -33,15 +33,15 @@ import Testing
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: EngineHarness.engines)
-    func routesWithPoliciesDoNotAllocate(engine: EngineKind) throws {
+    func routesWithPoliciesDoNotAllocate(engine: IOEngineKind) throws {
         let backend = try TestBackend(named: "one")
-        var options = ProxyOptions(limits: TestGateway.limits)
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.threadName = "counted"
         options.engine = engine
         var configuration = TestGateway.configuration([backend.address])
-        configuration.routes[0].match = RouteMatch(
-            methods: ["GET"], headers: [RouteMatch.Condition(name: "X-Beta", test: .absent)],
-            query: [RouteMatch.Condition(name: "old", test: .absent)], path: "/[a-z]*")
+        configuration.routes[0].match = RouteMatchConditions(
+            methods: ["GET"], headers: [RouteMatchConditions.Condition(name: "X-Beta", test: .absent)],
+            query: [RouteMatchConditions.Condition(name: "old", test: .absent)], path: "/[a-z]*")
         configuration.routes[0].behavior = RouteBehavior(
             rewrite: RouteRewrite(prefix: "/inner", host: "inner.test"),
             requestHeaders: HeaderEdits(set: [.line("X-From", "{host}{path}{query}")], remove: ["X-Debug"]),
@@ -57,11 +57,11 @@ import Testing
     @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
     func alternativePathInterpretationsDoNotAllocate() throws {
         let backend = try TestBackend(named: "one")
-        var options = ProxyOptions(limits: TestGateway.limits)
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.threadName = "counted"
         var configuration = TestGateway.configuration([backend.address])
-        configuration.routes[0].match = RouteMatch(path: "/[a-z]*")
-        configuration.routes.append(Route(paths: ["/Admin;a"], action: .respond(RouteResponse(status: 403))))
+        configuration.routes[0].match = RouteMatchConditions(path: "/[a-z]*")
+        configuration.routes.append(Route(paths: ["/Admin;a"], action: .respond(FixedRouteResponse(status: 403))))
         try expectNoAllocation(TestGateway(configuration, options: options))
     }
 
@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test(.enabled(if: allocation_counter_works() != 0, "needs an unsanitised build"), arguments: EngineHarness.engines)
-    func trimFreesBuffersUnusedSinceTheLastTrim(_ engine: EngineKind) throws {
+    func trimFreesBuffersUnusedSinceTheLastTrim(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let slots = (0..<4).map { ConnectionSlot($0) }
         let peer = try slots.map { try harness.adoptPair(as: $0) }
@@ -91,13 +91,13 @@ import Testing
         func allocationsAtPeak() throws -> UInt64 {
             for (slot, peer) in zip(slots, peer) {
                 peer.write("held")
-                harness.receive(slot, limit: ScratchBuffer.headCapacity)
+                harness.receive(slot, limit: ReceiveBufferLayout.headCapacity)
                 #expect(try harness.waitForEvent() == .received(slot, "held"))
             }
             let baseline = allocations(unreading: "")
             let count = allocations(unreading: "held") - baseline
             for slot in slots {
-                harness.receive(slot, limit: ScratchBuffer.headCapacity)
+                harness.receive(slot, limit: ReceiveBufferLayout.headCapacity)
                 #expect(try harness.waitForEvent() == .received(slot, "held"))
             }
             return count

@@ -16,11 +16,11 @@ import Testing
     /// Builds gateways that connect to their backends with the given TLS settings.
     private struct TLSSetup {
         let settings: TLSClientSettings
-        let securities: BackendSecurityTable
+        let securities: UpstreamTLSClientTable
 
         init(_ settings: TLSClientSettings) throws {
             self.settings = settings
-            securities = BackendSecurityTable([settings: .tls(try TLSClientContext(settings))])
+            securities = UpstreamTLSClientTable([settings: .tls(try TLSClientContext(settings))])
         }
 
         /// Trusts the CA of `pki` and expects the test's server name.
@@ -39,9 +39,9 @@ import Testing
         }
 
         func gateway(
-            _ backends: [SocketAddress], _ engine: EngineKind, connect: Nanoseconds = .seconds(10)
+            _ backends: [SocketAddress], _ engine: IOEngineKind, connect: Nanoseconds = .seconds(10)
         ) throws -> TestGateway {
-            var options = ProxyOptions(limits: TestGateway.limits)
+            var options = DataPlaneOptions(limits: TestGateway.limits)
             options.workers = 1
             options.engine = engine
             return try TestGateway(
@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func forwardsBodiesOfAllSizesInBothDirections(engine: EngineKind) throws {
+    func forwardsBodiesOfAllSizesInBothDirections(engine: IOEngineKind) throws {
         let pki = try TestPKI([Self.name])
         let backend = try Self.echoBackend(pki)
         let gateway = try TLSSetup(pki).gateway([backend.address], engine)
@@ -82,7 +82,7 @@ import Testing
 
     /// The backend closes each connection, so every request needs a new one.
     @Test(arguments: EngineHarness.engines)
-    func secondConnectionResumesTheSession(engine: EngineKind) throws {
+    func secondConnectionResumesTheSession(engine: IOEngineKind) throws {
         let pki = try TestPKI([Self.name])
         let backend = try TestBackend(tls: try pki.server()) { socket, backend in
             backend.record(try socket.readMessage())
@@ -106,7 +106,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func tunnelsUpgradedConnectionsInBothDirections(engine: EngineKind) throws {
+    func tunnelsUpgradedConnectionsInBothDirections(engine: IOEngineKind) throws {
         let pki = try TestPKI([Self.name])
         let backend = try TestBackend(tls: try pki.server()) { socket, _ in
             _ = try socket.readMessage(hasBody: false)
@@ -129,7 +129,7 @@ import Testing
 
     /// These connections are never pooled, but they still resume TLS sessions.
     @Test(arguments: EngineHarness.engines)
-    func sendsProxyHeaderBeforeTheTLSHandshake(engine: EngineKind) throws {
+    func sendsProxyHeaderBeforeTheTLSHandshake(engine: IOEngineKind) throws {
         let pki = try TestPKI([Self.name])
         let server = try pki.server()
         let backend = try TestBackend { socket, backend in
@@ -144,7 +144,7 @@ import Testing
         let setup = try TLSSetup(pki)
         var configuration = setup.configuration([backend.address])
         configuration.upstreams[0].proxyProtocol = .v1
-        var options = ProxyOptions(limits: TestGateway.limits)
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.workers = 1
         options.engine = engine
         let gateway = try TestGateway(configuration, options: options, securities: setup.securities)
@@ -154,7 +154,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func presentsClientCertificateToBackend(engine: EngineKind) throws {
+    func presentsClientCertificateToBackend(engine: IOEngineKind) throws {
         let pki = try TestPKI([Self.name])
         try pki.issue("client", for: [])
         let server = try pki.server {
@@ -175,7 +175,7 @@ import Testing
 
     /// A close-delimited response must end with the backend's close_notify, because anyone on the path can forge a FIN.
     @Test(arguments: EngineHarness.engines)
-    func bodyWithoutCloseNotifyIsTreatedAsTruncated(engine: EngineKind) throws {
+    func bodyWithoutCloseNotifyIsTreatedAsTruncated(engine: IOEngineKind) throws {
         let pki = try TestPKI([Self.name])
         let backend = try TestBackend(tls: try pki.server()) { socket, _ in
             let request = try socket.readMessage()
@@ -199,7 +199,7 @@ import Testing
     // Certificate verification.
 
     @Test(arguments: EngineHarness.engines, BadTLSBackend.allCases)
-    func failsOverAfterFailedBackendHandshake(engine: EngineKind, badBackend: BadTLSBackend) throws {
+    func failsOverAfterFailedBackendHandshake(engine: IOEngineKind, badBackend: BadTLSBackend) throws {
         let pki = try TestPKI([Self.name])
         let good = try TestBackend(named: "good", tls: try pki.server())
         let bad = try badBackend.backend(pki, for: Self.name)
@@ -244,7 +244,7 @@ import Testing
         var configuration = TestGateway.configuration([backend.address])
         configuration.upstreams[0].tls = settings
         configuration.upstreams[0].health = .standard
-        for securities in [BackendSecurityTable.none, BackendSecurityTable([settings: .unusable("no such file")])] {
+        for securities in [UpstreamTLSClientTable.none, UpstreamTLSClientTable([settings: .unusable("no such file")])] {
             let gateway = try TestGateway(configuration, securities: securities)
             #expect(try gateway.connect().get().status == 503)
         }

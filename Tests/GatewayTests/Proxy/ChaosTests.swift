@@ -17,9 +17,9 @@ import Testing
         let backends = try (0..<3).map { try ChaosTests.misbehavingBackend(seed: seed &* 100 &+ UInt64($0)) }
         let timeouts = UpstreamTimeouts(
             connect: .milliseconds(200), response: .milliseconds(200), idle: .milliseconds(200))
-        let options = ProxyOptions(
+        let options = DataPlaneOptions(
             workers: 2, limits: TestGateway.limits,
-            timings: ProxyTimings(linger: .milliseconds(100), avoidance: .milliseconds(5)))
+            timings: DataPlaneTimings(linger: .milliseconds(100), avoidance: .milliseconds(5)))
         let clients = ClientPolicy(
             timeouts: ClientTimeouts(
                 requestHead: .milliseconds(200), requestBody: .milliseconds(200), keepAlive: .milliseconds(500),

@@ -7,8 +7,8 @@ import Testing
 
 /// Clients that disconnect before they receive their response, tested through a real worker on each engine.
 @Suite struct ClientDisconnectTests {
-    private static func options(_ engine: EngineKind) -> ProxyOptions {
-        ProxyOptions(limits: TestGateway.limits, engine: engine)
+    private static func options(_ engine: IOEngineKind) -> DataPlaneOptions {
+        DataPlaneOptions(limits: TestGateway.limits, engine: engine)
     }
 
     /// A backend that sends only `first`, waits for the gateway to close the connection, and then unblocks the test.
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines, ClientInput.allCases)
-    func closesBackendConnectionWhenClientDisconnects(engine: EngineKind, request: ClientInput) throws {
+    func closesBackendConnectionWhenClientDisconnects(engine: IOEngineKind, request: ClientInput) throws {
         let options = Self.options(engine)
         let backend = try Self.silentBackend()
         let gateway = try TestGateway([backend.address], options: options)
@@ -52,7 +52,7 @@ import Testing
         #expect(throws: TestSocket.TransferError.reset) { try client.readMessage() }
     }
 
-    @Test(arguments: EngineHarness.engines) func abortsStalledResponseWhenClientDisconnects(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func abortsStalledResponseWhenClientDisconnects(engine: IOEngineKind) throws {
         let options = Self.options(engine)
         let backend = try Self.silentBackend(
             first: "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
@@ -75,7 +75,7 @@ import Testing
             }
         }
         var configuration = TestGateway.configuration([backend.address])
-        configuration.upstreams[0].limits = LoadLimits(requests: 1, queue: 10, queueTimeout: .seconds(20))
+        configuration.upstreams[0].limits = UpstreamConcurrencyLimits(requests: 1, queue: 10, queueTimeout: .seconds(20))
         let gateway = try TestGateway(configuration, options: log.options)
         let (first, second, third) = (try gateway.connect(), try gateway.connect(), try gateway.connect())
         try first.send("GET /wait HTTP/1.1\r\nHost: test\r\n\r\n")
@@ -96,7 +96,7 @@ import Testing
         #expect(backend.requests.count == 2)
     }
 
-    @Test(arguments: EngineHarness.engines) func respondsToHalfClosedClientWhenAllowed(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func respondsToHalfClosedClientWhenAllowed(engine: IOEngineKind) throws {
         let options = Self.options(engine)
         let backend = try TestBackend { socket, backend in
             while true {

@@ -11,10 +11,10 @@ import Testing
 @Suite struct ConcurrencyLimitFlowTests {
     private static let ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
-    private func gateway(_ backends: [TestBackend], _ limits: LoadLimits, workers: Int = 1) throws -> TestGateway {
+    private func gateway(_ backends: [TestBackend], _ limits: UpstreamConcurrencyLimits, workers: Int = 1) throws -> TestGateway {
         var configuration = TestGateway.configuration(backends.map(\.address))
         configuration.upstreams[0].limits = limits
-        return try TestGateway(configuration, options: ProxyOptions(workers: workers, limits: TestGateway.limits))
+        return try TestGateway(configuration, options: DataPlaneOptions(workers: workers, limits: TestGateway.limits))
     }
 
     /// A backend that responds once the test releases it.
@@ -28,8 +28,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [LoadLimits(requests: 2, queue: 1), LoadLimits(requestsPerBackend: 2, queue: 1)])
-    func queuesAtTheLimitAndRejectsWhenQueueIsFull(limits: LoadLimits) throws {
+    @Test(arguments: [UpstreamConcurrencyLimits(requests: 2, queue: 1), UpstreamConcurrencyLimits(requestsPerBackend: 2, queue: 1)])
+    func queuesAtTheLimitAndRejectsWhenQueueIsFull(limits: UpstreamConcurrencyLimits) throws {
         var limits = limits
         limits.queueTimeout = .seconds(60)
         let backend = try blockingBackend()
@@ -50,7 +50,7 @@ import Testing
 
     @Test func queueTimeoutGets503() throws {
         let backend = try blockingBackend()
-        let gateway = try gateway([backend], LoadLimits(requests: 1, queueTimeout: .milliseconds(50)))
+        let gateway = try gateway([backend], UpstreamConcurrencyLimits(requests: 1, queueTimeout: .milliseconds(50)))
         let first = try gateway.connect()
         try first.send(TestSocket.get)
         #expect(gateway.wait { backend.requests.count == 1 })
@@ -66,7 +66,7 @@ import Testing
     @Test func disconnectFreesItsQueueEntry() throws {
         let backend = try blockingBackend()
         let gateway = try gateway(
-            [backend], LoadLimits(requests: 1, queue: 1, queueTimeout: .seconds(60)))
+            [backend], UpstreamConcurrencyLimits(requests: 1, queue: 1, queueTimeout: .seconds(60)))
         let first = try gateway.connect()
         try first.send(TestSocket.get)
         #expect(gateway.wait { backend.requests.count == 1 })
@@ -88,7 +88,7 @@ import Testing
     @Test func skipsFullBackendInsteadOfQueueing() throws {
         let full = try blockingBackend()
         let other = try TestBackend(named: "other")
-        let gateway = try gateway([full, other], LoadLimits(requestsPerBackend: 1, queue: 0))
+        let gateway = try gateway([full, other], UpstreamConcurrencyLimits(requestsPerBackend: 1, queue: 0))
         let first = try gateway.connect()
         try first.send(TestSocket.get)
         #expect(gateway.wait { full.requests.count == 1 })
@@ -112,7 +112,7 @@ import Testing
             }
         }
         let gateway = try gateway(
-            backends, LoadLimits(requests: 3, requestsPerBackend: 2, queueTimeout: .seconds(60)), workers: 2)
+            backends, UpstreamConcurrencyLimits(requests: 3, requestsPerBackend: 2, queueTimeout: .seconds(60)), workers: 2)
         let threads = try (0..<12).map { _ in
             let client = try gateway.connect()
             return try Thread(name: "client") {

@@ -60,7 +60,7 @@ import VirtualIP
     }
 
     private func tlsGateway(_ backend: TestBackend, lastRequests: Nanoseconds) throws -> TestGateway {
-        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(drainAdmission: lastRequests))
+        let options = DataPlaneOptions(limits: TestGateway.limits, timings: DataPlaneTimings(drainAdmission: lastRequests))
         return try TestGateway(TestGateway.configuration([backend.address]), options: options, pki: TestPKI())
     }
 
@@ -93,7 +93,7 @@ import VirtualIP
             guard backend.waitForRelease() else { return }
             try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
         }
-        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(drainAdmission: .zero))
+        let options = DataPlaneOptions(limits: TestGateway.limits, timings: DataPlaneTimings(drainAdmission: .zero))
         let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
         let client = try HTTP2TestPeer(gateway)
         try client.sendRequest(1, HTTP2TestPeer.get())

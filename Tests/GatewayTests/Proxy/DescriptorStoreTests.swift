@@ -22,10 +22,10 @@ import VirtualIP
         let guardEnd = try store.connect()
         let descriptors = guardEnd.descriptors.map { dup($0) }
         guardSide = try GuardDescriptorStore(
-            channel: GuardChannel(owning: descriptors[0]),
+            channel: VirtualIPGuardChannel(owning: descriptors[0]),
             table: DescriptorStoreTable(memory: FileDescriptor(owning: descriptors[1])))
         backend = try TestBackend(named: "one")
-        var options = ProxyOptions(limits: TestGateway.limits)
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.descriptorStore = store
         gateway = try TestGateway(
             TestGateway.configuration([backend.address]), options: options, pki: nil)
@@ -44,7 +44,7 @@ import VirtualIP
         #expect(try client.get().text == "one")
         #expect(gateway.wait { isStoredAsIdle(TestSocket.get.utf8.count) })
         #expect(storedSlots.count == 1)
-        let idle = guardSide.takeIdleConnections(store.addresses).idle
+        let idle = guardSide.takeIdleAndResetOthers(store.addresses).idle
         #expect(idle.count == 1)
         idle.forEach { close($0) }
         #expect(try client.get().text == "one", "the gateway has it still")
@@ -57,14 +57,14 @@ import VirtualIP
         #expect(gateway.wait { isStoredAsIdle(TestSocket.get.utf8.count) })
         try client.send("GET / HT")
         #expect(gateway.wait { gateway.pool.statistics.bytesReceived > UInt64(TestSocket.get.utf8.count) })
-        #expect(guardSide.takeIdleConnections(store.addresses).idle == [])
+        #expect(guardSide.takeIdleAndResetOthers(store.addresses).idle == [])
         #expect(throws: TestSocket.TransferError.self) { try client.readMessage() }
     }
 
     @Test func resetsConnectionsOfOtherAddresses() throws {
         let client = try gateway.connect()
         #expect(gateway.wait { isStoredAsIdle(0) })
-        #expect(guardSide.takeIdleConnections([IPAddress("192.0.2.1")!]).idle == [])
+        #expect(guardSide.takeIdleAndResetOthers([IPAddress("192.0.2.1")!]).idle == [])
         #expect(throws: TestSocket.TransferError.self) { try client.readMessage() }
     }
 
@@ -82,7 +82,7 @@ import VirtualIP
         #expect(throws: TestSocket.TransferError.self) { try client.readMessage() }
         #expect(storedSlots.isEmpty)
         guardSide.sweepNow()
-        #expect(guardSide.takeIdleConnections(store.addresses).idle == [])
+        #expect(guardSide.takeIdleAndResetOthers(store.addresses).idle == [])
     }
 
     @Test func storesConnectionsAgainWithANewGuard() throws {
@@ -94,10 +94,10 @@ import VirtualIP
         let guardEnd = try store.connect()
         let descriptors = guardEnd.descriptors.map { dup($0) }
         let next = try GuardDescriptorStore(
-            channel: GuardChannel(owning: descriptors[0]),
+            channel: VirtualIPGuardChannel(owning: descriptors[0]),
             table: DescriptorStoreTable(memory: FileDescriptor(owning: descriptors[1])))
         #expect(gateway.wait { storedSlots.contains { store.table.generation($0) > previousGeneration } })
-        let idle = next.takeIdleConnections(store.addresses).idle
+        let idle = next.takeIdleAndResetOthers(store.addresses).idle
         #expect(idle.count == 1)
         idle.forEach { close($0) }
         withExtendedLifetime(client) {}

@@ -25,7 +25,7 @@ import Testing
 
     private func gateway(
         _ backends: [TestBackend], budget: RetryBudgetSettings = RetryBudgetSettings(),
-        limits: LoadLimits = .standard,
+        limits: UpstreamConcurrencyLimits = .standard,
         algorithm: BalancingAlgorithm = .roundRobin
     ) throws -> TestGateway {
         var configuration = TestGateway.configuration(backends.map(\.address))
@@ -106,7 +106,7 @@ import Testing
     @Test func limitsCountBothAttempts() throws {
         let slow = try blockingBackend(Self.ok("late"))
         let healthy = try TestBackend(named: "well")
-        let limited = try gateway([slow, healthy], limits: LoadLimits(requests: 2, queue: 1))
+        let limited = try gateway([slow, healthy], limits: UpstreamConcurrencyLimits(requests: 2, queue: 1))
         let (first, second) = (try limited.connect(), try limited.connect())
         try first.send(TestSocket.get)
         #expect(try first.readMessage().text == "well")
@@ -121,7 +121,7 @@ import Testing
         var configuration = TestGateway.configuration([slow.address, healthy.address])
         configuration.upstreams[0].retry = RetryPolicy(hedgeDelay: .milliseconds(20))
         var unlimited = configuration.upstreams[0]
-        configuration.upstreams[0].limits = LoadLimits(requests: 1)
+        configuration.upstreams[0].limits = UpstreamConcurrencyLimits(requests: 1)
         unlimited.name = "free"
         unlimited.backends = [other, healthy].map { Backend(address: $0.address) }
         configuration.upstreams.append(unlimited)

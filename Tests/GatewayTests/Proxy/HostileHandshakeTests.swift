@@ -12,8 +12,8 @@ import Testing
 /// Sends malformed bytes to a TLS listener. Each connection must be closed and counted once, nothing may leak, and the
 /// next client must be served.
 @Suite struct HostileHandshakeTests {
-    private func gateway(_ pki: TestPKI, _ engine: EngineKind, _ backend: TestBackend) throws -> TestGateway {
-        var options = ProxyOptions(limits: TestGateway.limits)
+    private func gateway(_ pki: TestPKI, _ engine: IOEngineKind, _ backend: TestBackend) throws -> TestGateway {
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.engine = engine
         return try TestGateway(
             TestGateway.configuration([backend.address]), options: options, pki: pki)
@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines, [UInt64(1), 2, 3])
-    func corruptClientHellosAreClosedAndCounted(engine: EngineKind, seed: UInt64) throws {
+    func corruptClientHellosAreClosedAndCounted(engine: IOEngineKind, seed: UInt64) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(pki, engine, backend)
@@ -70,7 +70,7 @@ import Testing
 
     /// After the handshake, a record that cannot be decrypted closes the connection, and its content is not served.
     @Test(arguments: EngineHarness.engines, [UInt64(1), 2, 3])
-    func corruptRecordClosesTheConnection(engine: EngineKind, seed: UInt64) throws {
+    func corruptRecordClosesTheConnection(engine: IOEngineKind, seed: UInt64) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(pki, engine, backend)
@@ -93,7 +93,7 @@ import Testing
 
     /// A TLS 1.2 client may not renegotiate, because of CVE-2009-3555 and the CPU cost.
     @Test(arguments: EngineHarness.engines)
-    func renegotiationIsRefused(engine: EngineKind) throws {
+    func renegotiationIsRefused(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(pki, engine, backend)

@@ -53,7 +53,7 @@ import Testing
                 try socket.send("HTTP/1.1 \(status)\r\nContent-Length: 0\r\n\r\n")
             }
         }
-        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(quarantine: .seconds(60)))
+        let options = DataPlaneOptions(limits: TestGateway.limits, timings: DataPlaneTimings(quarantine: .seconds(60)))
         let gateway = try TestGateway([backend.address], options: options)
         let client = try gateway.connect()
         #expect(try client.get("/304").status == 304)
@@ -63,7 +63,7 @@ import Testing
 
     /// The backend sends extra bytes after the end of its response, in a separate packet.
     @Test(arguments: EngineHarness.engines) func stopsReusingConnectionsOfBackendThatSentSurplusBytes(
-        engine: EngineKind
+        engine: IOEngineKind
     ) throws {
         let backend = try TestBackend { socket, backend in
             while true {
@@ -76,7 +76,7 @@ import Testing
             }
         }
         let gateway = try TestGateway(
-            [backend.address], options: ProxyOptions(limits: TestGateway.limits, engine: engine))
+            [backend.address], options: DataPlaneOptions(limits: TestGateway.limits, engine: engine))
         let client = try gateway.connect()
         #expect(try client.get().text == "0")
         backend.release()
@@ -86,7 +86,7 @@ import Testing
     }
 
     /// The surplus bytes arrive after the next request has already been sent on the connection.
-    @Test(arguments: EngineHarness.engines) func retriesAfterGarbageOnReusedConnection(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func retriesAfterGarbageOnReusedConnection(engine: IOEngineKind) throws {
         let backend = try TestBackend { socket, backend in
             while true {
                 backend.record(try socket.readMessage())
@@ -95,7 +95,7 @@ import Testing
             }
         }
         let gateway = try TestGateway(
-            [backend.address], options: ProxyOptions(limits: TestGateway.limits, engine: engine))
+            [backend.address], options: DataPlaneOptions(limits: TestGateway.limits, engine: engine))
         let client = try gateway.connect()
         #expect(try client.get().text == "1")
         #expect(try client.get().text == "3", "asked again on a connection of its own")

@@ -11,10 +11,10 @@ import Testing
 @Suite struct ListenerTLSFlowTests {
     /// Returns a gateway with one backend and the TLS settings as modified by `change`.
     private func gateway(
-        _ pki: TestPKI, _ engine: EngineKind, backend: TestBackend,
+        _ pki: TestPKI, _ engine: IOEngineKind, backend: TestBackend,
         _ change: (inout TLSServerSettings) -> Void = { _ in }
     ) throws -> TestGateway {
-        var options = ProxyOptions(limits: TestGateway.limits)
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.engine = engine
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address]), options: options, pki: pki)
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func selectsCertificateBySNI(engine: EngineKind) throws {
+    func selectsCertificateBySNI(engine: IOEngineKind) throws {
         let pki = try TestPKI(["first.test"])
         try pki.issue("second", for: ["second.test", "*.wild.test"])
         let backend = try TestBackend(named: "one")
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func acmeChallengeConnectionServesNoRequests(engine: EngineKind) throws {
+    func acmeChallengeConnectionServesNoRequests(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(pki, engine, backend: backend)
@@ -99,7 +99,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func verifiesClientCertificates(engine: EngineKind) throws {
+    func verifiesClientCertificates(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         try pki.issue("client", for: [])
         let otherPKI = try TestPKI()
@@ -126,7 +126,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func rejectsPlainHTTPAndMalformedRecords(engine: EngineKind) throws {
+    func rejectsPlainHTTPAndMalformedRecords(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(pki, engine, backend: backend)
@@ -156,12 +156,12 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func incompleteHandshakeTimesOut(engine: EngineKind) throws {
+    func incompleteHandshakeTimesOut(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         var clients = ClientPolicy.standard
         clients.timeouts.requestHead = .milliseconds(200)
-        var options = ProxyOptions(limits: TestGateway.limits)
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.engine = engine
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address], clients: clients), options: options, pki: pki)
@@ -174,7 +174,7 @@ import Testing
 
     /// Bytes may arrive one at a time, and record boundaries may fall anywhere.
     @Test(arguments: EngineHarness.engines)
-    func requestsMaySpanOrShareRecords(engine: EngineKind) throws {
+    func requestsMaySpanOrShareRecords(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(pki, engine, backend: backend)
@@ -193,7 +193,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func plainListenerRedirectsToHTTPS(engine: EngineKind) throws {
+    func plainListenerRedirectsToHTTPS(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(pki, engine, backend: backend)
@@ -218,7 +218,7 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines)
-    func ticketsResumeOnEveryNodeThatHasTheKey(engine: EngineKind) throws {
+    func ticketsResumeOnEveryNodeThatHasTheKey(engine: IOEngineKind) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let one = try gateway(pki, engine, backend: backend)

@@ -25,11 +25,11 @@ import Testing
     }
 
     @Test(arguments: EngineHarness.engines, [false, true])
-    func forwardsLargeFieldInBothDirections(engine: EngineKind, usesTLS: Bool) throws {
+    func forwardsLargeFieldInBothDirections(engine: IOEngineKind, usesTLS: Bool) throws {
         let backend = try Self.echoBackend()
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address], clients: Self.clients()),
-            options: ProxyOptions(limits: TestGateway.limits, engine: engine), pki: usesTLS ? TestPKI() : nil)
+            options: DataPlaneOptions(limits: TestGateway.limits, engine: engine), pki: usesTLS ? TestPKI() : nil)
         let client = try gateway.connect()
         for _ in 0..<3 {
             let response = try client.get(fields: "X-Ticket: \(Self.ticket)\r\n")

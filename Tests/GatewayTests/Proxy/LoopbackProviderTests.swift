@@ -14,8 +14,8 @@ private final class FakeWorkerPool {
 
     var ports: Set<UInt16> { Set(open.values.map(\.port)) }
 
-    func listeners() -> LoopbackProvider.Listeners {
-        LoopbackProvider.Listeners(
+    func listeners() -> LoopbackVirtualIPProvider.Listeners {
+        LoopbackVirtualIPProvider.Listeners(
             open: { endpoint throws(SystemError) in
                 if self.portsInUse.contains(endpoint.port) {
                     throw SystemError("bind", endpoint.description, code: EADDRINUSE)
@@ -32,8 +32,8 @@ private final class FakeWorkerPool {
 @Suite struct LoopbackProviderTests {
     private let pool = FakeWorkerPool()
 
-    private func provider(_ ports: [UInt16]) -> LoopbackProvider {
-        let provider = LoopbackProvider(listeners: pool.listeners())
+    private func provider(_ ports: [UInt16]) -> LoopbackVirtualIPProvider {
+        let provider = LoopbackVirtualIPProvider(listeners: pool.listeners())
         provider.configure(addresses: [address], ports: ports)
         return provider
     }

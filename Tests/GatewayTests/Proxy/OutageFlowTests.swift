@@ -11,7 +11,7 @@ import Testing
 @Suite struct OutageFlowTests {
     /// Requests wait for a backend for longer than the test can run.
     private func configuration(
-        _ backends: [SocketAddress], retries: Int = 2, limits: LoadLimits = .standard
+        _ backends: [SocketAddress], retries: Int = 2, limits: UpstreamConcurrencyLimits = .standard
     ) -> GatewayConfiguration {
         var configuration = TestGateway.configuration(backends, retries: retries)
         configuration.upstreams[0].retry.waitForBackend = .seconds(60)
@@ -67,7 +67,7 @@ import Testing
         let address = freeAddress()
         let gateway = try TestGateway(configuration([address]))
         let key = BackendKey(upstream: "main", address: address)
-        gateway.registry.runtime(key)?.counters.pointee.recordUnreachable(at: .now() - OutageProber.waitWindow)
+        gateway.registry.runtime(key)?.counters.pointee.recordUnreachable(at: .now() - UpstreamOutageProber.waitWindow)
         let client = try gateway.connect()
         for _ in 0..<5 { #expect([502, 503].contains(try client.get().status)) }
         #expect(gateway.stats.queueTimeouts == 0)
@@ -91,7 +91,7 @@ import Testing
 
     @Test func queueIsBounded() throws {
         let address = freeAddress()
-        let gateway = try TestGateway(configuration([address], limits: LoadLimits(queue: 1)))
+        let gateway = try TestGateway(configuration([address], limits: UpstreamConcurrencyLimits(queue: 1)))
         let waiting = try gateway.connect()
         try waiting.send(TestSocket.get)
         #expect(gateway.wait { gateway.stats.queued == 1 })
@@ -104,8 +104,8 @@ import Testing
         #expect(backend.requests.count <= 2)
     }
 
-    @Test(arguments: [LoadLimits(requests: 1), LoadLimits(requestsPerBackend: 1)])
-    func concurrencyLimitsApplyWhenABackendRecovers(limits: LoadLimits) throws {
+    @Test(arguments: [UpstreamConcurrencyLimits(requests: 1), UpstreamConcurrencyLimits(requestsPerBackend: 1)])
+    func concurrencyLimitsApplyWhenABackendRecovers(limits: UpstreamConcurrencyLimits) throws {
         var limits = limits
         limits.queueTimeout = .seconds(60)
         let address = freeAddress()

@@ -16,12 +16,12 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
 
     /// The ClientHello no longer fits into one packet, so it also arrives in pieces.
     @Test(arguments: EngineHarness.engines, [100, 1 << 16])
-    func listenersNegotiateMLKEM(engine: EngineKind, pieceSize: Int) throws {
+    func listenersNegotiateMLKEM(engine: IOEngineKind, pieceSize: Int) throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address]),
-            options: ProxyOptions(limits: TestGateway.limits, engine: engine), pki: pki)
+            options: DataPlaneOptions(limits: TestGateway.limits, engine: engine), pki: pki)
         let socket = try TestSocket(to: gateway.address)
         let client = try TLSTestPeer(pki.client("test"))
         var received: [UInt8] = []
@@ -54,8 +54,8 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
         let pair = pki.pair("server")
         let context = try ClusterTLSContext(
             NodeCertificateFiles(authority: pki.authorityFile, certificate: pair.certificate, key: pair.key))
-        let client = try BufferedTLSConnection(context, .client)
-        let server = try BufferedTLSConnection(context, .server)
+        let client = try InMemoryTLSConnection(context, .client)
+        let server = try InMemoryTLSConnection(context, .server)
         try client.startHandshake()
         try server.startHandshake()
         try Self.output(of: client).withUnsafeBytes { try server.receive($0) { _ in } }
@@ -66,7 +66,7 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
     }
 
     private func expectPostQuantum(_ client: TLSClientContext, _ server: TLSServerContext) throws {
-        let session = try BufferedTLSConnection(connectingTo: "127.0.0.1", as: client)
+        let session = try InMemoryTLSConnection(connectingTo: "127.0.0.1", as: client)
         try session.startHandshake()
         var sent: [UInt8] = []
         try TLSTestPeer(serving: server).handshake(
@@ -77,7 +77,7 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
         #expect(sent.contains(Self.serverShare))
     }
 
-    private static func output(of session: BufferedTLSConnection) -> [UInt8] {
+    private static func output(of session: InMemoryTLSConnection) -> [UInt8] {
         var bytes: [UInt8] = []
         session.takeOutput { bytes += $0 }
         return bytes

@@ -20,11 +20,11 @@ import Testing
     /// Returns a gateway whose listener expects a PROXY header and accepts it only from the network `proxies`.
     private func gateway(
         _ configuration: GatewayConfiguration, proxies: IPNetwork = loopback,
-        options: ProxyOptions = ProxyOptions(limits: TestGateway.limits)
+        options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits)
     ) throws -> TestGateway {
         let gateway = try TestGateway(configuration, options: options)
         var settingsMap = ListenerSettingsMap()
-        settingsMap.set(ListenerSettings(tlsServer: try gateway.pki?.server(), proxies: [proxies]), port: 0)
+        settingsMap.set(ListenerSettings(tlsServer: try gateway.pki?.server(), proxyProtocolSources: [proxies]), port: 0)
         gateway.pool.setSettings(settingsMap)
         // Settings apply only to later connections. Once the workers reject this probe, they have the new settings.
         #expect(

@@ -16,7 +16,7 @@ import Testing
     @Test func noRequestFailsWhileTheConfigurationChanges() throws {
         let backends = try (0..<4).map { try TestBackend(named: "\($0)") }
         let addresses = backends.map(\.address)
-        let options = ProxyOptions(workers: 2, limits: TestGateway.limits)
+        let options = DataPlaneOptions(workers: 2, limits: TestGateway.limits)
         let gateway = try TestGateway(TestGateway.configuration([addresses[0]]), options: options)
         let load = ReloadLoadGenerator(gateway.address)
         let threads = try (0..<4).map { number in
@@ -48,7 +48,7 @@ import Testing
     @Test func noHandshakeFailsWhileCertificatesAreRenewed() throws {
         let pki = try TestPKI()
         let backend = try TestBackend(named: "one")
-        let options = ProxyOptions(workers: 2, limits: TestGateway.limits)
+        let options = DataPlaneOptions(workers: 2, limits: TestGateway.limits)
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address]), options: options, pki: pki)
         let load = ReloadLoadGenerator(gateway.address, try pki.client())

@@ -31,7 +31,7 @@ import Testing
         var method: String { self == .headWithBody ? "HEAD" : "GET" }
     }
 
-    @Test(arguments: EngineHarness.engines) func noClientReceivesBytesOfAnotherResponse(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func noClientReceivesBytesOfAnotherResponse(engine: IOEngineKind) throws {
         let backends = try (0..<3).map { _ in try ResponseDesyncTests.backend() }
         var configuration = TestGateway.configuration(
             backends.map(\.address),
@@ -40,9 +40,9 @@ import Testing
             backoff: .zero, budget: RetryBudgetSettings(percent: 100, minimumPerSecond: 1000),
             hedgeDelay: .milliseconds(4))
         configuration.upstreams[0].ejection = EjectionPolicy(consecutiveFailures: 0, excessPercent: 0)
-        let options = ProxyOptions(
+        let options = DataPlaneOptions(
             workers: 2, limits: TestGateway.limits,
-            timings: ProxyTimings(avoidance: .milliseconds(1), quarantine: .seconds(20)),
+            timings: DataPlaneTimings(avoidance: .milliseconds(1), quarantine: .seconds(20)),
             engine: engine)
         let gateway = try TestGateway(configuration, options: options, pki: nil)
         let address = gateway.address

@@ -84,7 +84,7 @@ import Testing
     @Test func routeSharesTheUpstreamsConcurrencyLimits() throws {
         let slow = try blockingBackend()
         var configuration = configuration([slow], RouteUpstreamOverrides(retries: 1))
-        configuration.upstreams[0].limits = LoadLimits(requests: 1, queue: 0)
+        configuration.upstreams[0].limits = UpstreamConcurrencyLimits(requests: 1, queue: 0)
         let gateway = try TestGateway(configuration)
         let first = try gateway.connect()
         try first.send(TestSocket.get)

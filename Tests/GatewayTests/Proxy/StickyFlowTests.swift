@@ -8,7 +8,7 @@ import Testing
 @Suite struct StickyFlowTests {
     private func configuration(_ backends: [TestBackend]) -> GatewayConfiguration {
         var configuration = TestGateway.configuration(backends.map(\.address))
-        configuration.upstreams[0].sticky = StickySessions(cookie: "where", secret: "a secret of sixteen")
+        configuration.upstreams[0].sticky = StickySessionSettings(cookie: "where", secret: "a secret of sixteen")
         return configuration
     }
 

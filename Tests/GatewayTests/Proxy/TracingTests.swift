@@ -188,7 +188,7 @@ import Testing
     // The access log.
 
     @Test func accessLogContainsRequestAndTraceIDs() throws {
-        let content = AccessLogContent(format: .json, fields: [.traceId, .status, .requestId])
+        let content = AccessLogContentSettings(format: .json, fields: [.traceId, .status, .requestId])
         let log = try TestLog(content)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(

@@ -12,7 +12,7 @@ import Testing
     @Test func removedListenerRefusesAtOnceAndItsIdleConnectionsClose() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(
-            TestGateway.configuration([backend.address]), options: ProxyOptions(workers: 2, limits: TestGateway.limits),
+            TestGateway.configuration([backend.address]), options: DataPlaneOptions(workers: 2, limits: TestGateway.limits),
             at: freeAddress())
         let client = try gateway.connect()
         #expect(try client.get().text == "one")
@@ -44,7 +44,7 @@ import Testing
         let one = try TestBackend(named: "one")
         let two = try TestBackend(named: "two")
         let gateway = try TestGateway(
-            [one.address, two.address], options: ProxyOptions(workers: 2, limits: TestGateway.limits))
+            [one.address, two.address], options: DataPlaneOptions(workers: 2, limits: TestGateway.limits))
         var names: [String] = []
         for _ in 0..<12 { names.append(try gateway.connect().get().text) }
         for (before, after) in zip(names, names.dropFirst()) { #expect(before != after) }
@@ -147,8 +147,8 @@ import Testing
 
     @Test func connectionsBeyondTheLimitAreReset() throws {
         let backend = try TestBackend(named: "one")
-        let limits = ProxyLimits(clients: 3, backendConnections: 8, idlePerBackend: 8)
-        let gateway = try TestGateway([backend.address], options: ProxyOptions(limits: limits))
+        let limits = ConnectionLimits(clients: 3, backendConnections: 8, idlePerBackend: 8)
+        let gateway = try TestGateway([backend.address], options: DataPlaneOptions(limits: limits))
         let clients = try (0..<3).map { _ in try gateway.connect() }
         for client in clients { #expect(try client.get().text == "one") }
         #expect(throws: (any Error).self) { try gateway.connect().get() }
@@ -160,7 +160,7 @@ import Testing
         let backend = try TestBackend(named: "one")
         let policy = ClientPolicy(limits: ClientLimits(connectionsPerAddress: 3))
         let gateway = try TestGateway(
-            [backend.address], clients: policy, options: ProxyOptions(workers: 2, limits: TestGateway.limits))
+            [backend.address], clients: policy, options: DataPlaneOptions(workers: 2, limits: TestGateway.limits))
         do {
             let clients = try (0..<3).map { _ in try gateway.connect() }
             for client in clients { #expect(try client.get().text == "one") }

@@ -7,14 +7,14 @@ import Testing
 @Suite struct CachePurgeTests {
     private static let timestamp = WallTime(millisecondsSince1970: 7)
 
-    private func purge(_ purge: CachePurge) -> ClusterCommand {
+    private func purge(_ purge: CachePurgeSelector) -> ClusterStateCommand {
         .purgeCache(CachePurgeChange(purge, author: "anna", at: Self.timestamp))
     }
 
     @Test func historyReturnsPurgesThatNodeHasMissed() throws {
         var state = ClusterState()
         _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))
-        let purges = [CachePurge.path("/a", host: nil), .path("/", host: "a.org"), .tag("news"), .all]
+        let purges = [CachePurgeSelector.path("/a", host: nil), .path("/", host: "a.org"), .tag("news"), .all]
         for target in purges { #expect(state.apply(purge(target)) == .applied) }
         #expect(state.cachePurges.since(0) == purges && state.cachePurges.since(3) == [.all])
         #expect(state.cachePurges.since(4) == [])
@@ -26,19 +26,19 @@ import Testing
         #expect(try ClusterState(decoding: state.encoded()) == state)
     }
 
-    @Test(arguments: [CachePurge.all, .path("/a", host: "b.org"), .path("/a", host: nil), .tag("a")])
-    func commandsRoundTrip(target: CachePurge) throws {
+    @Test(arguments: [CachePurgeSelector.all, .path("/a", host: "b.org"), .path("/a", host: nil), .tag("a")])
+    func commandsRoundTrip(target: CachePurgeSelector) throws {
         #expect(
-            try ClusterCommand(decoding: purge(target).encoded()) == purge(target)
+            try ClusterStateCommand(decoding: purge(target).encoded()) == purge(target)
                 && purge(target).requiredLevel == .second)
     }
 
     @Test(arguments: [
-        ("/img/", CachePurge.path("/img", host: nil)), ("/", .path("/", host: nil)),
+        ("/img/", CachePurgeSelector.path("/img", host: nil)), ("/", .path("/", host: nil)),
         ("https://A.org:8443/img", .path("/img", host: "a.org")), ("http://a.org", .path("/", host: "a.org")),
         ("img", nil), ("/a?b", nil), ("https:///a", nil),
     ])
-    func pathsCanHaveAHost(text: String, purge: CachePurge?) {
+    func pathsCanHaveAHost(text: String, purge: CachePurgeSelector?) {
         #expect(CachePurgeDocument(path: text).purge == purge)
     }
 }

@@ -12,8 +12,8 @@ private func key(_ number: Int, upstream: String = "a") -> BackendKey {
 }
 
 private func configure(
-    _ source: String = "{}", backends: [BackendKey] = [key(1), key(2)], expected: Revision? = nil
-) -> ClusterCommand {
+    _ source: String = "{}", backends: [BackendKey] = [key(1), key(2)], expected: ConfigurationRevision? = nil
+) -> ClusterStateCommand {
     .applyConfiguration(
         ConfigurationChange(
             source: source, backends: backends, virtualAddresses: [IPAddress("192.0.2.1")!],
@@ -21,13 +21,13 @@ private func configure(
 }
 
 private func report(_ node: UInt64, _ backend: BackendKey, _ status: HealthStatus, _ reason: String = "")
-    -> ClusterCommand
+    -> ClusterStateCommand
 {
     let change = HealthReportChange.Change(backend, HealthVerdict(status, reason: reason))
     return .reportHealth(HealthReportChange(node: NodeID(node), changes: [change], at: timestamp))
 }
 
-private func setMode(_ backend: BackendKey, _ mode: BackendMode) -> ClusterCommand {
+private func setMode(_ backend: BackendKey, _ mode: BackendAdminMode) -> ClusterStateCommand {
     .setBackendMode(BackendModeChange(backend: backend, mode: mode, author: "eva", at: timestamp))
 }
 
@@ -41,21 +41,21 @@ private func configured() -> ClusterState {
     @Test func revisionsStartAtOneAndIncrease() {
         var state = ClusterState()
         #expect(state.revision == .none)
-        #expect(state.apply(configure("one")) == .configured(Revision(1)))
-        #expect(state.apply(configure("two")) == .configured(Revision(2)))
+        #expect(state.apply(configure("one")) == .configured(ConfigurationRevision(1)))
+        #expect(state.apply(configure("two")) == .configured(ConfigurationRevision(2)))
         #expect(state.configuration?.source == "two")
-        #expect(state.configuration(at: Revision(1))?.source == "one")
-        #expect(state.configuration(at: Revision(3)) == nil)
+        #expect(state.configuration(at: ConfigurationRevision(1))?.source == "one")
+        #expect(state.configuration(at: ConfigurationRevision(3)) == nil)
     }
 
     @Test func staleChangeIsRefusedAndChangesNothing() {
         var state = configured()
         let before = state
         #expect(
-            state.apply(configure("late", expected: Revision.none))
-                == .refused(.revisionConflict(expected: .none, current: Revision(1))))
+            state.apply(configure("late", expected: ConfigurationRevision.none))
+                == .refused(.revisionConflict(expected: .none, current: ConfigurationRevision(1))))
         #expect(state == before)
-        #expect(state.apply(configure("right", expected: Revision(1))) == .configured(Revision(2)))
+        #expect(state.apply(configure("right", expected: ConfigurationRevision(1))) == .configured(ConfigurationRevision(2)))
     }
 
     @Test func retainedBackendsKeepModeAndHealth() {
@@ -66,14 +66,14 @@ private func configured() -> ClusterState {
         #expect(state.backends[key(1)]?.mode == .draining)
         #expect(state.backends[key(1)]?.agreedVerdict == HealthVerdict(.down, reason: "status 503"))
         #expect(state.backends[key(2)] == nil)
-        #expect(state.backends[key(3)] == BackendRecord())
+        #expect(state.backends[key(3)] == ReplicatedBackendState())
     }
 
     @Test func historyIsBoundedInNumberAndBytes() {
         var state = ClusterState()
         for number in 1...30 { _ = state.apply(configure("\(number)")) }
         #expect(state.history.map(\.source) == (10...29).map { "\($0)" })
-        let large = String(repeating: "x", count: ClusterCommand.Limit.legacySourceBytes)
+        let large = String(repeating: "x", count: ClusterStateCommand.Limit.legacySourceBytes)
         for _ in 1...14 { _ = state.apply(configure(large)) }
         #expect(state.history.count == 4)
         #expect(state.configuration?.source == large)
@@ -166,7 +166,7 @@ private func configured() -> ClusterState {
         #expect(
             state.apply(setMode(key(1, upstream: "b"), .disabled)) == .refused(.unknownUpstream("b")))
         #expect(state == before)
-        #expect(CommandRefusal.unknownBackend(key(9)).description == "upstream a has no backend 10.0.0.9:80")
+        #expect(StateCommandRefusal.unknownBackend(key(9)).description == "upstream a has no backend 10.0.0.9:80")
     }
 
     @Test func settingCurrentModeChangesNothing() {
@@ -178,7 +178,7 @@ private func configured() -> ClusterState {
 
     @Test func leadersOfOldTermsAreRefused() {
         var state = ClusterState()
-        func elected(_ node: UInt64, _ term: UInt64) -> ClusterCommand {
+        func elected(_ node: UInt64, _ term: UInt64) -> ClusterStateCommand {
             .leaderElected(LeaderRecord(node: NodeID(node), term: Term(term), at: timestamp))
         }
         #expect(state.apply(elected(1, 5)) == .applied)
@@ -189,9 +189,9 @@ private func configured() -> ClusterState {
 
     @Test func releaseIsFinalInItsTerm() {
         var state = ClusterState()
-        func moved(_ holder: UInt64?, _ term: UInt64) -> ClusterCommand {
+        func moved(_ holder: UInt64?, _ term: UInt64) -> ClusterStateCommand {
             .virtualAddressesMoved(
-                VirtualAddressRecord(holder: holder.map(NodeID.init), term: Term(term), at: timestamp))
+                VirtualAddressHolderRecord(holder: holder.map(NodeID.init), term: Term(term), at: timestamp))
         }
         #expect(state.apply(moved(1, 5)) == .applied)
         #expect(state.apply(moved(nil, 5)) == .applied)
@@ -204,7 +204,7 @@ private func configured() -> ClusterState {
 
     @Test func membersAreBounded() {
         var state = ClusterState()
-        func describe(_ number: Int) -> ClusterCommand {
+        func describe(_ number: Int) -> ClusterStateCommand {
             let record = MemberRecord(
                 id: NodeID(UInt64(number)), name: "gw\(number)", raft: "", admin: "", version: "1.0")
             return .describeMember(record, at: timestamp)

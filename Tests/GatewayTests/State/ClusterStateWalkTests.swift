@@ -25,7 +25,7 @@ private struct RandomCommandGenerator {
         return HealthVerdict(status, reason: "reason \(random.below(2))")
     }
 
-    mutating func next(at revision: Revision) -> ClusterCommand {
+    mutating func next(at revision: ConfigurationRevision) -> ClusterStateCommand {
         clock += 1
         let timestamp = WallTime(millisecondsSince1970: clock)
         switch random.below(8) {
@@ -36,15 +36,15 @@ private struct RandomCommandGenerator {
                     source: String(repeating: String(repeating: "x", count: 100), count: Int(random.below(4000))),
                     backends: backends,
                     virtualAddresses: [],
-                    expectedRevision: random.below(2) == 0 ? nil : Revision(UInt64(random.below(3)) + revision.number),
+                    expectedRevision: random.below(2) == 0 ? nil : ConfigurationRevision(UInt64(random.below(3)) + revision.number),
                     author: "eva", at: timestamp))
         case 1:
-            let mode = BackendMode.allCases[Int(random.below(3))]
+            let mode = BackendAdminMode.allCases[Int(random.below(3))]
             return .setBackendMode(BackendModeChange(backend: backend(), mode: mode, author: "eva", at: timestamp))
         case 2: return .leaderElected(LeaderRecord(node: node(), term: term(), at: timestamp))
         case 3:
             let holder = random.below(3) == 0 ? nil : node()
-            return .virtualAddressesMoved(VirtualAddressRecord(holder: holder, term: term(), at: timestamp))
+            return .virtualAddressesMoved(VirtualAddressHolderRecord(holder: holder, term: term(), at: timestamp))
         case 4:
             let id = node()
             return .describeMember(
@@ -85,7 +85,7 @@ private func checkInvariants(_ state: ClusterState, _ comment: Comment) {
             let command = generator.next(at: one.revision)
             let before = one
             let outcome = one.apply(command)
-            #expect(two.apply(try ClusterCommand(decoding: command.encoded())) == outcome, comment)
+            #expect(two.apply(try ClusterStateCommand(decoding: command.encoded())) == outcome, comment)
             // The states are compared outside `#expect`, which would print megabytes on failure.
             let isChanged = one != before
             switch outcome {

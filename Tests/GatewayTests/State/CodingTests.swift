@@ -12,7 +12,7 @@ private let other = BackendKey(upstream: "b", address: SocketAddress("[fd00::1]:
 private let newMember = MemberRecord(
     id: NodeID(4), name: "gw4", raft: "127.0.0.1:8104", admin: "127.0.0.1:8094", version: "")
 
-private let commands: [ClusterCommand] = [
+private let commands: [ClusterStateCommand] = [
     .applyConfiguration(
         ConfigurationChange(
             source: "{ /* caf\u{e9} */ }", backends: [backend, other],
@@ -20,7 +20,7 @@ private let commands: [ClusterCommand] = [
             author: "eva", at: timestamp)),
     .applyConfiguration(
         ConfigurationChange(
-            source: "{}", backends: [backend, other], virtualAddresses: [], expectedRevision: Revision(1),
+            source: "{}", backends: [backend, other], virtualAddresses: [], expectedRevision: ConfigurationRevision(1),
             author: "", at: timestamp)),
     .setBackendMode(BackendModeChange(backend: backend, mode: .draining, author: "eva", at: timestamp)),
     .reportHealth(
@@ -31,32 +31,32 @@ private let commands: [ClusterCommand] = [
                 .init(other, HealthVerdict(.up, reason: "connected")),
             ], at: timestamp)),
     .leaderElected(LeaderRecord(node: NodeID(2), term: Term(7), at: timestamp)),
-    .virtualAddressesMoved(VirtualAddressRecord(holder: NodeID(2), term: Term(7), at: timestamp)),
-    .virtualAddressesMoved(VirtualAddressRecord(holder: nil, term: Term(7), at: timestamp)),
+    .virtualAddressesMoved(VirtualAddressHolderRecord(holder: NodeID(2), term: Term(7), at: timestamp)),
+    .virtualAddressesMoved(VirtualAddressHolderRecord(holder: nil, term: Term(7), at: timestamp)),
     .describeMember(
         MemberRecord(id: NodeID(2), name: "gw2", raft: "127.0.0.1:8102", admin: "127.0.0.1:8092", version: "1.0"),
         at: timestamp),
     .removeHealthReports(of: [NodeID(3)], at: timestamp),
-    .changeMember(MemberChange(.add(newMember, votes: true), author: "eva", at: timestamp)),
-    .changeMember(MemberChange(.add(newMember, votes: false), author: "eva", at: timestamp)),
-    .changeMember(MemberChange(.promote(NodeID(4)), author: "eva", at: timestamp)),
-    .changeMember(MemberChange(.remove(NodeID(3)), author: "eva", at: timestamp)),
-    .changeMember(MemberChange(.drain(NodeID(3)), author: "eva", at: timestamp)),
-    .changeMember(MemberChange(.undrain(NodeID(3)), author: "eva", at: timestamp)),
+    .changeMember(MemberChangeCommand(.add(newMember, votes: true), author: "eva", at: timestamp)),
+    .changeMember(MemberChangeCommand(.add(newMember, votes: false), author: "eva", at: timestamp)),
+    .changeMember(MemberChangeCommand(.promote(NodeID(4)), author: "eva", at: timestamp)),
+    .changeMember(MemberChangeCommand(.remove(NodeID(3)), author: "eva", at: timestamp)),
+    .changeMember(MemberChangeCommand(.drain(NodeID(3)), author: "eva", at: timestamp)),
+    .changeMember(MemberChangeCommand(.undrain(NodeID(3)), author: "eva", at: timestamp)),
     .cleanUpMembers([NodeID(3)], at: timestamp),
     .transferLeadership(LeadershipTransferRequest(to: NodeID(2), author: "eva", at: timestamp)),
     .transferLeadership(LeadershipTransferRequest(to: nil, author: "eva", at: timestamp)),
-    .changeLoan(AddressLoanChange(IPAddress("192.0.2.1")!, from: nil, to: .lent(NodeID(3)), term: Term(4))),
+    .changeLoan(VirtualIPLoanChange(IPAddress("192.0.2.1")!, from: nil, to: .lent(NodeID(3)), term: Term(4))),
     .changeLoan(
-        AddressLoanChange(
-            IPAddress("2001:db8::1")!, from: AddressLoan(NodeID(2), isRecalled: true, isLong: true, number: 9),
+        VirtualIPLoanChange(
+            IPAddress("2001:db8::1")!, from: VirtualIPLoan(NodeID(2), isRecalled: true, allowsLongGrants: true, number: 9),
             to: .short,
             term: Term(4))),
 ]
 
 private func decodingError(in bytes: [UInt8]) -> BinaryDecodingError? {
     do throws(BinaryDecodingError) {
-        _ = try ClusterCommand(decoding: bytes)
+        _ = try ClusterStateCommand(decoding: bytes)
         return nil
     } catch {
         return error
@@ -64,11 +64,11 @@ private func decodingError(in bytes: [UInt8]) -> BinaryDecodingError? {
 }
 
 @Suite struct CommandCodingTests {
-    @Test(arguments: commands) func roundTrip(command: ClusterCommand) throws {
-        #expect(try ClusterCommand(decoding: command.encoded()) == command)
+    @Test(arguments: commands) func roundTrip(command: ClusterStateCommand) throws {
+        #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
     }
 
-    @Test(arguments: commands) func rejectsTruncatedOrTrailingBytes(command: ClusterCommand) {
+    @Test(arguments: commands) func rejectsTruncatedOrTrailingBytes(command: ClusterStateCommand) {
         let bytes = command.encoded()
         for count in bytes.indices {
             #expect(decodingError(in: Array(bytes.prefix(count))) == .truncated(offset: count))
@@ -86,14 +86,14 @@ private func decodingError(in bytes: [UInt8]) -> BinaryDecodingError? {
         let verdict = HealthVerdict(.down, reason: long)
         #expect(long.hasPrefix(verdict.reason))
         #expect(GatewayLimits.reasonBytes - 3...GatewayLimits.reasonBytes ~= verdict.reason.utf8.count)
-        let command = ClusterCommand.setBackendMode(
+        let command = ClusterStateCommand.setBackendMode(
             BackendModeChange(backend: backend, mode: .draining, author: long, at: timestamp))
-        #expect(try ClusterCommand(decoding: command.encoded()) == command)
+        #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
     }
 
     @Test func hugeLengthsAreRefusedBeforeAnythingIsAllocated() {
         let huge: [UInt8] = [3, 7, 0xff, 0xff, 0xff, 0xff]
-        #expect(decodingError(in: huge) == .tooMany(label: "nodes", limit: ClusterCommand.Limit.nodes, offset: 2))
+        #expect(decodingError(in: huge) == .tooMany(label: "nodes", limit: ClusterStateCommand.Limit.nodes, offset: 2))
     }
 
     @Test(arguments: 0..<200 as Range<UInt64>) func corruptedBytesNeverTrap(seed: UInt64) {
@@ -104,7 +104,7 @@ private func decodingError(in bytes: [UInt8]) -> BinaryDecodingError? {
                 bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(truncatingIfNeeded: random.next())
             }
             var state = ClusterState()
-            if let corrupted = try? ClusterCommand(decoding: bytes) { _ = state.apply(corrupted) }
+            if let corrupted = try? ClusterStateCommand(decoding: bytes) { _ = state.apply(corrupted) }
         }
     }
 }

@@ -6,15 +6,15 @@ import Testing
 @Suite struct ConsumerStateTests {
     private static let timestamp = WallTime(millisecondsSince1970: 7)
 
-    private func change(_ name: String, _ change: ConsumerChange.Change) -> ClusterCommand {
-        .changeConsumer(ConsumerChange(name: name, change, author: "anna", at: Self.timestamp))
+    private func change(_ name: String, _ change: APIConsumerChange.Change) -> ClusterStateCommand {
+        .changeConsumer(APIConsumerChange(name: name, change, author: "anna", at: Self.timestamp))
     }
 
     @Test func addsAndRemovesConsumersAndCredentials() throws {
         var state = ClusterState()
         _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))
-        let secret = ConsumerSecret.random()
-        let key = ConsumerKey(secret, at: Self.timestamp)
+        let secret = PlaintextAPIKey.random()
+        let key = StoredAPIKey(secret, at: Self.timestamp)
         #expect(state.apply(change("mobile", .addKey(key))) == .refused(.consumer(.unknown("mobile"))))
         #expect(state.apply(change("mobile", .put(groups: ["b", "a", "b"]))) == .applied)
         #expect(state.apply(change("mobile", .put(groups: ["a", "b"]))) == .unchanged)
@@ -24,7 +24,7 @@ import Testing
         #expect(state.consumers.entries["mobile"]?.keys == [key], "groups change, keys stay")
         #expect(try ClusterState(decoding: state.encoded()) == state)
         #expect(!String(decoding: state.encoded(), as: UTF8.self).contains(secret.text))
-        let unknown = CommandRefusal.consumer(.unknownKey("mobile", id: "gw_none"))
+        let unknown = StateCommandRefusal.consumer(.unknownKey("mobile", id: "gw_none"))
         #expect(state.apply(change("mobile", .removeKey(id: "gw_none"))) == .refused(unknown))
         #expect(state.apply(change("mobile", .removeKey(id: key.id))) == .applied)
         #expect(state.consumers.entries["mobile"]?.keys == [])
@@ -44,26 +44,26 @@ import Testing
     @Test func limitsKeysPerConsumer() {
         var state = ClusterState()
         _ = state.apply(change("a", .put(groups: [])))
-        for _ in 0..<Consumers.Limit.keys {
-            #expect(state.apply(change("a", .addKey(ConsumerKey(.random(), at: Self.timestamp)))) == .applied)
+        for _ in 0..<APIConsumers.Limit.keys {
+            #expect(state.apply(change("a", .addKey(StoredAPIKey(.random(), at: Self.timestamp)))) == .applied)
         }
-        let outcome = state.apply(change("a", .addKey(ConsumerKey(.random(), at: Self.timestamp))))
-        #expect(outcome == .refused(.tooMany(what: "keys of a consumer", limit: Consumers.Limit.keys)))
+        let outcome = state.apply(change("a", .addKey(StoredAPIKey(.random(), at: Self.timestamp))))
+        #expect(outcome == .refused(.tooMany(what: "keys of a consumer", limit: APIConsumers.Limit.keys)))
     }
 
     @Test func commandsRoundTrip() throws {
-        let changes: [ConsumerChange.Change] = [
-            .put(groups: ["a"]), .remove, .addKey(ConsumerKey(.random(), at: Self.timestamp)), .removeKey(id: "gw_1"),
+        let changes: [APIConsumerChange.Change] = [
+            .put(groups: ["a"]), .remove, .addKey(StoredAPIKey(.random(), at: Self.timestamp)), .removeKey(id: "gw_1"),
             .setPassword(PasswordHash(text: "$y$a")), .removePassword,
         ]
         for edit in changes {
             let command = change("mobile", edit)
-            #expect(try ClusterCommand(decoding: command.encoded()) == command && command.requiredLevel == .second)
+            #expect(try ClusterStateCommand(decoding: command.encoded()) == command && command.requiredLevel == .second)
         }
     }
 
     @Test func keysHaveEnoughBitsAndDiffer() {
-        let keys = (0..<100).map { _ in ConsumerSecret.random() }
+        let keys = (0..<100).map { _ in PlaintextAPIKey.random() }
         #expect(Set(keys.map(\.text)).count == 100 && keys.allSatisfy { $0.text.utf8.count == 46 })
         #expect(keys.allSatisfy { $0.text.hasPrefix($0.id) && $0.id.utf8.count == 9 })
     }

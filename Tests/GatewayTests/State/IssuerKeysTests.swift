@@ -25,7 +25,7 @@ import Testing
         var state = ClusterState()
         _ = state.apply(.raiseLevel(.second, author: "anna", at: now))
         for (url, entry) in entries {
-            let change = IssuerKeysChange(url: url, keys: entry.0, at: entry.1)
+            let change = JWTIssuerKeysChange(url: url, keys: entry.0, at: entry.1)
             #expect(state.apply(.changeIssuerKeys(change)) == .applied)
         }
         return state
@@ -33,42 +33,42 @@ import Testing
 
     @Test func leaderProposesOnlyChangesAndRefreshes() {
         let state = Self.state(["a": (Self.keys("1"), Self.now)]).issuerKeys
-        func change(_ url: String, _ keys: JWKS, read hours: Double) -> IssuerKeysChange? {
-            state.nextChange(to: [url: IssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
+        func change(_ url: String, _ keys: JWKS, read hours: Double) -> JWTIssuerKeysChange? {
+            state.nextChange(to: [url: ReplicatedJWTIssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
         }
         #expect(change("a", Self.keys("1"), read: 0.5) == nil)
         #expect(change("a", Self.keys("1"), read: 1)?.at == Self.after(1), "the others have to know that they count")
         #expect(change("a", Self.keys("2"), read: 0.1)?.keys == Self.keys("2"))
         #expect(change("a", Self.keys("2"), read: -0.1) == nil, "a former leader knows less")
         #expect(change("b", Self.keys("1"), read: 0)?.url == "b")
-        let late = state.nextChange(to: ["a": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.after(24))
-        #expect(late == IssuerKeysChange(url: "a", keys: nil, at: Self.after(24)), "they count for a day")
+        let late = state.nextChange(to: ["a": ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.after(24))
+        #expect(late == JWTIssuerKeysChange(url: "a", keys: nil, at: Self.after(24)), "they count for a day")
     }
 
     @Test func limitsNumberOfIssuers() {
         var entries: [String: (JWKS, WallTime)] = [:]
-        for index in 0..<IssuerKeys.Limit.issuers { entries["\(index)"] = (Self.keys("1"), Self.now) }
+        for index in 0..<ReplicatedJWTIssuerKeys.Limit.issuers { entries["\(index)"] = (Self.keys("1"), Self.now) }
         var state = Self.state(entries)
-        let more = IssuerKeysChange(url: "more", keys: Self.keys("1"), at: Self.now)
+        let more = JWTIssuerKeysChange(url: "more", keys: Self.keys("1"), at: Self.now)
         guard case .refused = state.apply(.changeIssuerKeys(more)) else {
             Issue.record("there is no room")
             return
         }
         #expect(
-            state.issuerKeys.nextChange(to: ["more": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.now)
+            state.issuerKeys.nextChange(to: ["more": ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.now)
                 == nil)
-        #expect(state.apply(.changeIssuerKeys(IssuerKeysChange(url: "0", keys: nil, at: Self.now))) == .applied)
+        #expect(state.apply(.changeIssuerKeys(JWTIssuerKeysChange(url: "0", keys: nil, at: Self.now))) == .applied)
         #expect(state.apply(.changeIssuerKeys(more)) == .applied)
     }
 
     @Test func commandsSnapshotsAndMessagesRoundTrip() throws {
         let state = Self.state(["a": (Self.keys("1"), Self.now), "b": (Self.keys("2"), Self.now)])
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        let command = ClusterCommand.changeIssuerKeys(IssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
+        let command = ClusterStateCommand.changeIssuerKeys(JWTIssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
         #expect(command.requiredLevel == .second)
-        #expect(try ClusterCommand(decoding: command.encoded()) == command)
+        #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
         let messages: [JWKSMessage] = [
-            .request(url: "a"), .response(url: "a", IssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
+            .request(url: "a"), .response(url: "a", ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
             .response(url: "a", nil, .failed),
         ]
         for message in messages {
@@ -89,14 +89,14 @@ import Testing
         )
         let jwk =
             "{\"kty\": \"EC\", \"crv\": \"P-256\", \"kid\": \"k\", \"alg\": \"ES256\", \"x\": \"\(x)\", \"y\": \"\(y)\"}"
-        let read = try VerificationKeySet(reading: Array("{\"keys\": [\(jwk)]}".utf8))
-        let replicated = try VerificationKeySet(try #require(JWKS(read)))
+        let read = try JWTVerificationKeySet(reading: Array("{\"keys\": [\(jwk)]}".utf8))
+        let replicated = try JWTVerificationKeySet(try #require(JWKS(read)))
         #expect(JWKS(replicated) == JWKS(read))
         let text = Array("signed".utf8)
         let signature = try key.signature(of: text)
         #expect(replicated.verify(signature, of: text, by: .es256, keyID: "k"))
         #expect(!replicated.verify(signature, of: text, by: .es256, keyID: "other"))
-        #expect(JWKS(try VerificationKeySet(reading: Array(TestIssuer().keys.utf8))) == nil)
+        #expect(JWKS(try JWTVerificationKeySet(reading: Array(TestIssuer().keys.utf8))) == nil)
     }
 
     @Test func keysExpireAfterOneDay() throws {
@@ -104,7 +104,7 @@ import Testing
         let issuer = JWTIssuer(name: "accounts", settings)
         let token = try #require(JWT(Array(TestIssuer().token("\"sub\": \"anna\"", lifetime: 200_000).utf8)))
         let now = WallTime.now()
-        issuer.setKeys(try VerificationKeySet(reading: Array(TestIssuer().keys.utf8)), fetchedAt: now)
+        issuer.setKeys(try JWTVerificationKeySet(reading: Array(TestIssuer().keys.utf8)), fetchedAt: now)
         func isValid(_ hours: Int64) -> Bool {
             let time = WallTime(millisecondsSince1970: now.millisecondsSince1970 + hours * Self.hour)
             if case .valid = issuer.verdict(on: token, at: time) { return true } else { return false }

@@ -8,12 +8,12 @@ import Testing
 
 private let timestamp = WallTime(millisecondsSince1970: 0)
 
-private func registration(_ address: String, weight: Int = 1, seconds: Int = 10) -> Registration {
-    Registration(address: SocketAddress(address)!, weight: weight, timeToLiveSeconds: seconds)
+private func registration(_ address: String, weight: Int = 1, seconds: Int = 10) -> BackendRegistration {
+    BackendRegistration(address: SocketAddress(address)!, weight: weight, timeToLiveSeconds: seconds)
 }
 
-private func key(_ id: String, _ upstream: String = "app") -> RegistrationKey {
-    RegistrationKey(upstream: upstream, id: id)
+private func key(_ id: String, _ upstream: String = "app") -> BackendRegistrationKey {
+    BackendRegistrationKey(upstream: upstream, id: id)
 }
 
 private func backend(_ address: String, _ upstream: String = "app") -> BackendKey {
@@ -21,8 +21,8 @@ private func backend(_ address: String, _ upstream: String = "app") -> BackendKe
 }
 
 extension ClusterState {
-    fileprivate mutating func register(_ id: String, _ registration: Registration) -> CommandOutcome {
-        apply(.register(RegistrationChange(key: key(id), registration: registration, at: timestamp)))
+    fileprivate mutating func register(_ id: String, _ registration: BackendRegistration) -> StateCommandOutcome {
+        apply(.register(BackendRegistrationChange(key: key(id), registration: registration, at: timestamp)))
     }
 
     fileprivate mutating func configure(_ backends: BackendKey...) {
@@ -40,10 +40,10 @@ extension ClusterState {
         #expect(state.register("a", registration("10.0.0.2:80")) == .applied)
         #expect(state.register("a", registration("10.0.0.2:80")) == .unchanged)
         #expect(state.backends.keys.sorted() == [backend("10.0.0.1:80"), backend("10.0.0.2:80")])
-        #expect(state.apply(.deregister(RegistrationRemoval(key: key("a"), at: timestamp))) == .applied)
+        #expect(state.apply(.deregister(BackendRegistrationRemoval(key: key("a"), at: timestamp))) == .applied)
         #expect(state.backends.keys.sorted() == [backend("10.0.0.1:80")])
         #expect(
-            state.apply(.deregister(RegistrationRemoval(key: key("a"), at: timestamp)))
+            state.apply(.deregister(BackendRegistrationRemoval(key: key("a"), at: timestamp)))
                 == .refused(.registration(.unknown(key("a")))))
         #expect(state.journal.entries.map(\.event.kind).suffix(2) == ["backend-registered", "backend-deregistered"])
     }
@@ -91,25 +91,25 @@ extension ClusterState {
 
     @Test func limitsNumberOfRegistrations() {
         var state = ClusterState()
-        for number in 0..<Registrations.Limit.count {
+        for number in 0..<BackendRegistrations.Limit.count {
             let address = SocketAddress(ip: IPAddress(v4: 0x0a00_0000 + UInt32(number)), port: 80)
-            let entry = Registration(address: address, weight: 1, timeToLiveSeconds: 5)
+            let entry = BackendRegistration(address: address, weight: 1, timeToLiveSeconds: 5)
             #expect(state.register("r\(number)", entry) == .applied)
         }
-        let refusal = CommandRefusal.tooMany(what: "registrations", limit: Registrations.Limit.count)
+        let refusal = StateCommandRefusal.tooMany(what: "registrations", limit: BackendRegistrations.Limit.count)
         #expect(state.register("more", registration("10.9.9.9:80")) == .refused(refusal))
         #expect(state.register("r7", registration("10.9.9.9:80")) == .applied)
     }
 
     @Test func snapshotsAndCommandsRoundTrip() throws {
         var state = ClusterState()
-        let change = RegistrationChange(
+        let change = BackendRegistrationChange(
             key: key("a"), registration: registration("[fd00::1]:80", weight: 9), at: timestamp)
         for command in [
-            ClusterCommand.register(change), .expireRegistrations([3, 7], at: timestamp),
-            .deregister(RegistrationRemoval(key: key("b"), at: timestamp)), .register(change),
+            ClusterStateCommand.register(change), .expireRegistrations([3, 7], at: timestamp),
+            .deregister(BackendRegistrationRemoval(key: key("b"), at: timestamp)), .register(change),
         ] {
-            #expect(try ClusterCommand(decoding: command.encoded()) == command)
+            #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
             _ = state.apply(command)
         }
         #expect(state.registrations.entries.count == 1)
@@ -120,7 +120,7 @@ extension ClusterState {
         var state = ClusterState()
         _ = state.register("b", registration("10.0.0.9:80", weight: 3))
         _ = state.register("a", registration("10.0.0.10:80"))
-        let other = RegistrationChange(key: key("x", "gone"), registration: registration("10.0.0.7:80"), at: timestamp)
+        let other = BackendRegistrationChange(key: key("x", "gone"), registration: registration("10.0.0.7:80"), at: timestamp)
         _ = state.apply(.register(other))
         let joined = Sample.configuration.merged(with: [.registrations(state.registrations)])
         #expect(
@@ -146,7 +146,7 @@ extension ClusterState {
 @Suite struct RegistrationLeaseTests {
     private let start = Instant.zero + .seconds(100)
 
-    private func registrations(_ seconds: Int...) -> Registrations {
+    private func registrations(_ seconds: Int...) -> BackendRegistrations {
         var state = ClusterState()
         for (index, seconds) in seconds.enumerated() {
             _ = state.register("r\(index)", registration("10.0.0.\(index + 1):80", seconds: seconds))
@@ -156,7 +156,7 @@ extension ClusterState {
 
     @Test func leaseExpiresWithoutRenewal() {
         let known = registrations(10, 20)
-        var leases = RegistrationLeases()
+        var leases = BackendRegistrationLeases()
         leases.updateAsLeader(in: Term(1), known, renewed: [], now: start)
         #expect(leases.expired(at: start + .milliseconds(9_999)) == [])
         #expect(leases.expired(at: start + .seconds(10)) == [1])
@@ -167,7 +167,7 @@ extension ClusterState {
 
     @Test func newLeaderRestartsLeasesAndFollowerDropsThem() {
         let known = registrations(10)
-        var leases = RegistrationLeases()
+        var leases = BackendRegistrationLeases()
         leases.updateAsLeader(in: Term(1), known, renewed: [], now: start)
         leases.updateAsLeader(in: Term(2), known, renewed: [], now: start + .seconds(9))
         #expect(leases.expired(at: start + .seconds(18)) == [])
@@ -179,7 +179,7 @@ extension ClusterState {
     }
 
     @Test func newRegistrationKeepsOtherDeadlines() {
-        var leases = RegistrationLeases()
+        var leases = BackendRegistrationLeases()
         leases.updateAsLeader(in: Term(1), registrations(10), renewed: [], now: start)
         leases.updateAsLeader(in: Term(1), registrations(10, 10), renewed: [], now: start + .seconds(5))
         #expect(leases.expired(at: start + .seconds(10)) == [1])
@@ -192,7 +192,7 @@ extension ClusterState {
     func onlyUnrenewedRegistrationsExpire(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let known = registrations(5, 8, 13, 21)
-        var leases = RegistrationLeases()
+        var leases = BackendRegistrationLeases()
         var term = UInt64(1)
         var elected = start
         let deadSince = start + .seconds(UInt64(random.below(60)))
@@ -214,12 +214,12 @@ extension ClusterState {
     }
 
     @Test func renewalIsReportedForLimitedTime() {
-        var renewals = RecentRenewals()
+        var renewals = RecentRegistrationRenewals()
         renewals.record(2, now: start)
         renewals.record(1, now: start + .seconds(1))
         #expect(renewals.serials(at: start + .seconds(2)) == [1, 2])
         #expect(renewals.serials(at: start + .seconds(2) + .milliseconds(1)) == [1])
-        for serial in 0..<UInt64(2 * Registrations.Limit.count) { renewals.record(serial, now: start + .seconds(2)) }
-        #expect(renewals.serials(at: start + .seconds(2)).count == Registrations.Limit.count)
+        for serial in 0..<UInt64(2 * BackendRegistrations.Limit.count) { renewals.record(serial, now: start + .seconds(2)) }
+        #expect(renewals.serials(at: start + .seconds(2)).count == BackendRegistrations.Limit.count)
     }
 }

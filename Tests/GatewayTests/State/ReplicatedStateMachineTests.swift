@@ -15,7 +15,7 @@ import Testing
         }
     }
 
-    private static func configuration(backends: [BackendKey]) -> ClusterCommand {
+    private static func configuration(backends: [BackendKey]) -> ClusterStateCommand {
         .applyConfiguration(
             ConfigurationChange(
                 source: "{}", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva",
@@ -23,17 +23,17 @@ import Testing
         )
     }
 
-    private static func registration(weight: Int) -> ClusterCommand {
+    private static func registration(weight: Int) -> ClusterStateCommand {
         .register(
-            RegistrationChange(
-                key: RegistrationKey(upstream: "app", id: "one"),
-                registration: Registration(
+            BackendRegistrationChange(
+                key: BackendRegistrationKey(upstream: "app", id: "one"),
+                registration: BackendRegistration(
                     address: SocketAddress("192.0.2.1:80")!, weight: weight, timeToLiveSeconds: 60),
                 at: timestamp))
     }
 
     @Test func aCommandBeyondItsLimitsChangesNothingAndTheLogContinues() throws {
-        let commands: [ClusterCommand] = [
+        let commands: [ClusterStateCommand] = [
             .purgeCache(CachePurgeChange(.tag(String(repeating: "a", count: 257)), author: "eva", at: Self.timestamp)),
             .removeHealthReports(of: (1...65).map(NodeID.init), at: Self.timestamp), Self.registration(weight: 60_000),
         ]
@@ -45,7 +45,7 @@ import Testing
         #expect(machine.state == ReplicatedState())
         #expect(
             try machine.apply(Self.configuration(backends: []).encoded(), at: position(2)).outcome
-                == .configured(Revision(1)))
+                == .configured(ConfigurationRevision(1)))
     }
 
     @Test(
@@ -62,15 +62,15 @@ import Testing
         let backend = Self.backends(1)[0]
         let down = HealthReportChange(
             node: NodeID(1), changes: [.init(backend, HealthVerdict(.down, reason: "refused"))], at: Self.timestamp)
-        let key = KeyChange(key: KeyName("a")!, value: [1], condition: .any, at: Self.timestamp)
+        let key = KeyValueChange(key: KeyValueKey("a")!, value: [1], condition: .any, at: Self.timestamp)
         _ = try machine.apply(Self.configuration(backends: [backend]).encoded(), at: position(1))
         let served = machine.state.cluster
-        _ = try machine.apply(ClusterCommand.reportHealth(down).encoded(), at: position(2))
+        _ = try machine.apply(ClusterStateCommand.reportHealth(down).encoded(), at: position(2))
         _ = try machine.apply(ReplicatedState.Change.key(key).encoded(), at: position(3))
         #expect(machine.index == LogIndex(3) && machine.lastDurableChange == LogIndex(1))
 
         let drain = BackendModeChange(backend: backend, mode: .draining, author: "eva", at: Self.timestamp)
-        _ = try machine.apply(ClusterCommand.setBackendMode(drain).encoded(), at: position(4))
+        _ = try machine.apply(ClusterStateCommand.setBackendMode(drain).encoded(), at: position(4))
         let record = served.backends(withHealthOf: machine.state.cluster)[backend]
         #expect(machine.lastDurableChange == LogIndex(4))
         #expect(record?.mode == .enabled && record?.agreedVerdict.status == .down)
@@ -92,10 +92,10 @@ import Testing
         let backend = BackendKey(upstream: "\(host):65535", address: SocketAddress("192.0.2.1:65535")!)
         let health = HealthReportChange(node: NodeID(1), changes: [.init(backend, .unknown)], at: .now())
         for command in [
-            ClusterCommand.changeResolvedBackends(ResolvedBackendsChange([.init(name, [])], at: .now())),
+            ClusterStateCommand.changeResolvedBackends(ResolvedBackendsChange([.init(name, [])], at: .now())),
             .reportHealth(health),
         ] {
-            #expect(try ClusterCommand(decoding: command.encoded()) == command)
+            #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
         }
     }
 

@@ -16,7 +16,7 @@ private func backend(_ address: String) -> BackendKey {
 private func endpoints(_ addresses: String...) -> [DNSEndpoint] { addresses.map { DNSEndpoint(SocketAddress($0)!) } }
 
 extension ClusterState {
-    fileprivate mutating func resolve(_ endpoints: [DNSEndpoint], of key: BackendDNSNameKey = app) -> CommandOutcome {
+    fileprivate mutating func resolve(_ endpoints: [DNSEndpoint], of key: BackendDNSNameKey = app) -> StateCommandOutcome {
         apply(.changeResolvedBackends(ResolvedBackendsChange([.init(key, endpoints)], at: timestamp)))
     }
 
@@ -58,14 +58,14 @@ extension ClusterState {
         _ = state.resolve(endpoints("10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"))
         #expect(state.resolvedBackends.entries[app]?.count == 2)
         _ = state.resolve(endpoints("10.0.0.2:80"), of: other)
-        let registration = Registration(address: SocketAddress("10.0.0.3:80")!, weight: 1, timeToLiveSeconds: 10)
-        let key = RegistrationKey(upstream: "app", id: "three")
+        let registration = BackendRegistration(address: SocketAddress("10.0.0.3:80")!, weight: 1, timeToLiveSeconds: 10)
+        let key = BackendRegistrationKey(upstream: "app", id: "three")
         #expect(
-            state.apply(.register(RegistrationChange(key: key, registration: registration, at: timestamp))) == .applied)
+            state.apply(.register(BackendRegistrationChange(key: key, registration: registration, at: timestamp))) == .applied)
         #expect(state.resolve([]) == .applied)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"])
         _ = state.resolve(endpoints("10.0.0.3:80"))
-        #expect(state.apply(.deregister(RegistrationRemoval(key: key, at: timestamp))) == .applied)
+        #expect(state.apply(.deregister(BackendRegistrationRemoval(key: key, at: timestamp))) == .applied)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"])
         // A configuration that lists the addresses explicitly takes them over from the DNS names.
         state.configure(backend("10.0.0.2:80"), backend("10.0.0.3:80"))
@@ -81,13 +81,13 @@ extension ClusterState {
                 .init(app, endpoints("10.0.0.2:80")),
                 .init(other, [DNSEndpoint(SocketAddress("[fd00::1]:8080")!, weight: 7, isBackup: true)]),
             ], at: timestamp)
-        let command = ClusterCommand.changeResolvedBackends(change)
+        let command = ClusterStateCommand.changeResolvedBackends(change)
         #expect(command.requiredLevel == .second)
         let bytes = command.encoded()
-        #expect(try ClusterCommand(decoding: bytes) == command)
+        #expect(try ClusterStateCommand(decoding: bytes) == command)
         for count in bytes.indices {
             #expect(throws: BinaryDecodingError.truncated(offset: count)) {
-                try ClusterCommand(decoding: Array(bytes[..<count]))
+                try ClusterStateCommand(decoding: Array(bytes[..<count]))
             }
         }
         #expect(state.apply(command) == .applied)
@@ -148,7 +148,7 @@ extension ClusterState {
         let (agreed, local) = (
             ResolvedBackends([app: endpoints("10.0.0.1:80")]), ResolvedBackends([app: endpoints("10.0.0.2:80")])
         )
-        var tracker = DNSRoleTracker()
+        var tracker = DNSResolverRoleTracker()
         let start = Instant.zero + .seconds(10)
         #expect(tracker.role == .standalone)
         tracker.update(isLeader: false, hasLeader: true, at: start)

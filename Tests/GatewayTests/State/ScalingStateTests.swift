@@ -7,14 +7,14 @@ import Testing
 @Suite struct ScalingStateTests {
     private let timestamp = WallTime(millisecondsSince1970: 1_700_000_000_000)
 
-    private func decision(_ desired: Int, of upstream: String = "app", replaces: UInt64) -> ClusterCommand {
+    private func decision(_ desired: Int, of upstream: String = "app", replaces: UInt64) -> ClusterStateCommand {
         .decideScaling(
-            ScalingDecision(upstream: upstream, desired: desired, replaces: replaces, term: Term(3), at: timestamp))
+            ScalingDecisionCommand(upstream: upstream, desired: desired, replaces: replaces, term: Term(3), at: timestamp))
     }
 
-    private func acknowledgement(_ number: UInt64, _ upstream: String = "app") -> ClusterCommand {
+    private func acknowledgement(_ number: UInt64, _ upstream: String = "app") -> ClusterStateCommand {
         .acknowledgeScaling(
-            ScalingAcknowledgement(
+            ScalingHookResultCommand(
                 upstream: upstream, number: number, result: ScalingHookResult(hasSucceeded: true, text: "done"),
                 at: timestamp))
     }
@@ -27,7 +27,7 @@ import Testing
         #expect(state.apply(decision(5, replaces: 1)) == .unchanged)
         #expect(state.apply(decision(2, of: "other", replaces: 0)) == .applied)
         #expect(state.apply(decision(6, replaces: 1)) == .applied)
-        #expect(state.scaling.entries["app"] == ScalingRecord(desired: 6, number: 3, term: Term(3), at: timestamp))
+        #expect(state.scaling.entries["app"] == ScalingDecisionRecord(desired: 6, number: 3, term: Term(3), at: timestamp))
         #expect(state.journal.entries.map(\.event.kind) == Array(repeating: "scaling-decided", count: 3))
     }
 
@@ -47,7 +47,7 @@ import Testing
     @Test func stateAndCommandsRoundTrip() throws {
         var state = ClusterState()
         for command in [decision(5, replaces: 0), acknowledgement(1), decision(0, of: "other", replaces: 0)] {
-            #expect(try ClusterCommand(decoding: command.encoded()) == command)
+            #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
             _ = state.apply(command)
         }
         #expect(try ClusterState(decoding: state.encoded()) == state)

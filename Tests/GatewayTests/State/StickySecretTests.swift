@@ -15,8 +15,8 @@ import Testing
         #expect(state.apply(.setStickySecret("second", at: time)) == .unchanged)
         #expect(state.stickySecret == "first")
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        let command = ClusterCommand.setStickySecret("first", at: time)
-        #expect(try ClusterCommand(decoding: command.encoded()) == command)
+        let command = ClusterStateCommand.setStickySecret("first", at: time)
+        #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
         #expect(command.requiredLevel == .second)
     }
 

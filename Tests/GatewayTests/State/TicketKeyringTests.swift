@@ -8,8 +8,8 @@ import Testing
 @Suite struct TicketKeyringTests {
     private func time(_ hours: Int) -> WallTime { WallTime(millisecondsSince1970: Int64(hours) * 3_600_000) }
 
-    private func rotated(_ state: inout ClusterState, atHour hour: Int) -> TicketKeyring.Entry {
-        let entry = TicketKeyring.Entry(key: .random(), at: time(hour))
+    private func rotated(_ state: inout ClusterState, atHour hour: Int) -> ReplicatedSessionTicketKeys.Entry {
+        let entry = ReplicatedSessionTicketKeys.Entry(key: .random(), at: time(hour))
         #expect(state.apply(.rotateTicketKeys(entry)) == .applied)
         return entry
     }
@@ -19,7 +19,7 @@ import Testing
         let entries = [0, 8, 16, 24].map { rotated(&state, atHour: $0) }
         #expect(state.ticketKeys.entries == [entries[3], entries[2], entries[1]])
         // A key that another leader generated for the same time is ignored.
-        let late = TicketKeyring.Entry(key: .random(), at: time(24))
+        let late = ReplicatedSessionTicketKeys.Entry(key: .random(), at: time(24))
         #expect(state.apply(.rotateTicketKeys(late)) == .unchanged)
         #expect(state.ticketKeys.entries.first == entries[3])
     }
@@ -39,11 +39,11 @@ import Testing
         var state = ClusterState()
         let entry = rotated(&state, atHour: 3)
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        let command = ClusterCommand.rotateTicketKeys(entry)
-        #expect(try ClusterCommand(decoding: command.encoded()) == command)
+        let command = ClusterStateCommand.rotateTicketKeys(entry)
+        #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
         let bytes = command.encoded()
         for count in bytes.indices {
-            #expect(throws: BinaryDecodingError.self) { try ClusterCommand(decoding: Array(bytes[..<count])) }
+            #expect(throws: BinaryDecodingError.self) { try ClusterStateCommand(decoding: Array(bytes[..<count])) }
         }
     }
 
@@ -67,7 +67,7 @@ import Testing
             sessions[hour] = ticket
             for (issued, session) in sessions {
                 let keysSince = rotations.count { $0 > issued }
-                #expect(try connect(client, server, session).isResumed == (keysSince < TicketKeyring.Limit.keys))
+                #expect(try connect(client, server, session).isResumed == (keysSince < ReplicatedSessionTicketKeys.Limit.keys))
             }
         }
         #expect(rotations == [0, 8, 16, 24, 32, 40])

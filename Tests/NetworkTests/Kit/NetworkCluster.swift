@@ -21,7 +21,7 @@ final class NetworkCluster {
 
     let network: VirtualNetwork
     private let directory: String
-    private let timing: TimingProfile
+    private let timing: FailoverTimingProfile
     private let moveTimeout: String
     private let movesConnections: Bool
     private let addresses: [String]
@@ -34,7 +34,7 @@ final class NetworkCluster {
     /// `addresses` are the virtual addresses. With `wan` timing, a busy machine does not lose its lease; use it in
     /// tests that tolerate no unplanned move.
     init(
-        nodes count: Int = 3, timing: TimingProfile = .cautious, moveTimeout: String = "2s",
+        nodes count: Int = 3, timing: FailoverTimingProfile = .cautious, moveTimeout: String = "2s",
         movesConnections: Bool = true,
         addresses: [String] = [virtualAddress], isSpread: Bool = false, hasNumberedBackend: Bool = false
     ) throws {

@@ -6,14 +6,14 @@ import Raft
 struct CoreCluster {
     struct Node {
         var core: Raft
-        var pendingWrites: [WriteTicket] = []
+        var pendingWrites: [RaftDiskWrite] = []
         var diskIsStalled = false
         /// Detects a stalled disk, as the real driver does.
-        var writes = OutstandingWrites(stallTimeout: RaftTiming.lan.diskStallTimeout)
+        var writes = DiskStallDetector(stallTimeout: RaftTiming.lan.diskStallTimeout)
         var isStopped = false
         var applied: [LogEntry] = []
-        var servedReads: [ServedRead] = []
-        var failedReads: [FailedRead] = []
+        var servedReads: [ConfirmedLinearizableRead] = []
+        var failedReads: [FailedLinearizableRead] = []
         var failedProposals: [FailedProposal] = []
         var restoredSnapshots: [RaftSnapshot] = []
         /// If false, the node rejects every snapshot that it receives as unreadable.
@@ -39,16 +39,16 @@ struct CoreCluster {
 
     init(
         _ ids: [NodeID] = CoreCluster.ids, voters: [NodeID]? = nil, limits: RaftLimits = RaftLimits(),
-        recovered: [NodeID: RecoveredState] = [:]
+        recovered: [NodeID: RecoveredRaftState] = [:]
     ) {
         for id in ids {
-            let initialState = RecoveredState(initialMembership: Membership(voters: voters ?? ids))
+            let initialState = RecoveredRaftState(initialMembership: Membership(voters: voters ?? ids))
             add(id, recovered: recovered[id] ?? initialState, limits: limits)
         }
     }
 
     mutating func add(
-        _ id: NodeID, recovered: RecoveredState, resuming: RaftResumeState? = nil, limits: RaftLimits = RaftLimits()
+        _ id: NodeID, recovered: RecoveredRaftState, resuming: RaftResumeState? = nil, limits: RaftLimits = RaftLimits()
     ) {
         // Send commit notices without delay, because time advances only in `run`.
         var timing = RaftTiming.lan
@@ -133,8 +133,8 @@ struct CoreCluster {
         let pendingWrites = nodes[id]!.pendingWrites
         nodes[id]!.pendingWrites = []
         for ticket in pendingWrites {
-            nodes[id]!.writes.finished(through: ticket.id)
-            nodes[id]!.core.persisted(ticket.id, at: now)
+            nodes[id]!.writes.recordCompletion(through: ticket.id)
+            nodes[id]!.core.didPersist(ticket.id, at: now)
         }
         settle()
     }
@@ -148,9 +148,9 @@ struct CoreCluster {
         return id
     }
 
-    mutating func read(at number: UInt64) -> ReadID {
+    mutating func read(at number: UInt64) -> LinearizableReadID {
         sequence += 1
-        let id = ReadID(boot: 1, sequence: sequence)
+        let id = LinearizableReadID(boot: 1, sequence: sequence)
         nodes[NodeID(number)]!.core.read(id, at: now)
         settle()
         return id
@@ -160,7 +160,7 @@ struct CoreCluster {
         nodes[NodeID(number)]!.applied.contains { $0.proposal == id }
     }
 
-    func hasServed(_ id: ReadID, at number: UInt64) -> Bool {
+    func hasServed(_ id: LinearizableReadID, at number: UInt64) -> Bool {
         nodes[NodeID(number)]!.servedReads.contains { $0.id == id }
     }
 
@@ -169,7 +169,7 @@ struct CoreCluster {
         shouldHold = { $0.from == NodeID(number) || $0.to == NodeID(number) }
     }
 
-    private mutating func act(on ready: Ready, at id: NodeID) {
+    private mutating func act(on ready: RaftReady, at id: NodeID) {
         for envelope in ready.messages {
             let message = SentMessage(from: id, to: envelope.to, message: envelope.message)
             sent.append(message)
@@ -184,23 +184,23 @@ struct CoreCluster {
                 nodes[id]!.pendingWrites.append(ticket)
                 nodes[id]!.writes.add(ticket.id, at: now)
             } else {
-                nodes[id]!.core.persisted(ticket.id, at: now)
+                nodes[id]!.core.didPersist(ticket.id, at: now)
             }
         }
         nodes[id]!.applied += ready.committed
-        if let last = ready.committed.last { nodes[id]!.core.applied(through: last.index, at: now) }
+        if let last = ready.committed.last { nodes[id]!.core.didApply(through: last.index, at: now) }
         if let snapshot = ready.restore {
             if nodes[id]!.canReadSnapshots {
                 nodes[id]!.restoredSnapshots.append(snapshot)
-                nodes[id]!.core.restored(snapshot, at: now)
+                nodes[id]!.core.didRestore(snapshot, at: now)
             } else {
-                nodes[id]!.core.rejected(snapshot, at: now)
+                nodes[id]!.core.didReject(snapshot, at: now)
             }
         }
         nodes[id]!.servedReads += ready.servedReads
         nodes[id]!.failedReads += ready.failedReads
         nodes[id]!.failedProposals += ready.failedProposals
-        if let term = ready.surrenderedLease { nodes[id]!.core.leaseWithdrawn(term, at: now) }
+        if let term = ready.surrenderedLease { nodes[id]!.core.didWithdrawLease(term, at: now) }
     }
 }
 

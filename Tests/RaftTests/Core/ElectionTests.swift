@@ -7,11 +7,11 @@ import Testing
         VoteRequest(term: Term(term), attempt: attempt, last: last, releasedThrough: .zero)
     }
 
-    private func recovered(term: UInt64, entries: [UInt64] = []) -> RecoveredState {
+    private func recovered(term: UInt64, entries: [UInt64] = []) -> RecoveredRaftState {
         let log = entries.enumerated().map { offset, term in
             LogEntry(term: Term(term), index: LogIndex(UInt64(offset) + 1), payload: .noop)
         }
-        return RecoveredState(
+        return RecoveredRaftState(
             hardState: HardState(term: Term(term)), entries: log,
             initialMembership: Membership(voters: CoreCluster.ids))
     }
@@ -161,7 +161,7 @@ import Testing
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.nodes[NodeID(1)]!.isStopped = true
-        for id in [UInt64(2), 3] { cluster[id].leaderProcessGone(NodeID(1), at: cluster.now) }
+        for id in [UInt64(2), 3] { cluster[id].handleProcessDeath(NodeID(1), at: cluster.now) }
         cluster.run(.milliseconds(2))
         #expect(cluster.leader == NodeID(2))
         #expect(cluster[2].commit < cluster[2].last.index)

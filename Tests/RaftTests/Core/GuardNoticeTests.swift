@@ -11,7 +11,7 @@ import Testing
         let term = cluster[1].term
         cluster.isolate(1)
         for id in [UInt64(2), 3] {
-            cluster[id].leaderReleased(term, by: NodeID(1), processGone: true, at: cluster.now)
+            cluster[id].handleLeaderRelease(term, by: NodeID(1), processGone: true, at: cluster.now)
         }
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)
@@ -24,7 +24,7 @@ import Testing
         cluster.elect(1)
         let term = cluster[1].term
         cluster.isolate(1)
-        cluster[2].leaderReleased(term, by: NodeID(1), processGone: true, at: cluster.now)
+        cluster[2].handleLeaderRelease(term, by: NodeID(1), processGone: true, at: cluster.now)
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)
     }
@@ -37,7 +37,7 @@ import Testing
         cluster.isolate(1)
         cluster.run(.milliseconds(20), ticking: [NodeID(2), NodeID(3)])
         for id in [UInt64(2), 3] {
-            cluster[id].leaderReleased(lease.term, by: NodeID(1), processGone: false, at: cluster.now)
+            cluster[id].handleLeaderRelease(lease.term, by: NodeID(1), processGone: false, at: cluster.now)
         }
         while cluster[2].role != .leader {
             cluster.run(.milliseconds(1), ticking: [NodeID(2), NodeID(3)])
@@ -52,8 +52,8 @@ import Testing
         var cluster = CoreCluster()
         cluster.elect(1)
         let before = cluster[2].nextDeadline
-        cluster[2].leaderReleased(Term(cluster[1].term.number - 1), by: NodeID(1), processGone: true, at: cluster.now)
-        cluster[2].leaderReleased(cluster[1].term, by: NodeID(3), processGone: false, at: cluster.now)
+        cluster[2].handleLeaderRelease(Term(cluster[1].term.number - 1), by: NodeID(1), processGone: true, at: cluster.now)
+        cluster[2].handleLeaderRelease(cluster[1].term, by: NodeID(3), processGone: false, at: cluster.now)
         #expect(cluster[2].nextDeadline == before && cluster[2].role == .follower)
     }
 }

@@ -38,7 +38,7 @@ struct HeartbeatFastPathTests {
                 let fastReply = fast.handleFastHeartbeat(fastPathForm(heartbeat), from: sent.from, at: cluster.now)
                 let reply = try #require(fastReply)
                 regular.step(sent.message, from: sent.from, at: cluster.now)
-                var ready = Ready()
+                var ready = RaftReady()
                 ready.messages = [OutgoingMessage(to: sent.from, message: .heartbeatReply(HeartbeatReply(reply)))]
                 #expect(regular.ready() == ready)
                 #expect(fast == regular)
@@ -107,7 +107,7 @@ struct HeartbeatFastPathTests {
         cluster.run(.seconds(1))
         #expect(cluster[1].role == .leader)
         #expect(cluster[1].status.hasQuorum)
-        cluster[1].read(ReadID(boot: 1, sequence: 1), at: cluster.now)
+        cluster[1].read(LinearizableReadID(boot: 1, sequence: 1), at: cluster.now)
         cluster.settle()
         #expect(cluster.nodes[NodeID(1)]?.servedReads.count == 1)
         cluster[1].hostNeedsLease = true

@@ -47,7 +47,7 @@ import Testing
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster[1].stepDown(at: cluster.now)
-        let id = ReadID(boot: 9, sequence: 9)
+        let id = LinearizableReadID(boot: 9, sequence: 9)
         cluster[1].read(id, at: cluster.now)
         #expect(cluster[1].ready().servedReads.isEmpty)
     }

@@ -32,7 +32,7 @@ import Testing
         let oldLease = try #require(cluster[1].lease)
         cluster.isolate(1)
         // Node 1 is alive, but both followers wrongly conclude that its process has exited.
-        for id in [UInt64(2), 3] { cluster[id].leaderProcessGone(NodeID(1), at: cluster.now) }
+        for id in [UInt64(2), 3] { cluster[id].handleProcessDeath(NodeID(1), at: cluster.now) }
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)
         let claimable = try #require(cluster[2].lease).claimableFrom
@@ -48,7 +48,7 @@ import Testing
         cluster.isolate(1)
         cluster.add(
             NodeID(2),
-            recovered: RecoveredState(
+            recovered: RecoveredRaftState(
                 hardState: HardState(term: cluster[1].term, vote: NodeID(1)),
                 entries: [LogEntry(term: cluster[1].term, index: LogIndex(1), payload: .noop)],
                 initialMembership: Membership(voters: CoreCluster.ids)))
@@ -78,7 +78,7 @@ import Testing
         var cluster = CoreCluster()
         cluster.elect(1)
         cluster.isolate(1)
-        for id in [UInt64(2), 3] { cluster[id].leaderProcessGone(NodeID(1), at: cluster.now) }
+        for id in [UInt64(2), 3] { cluster[id].handleProcessDeath(NodeID(1), at: cluster.now) }
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)
         cluster.clearSent()

@@ -2,20 +2,20 @@ import Posix
 import Raft
 import Testing
 
-private let resource = LendableResource(high: 0, low: 7)
-private let otherResource = LendableResource(high: 0, low: 8)
+private let resource = LendableResourceID(high: 0, low: 7)
+private let otherResource = LendableResourceID(high: 0, low: 8)
 
 /// Tests loans of resources. Node 1 is the leader and node 2 is the borrower.
 @Suite struct LendingTests {
     private func cluster() -> CoreCluster {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: true))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: true))
         cluster.run(.milliseconds(20))
         return cluster
     }
 
-    private func claims(_ cluster: CoreCluster) -> [LendableResource] {
+    private func claims(_ cluster: CoreCluster) -> [LendableResourceID] {
         cluster[1].status.peers.first { $0.id == NodeID(2) }?.claims ?? []
     }
 
@@ -32,9 +32,9 @@ private let otherResource = LendableResource(high: 0, low: 8)
     @Test func borrowerReportsWhenItStopsAcceptingLoans() {
         var cluster = cluster()
         func acceptsLoans() -> Bool? { cluster[1].status.peers.first { $0.id == NodeID(2) }?.acceptsLoans }
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: false))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: false))
         #expect(acceptsLoans() == false)
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: true))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: true))
         #expect(acceptsLoans() == true)
         cluster.setBorrowerRequest(2, nil)
         #expect(acceptsLoans() == false, "lending ends, and no leader is to keep the older word")
@@ -49,7 +49,7 @@ private let otherResource = LendableResource(high: 0, low: 8)
         #expect(!late.isEmpty)
         cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(1))
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: false))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: false))
         for sent in late { cluster.deliver(sent.message, from: 2, to: 1) }
         let peer = try #require(cluster[1].status.peers.first { $0.id == NodeID(2) })
         #expect(!peer.acceptsLoans)
@@ -73,7 +73,7 @@ private let otherResource = LendableResource(high: 0, low: 8)
         #expect(Set(claims(cluster)) == [resource, otherResource], "the borrower may not have heard of it")
         let grant = try #require(cluster[2].status.borrowed)
         #expect(grant.resources == [otherResource])
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: true, settledGrant: grant.grant))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: true, settledGrant: grant.grant))
         #expect(claims(cluster) == [otherResource])
     }
 
@@ -96,18 +96,18 @@ private let otherResource = LendableResource(high: 0, low: 8)
         cluster.lend([NodeID(2): [resource]])
         cluster.run(.milliseconds(30))
         let boot = cluster[2].status.lending.boot
-        cluster[1].borrowerGone(NodeID(2), boot: boot &+ 1, at: cluster.now)
+        cluster[1].handleBorrowerDeath(NodeID(2), boot: boot &+ 1, at: cluster.now)
         #expect(claims(cluster) == [resource], "another process is meant")
-        cluster[1].borrowerGone(NodeID(2), boot: boot, at: cluster.now)
+        cluster[1].handleBorrowerDeath(NodeID(2), boot: boot, at: cluster.now)
         #expect(claims(cluster) == [])
     }
 
     @Test func grantForAnotherProcessIsIgnored() {
         var cluster = cluster()
-        let stamp = BorrowerTimestamp(boot: 1, sentAt: cluster.now)
+        let stamp = LoanReportTimestamp(boot: 1, sentAt: cluster.now)
         let heartbeat = Heartbeat(
             term: cluster[1].term, stamp: HeartbeatStamp(round: 1 << 40, sentAt: cluster.now), commit: .zero,
-            grant: LoanGrant(echo: stamp, resources: [resource]))
+            grant: LoanGrantToFollower(echo: stamp, resources: [resource]))
         cluster.deliver(.heartbeat(heartbeat), from: 1, to: 2)
         #expect(cluster[2].status.borrowed == nil)
     }
@@ -127,15 +127,15 @@ private let otherResource = LendableResource(high: 0, low: 8)
 
     // MARK: Long grants
 
-    private func recovered(_ core: Raft) -> RecoveredState {
+    private func recovered(_ core: Raft) -> RecoveredRaftState {
         let entries = (1...core.last.index.number).compactMap { core.entry(at: LogIndex($0)) }
-        return RecoveredState(
+        return RecoveredRaftState(
             hardState: core.hardState, entries: entries, initialMembership: Membership(voters: CoreCluster.ids))
     }
 
     @Test func leaderWaitsOutThePausedBorrowersLongGrant() throws {
         var cluster = cluster()
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: true, wantsLongGrant: true))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: true, wantsLongGrant: true))
         cluster.lend([NodeID(2): [resource]], long: [NodeID(2)])
         let peer = try #require(cluster[1].status.peers.first { $0.id == NodeID(2) })
         #expect(
@@ -152,7 +152,7 @@ private let otherResource = LendableResource(high: 0, low: 8)
 
     @Test func upgradedBorrowerKeepsItsIdentityAndLoans() throws {
         var cluster = cluster()
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: true, wantsLongGrant: true))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: true, wantsLongGrant: true))
         cluster.lend([NodeID(2): [resource]], long: [NodeID(2)])
         let previous = cluster[2].status
         let resumeState = try #require(cluster[2].resumeState)
@@ -162,7 +162,7 @@ private let otherResource = LendableResource(high: 0, low: 8)
         cluster.add(NodeID(2), recovered: diskState, resuming: resumeState)
         #expect(cluster[2].status.borrowed == previous.borrowed)
         #expect(cluster[2].status.lending.boot == previous.lending.boot)
-        cluster.setBorrowerRequest(2, BorrowerRequest(acceptsLoans: true))
+        cluster.setBorrowerRequest(2, LoanPreferences(acceptsLoans: true))
         cluster.lend([NodeID(2): [resource]])
         cluster.run(.seconds(3))
         #expect(claims(cluster) == [resource])
@@ -182,14 +182,14 @@ private let otherResource = LendableResource(high: 0, low: 8)
 }
 
 extension CoreCluster {
-    fileprivate mutating func setBorrowerRequest(_ number: UInt64, _ request: BorrowerRequest?) {
+    fileprivate mutating func setBorrowerRequest(_ number: UInt64, _ request: LoanPreferences?) {
         self[number].borrow(request, at: now)
         settle()
     }
 
     /// Sets the resources that node 1 lends, as the real host does on every turn.
-    fileprivate mutating func lend(_ resources: [NodeID: [LendableResource]], long: Set<NodeID> = []) {
-        self[1].lend(resources, long: long, at: now)
+    fileprivate mutating func lend(_ resources: [NodeID: [LendableResourceID]], long: Set<NodeID> = []) {
+        self[1].lend(resources, longGrantees: long, at: now)
         settle()
     }
 }

@@ -15,9 +15,9 @@ import Testing
         return cluster
     }
 
-    private func recovered(_ core: Raft) -> RecoveredState {
+    private func recovered(_ core: Raft) -> RecoveredRaftState {
         let entries = (1...core.last.index.number).compactMap { core.entry(at: LogIndex($0)) }
-        return RecoveredState(
+        return RecoveredRaftState(
             hardState: HardState(term: core.term, vote: core.id), entries: entries,
             initialMembership: Membership(voters: CoreCluster.ids))
     }
@@ -49,8 +49,8 @@ import Testing
         var diskState = recovered(cluster[3])
         diskState.hardState = HardState(term: cluster[3].term, vote: NodeID(1), promisedTerm: cluster[3].term)
         cluster.add(NodeID(3), recovered: diskState)
-        cluster[3].leaderProcessGone(NodeID(1), at: cluster.now)
-        cluster[2].leaderProcessGone(NodeID(1), at: cluster.now)
+        cluster[3].handleProcessDeath(NodeID(1), at: cluster.now)
+        cluster[2].handleProcessDeath(NodeID(1), at: cluster.now)
         for _ in 0..<5000 where cluster[2].lease == nil && cluster[3].lease == nil { cluster.run(.milliseconds(1)) }
         let lease = try #require(cluster[2].lease ?? cluster[3].lease)
         #expect(lease.claimableFrom > end)

@@ -10,7 +10,7 @@ import Testing
     }
 
     private func join(_ cluster: inout CoreCluster, _ number: UInt64) throws {
-        cluster.add(NodeID(number), recovered: RecoveredState(initialMembership: Membership(voters: [])))
+        cluster.add(NodeID(number), recovered: RecoveredRaftState(initialMembership: Membership(voters: [])))
         try change(&cluster, .addLearner(NodeID(number)))
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
         try change(&cluster, .promote(NodeID(number)))
@@ -34,7 +34,7 @@ import Testing
         cluster.elect(1)
         for _ in 0..<50 { cluster.propose(at: 1) }
         cluster.isolate(4)
-        cluster.add(NodeID(4), recovered: RecoveredState(initialMembership: Membership(voters: [])))
+        cluster.add(NodeID(4), recovered: RecoveredRaftState(initialMembership: Membership(voters: [])))
         try change(&cluster, .addVoter(NodeID(4)))
         cluster.run(.milliseconds(200), ticking: [NodeID(1)])
         #expect(cluster[1].membership.joining == [NodeID(4)], "a node that does not answer gets no vote")
@@ -69,7 +69,7 @@ import Testing
     @Test func aNodeThatWaitsToJoinStaysPassive() {
         var cluster = CoreCluster([NodeID(1), NodeID(2), NodeID(3), NodeID(9)], voters: CoreCluster.ids)
         cluster.nodes[NodeID(9)] = nil
-        cluster.add(NodeID(9), recovered: RecoveredState(initialMembership: Membership(voters: [])))
+        cluster.add(NodeID(9), recovered: RecoveredRaftState(initialMembership: Membership(voters: [])))
         cluster.run(.milliseconds(300), ticking: [NodeID(9)])
         #expect(cluster[9].role == .follower && cluster[9].nextDeadline == .distantFuture)
     }
@@ -77,7 +77,7 @@ import Testing
     @Test func learnersReplicateButDoNotCountForQuorum() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.add(NodeID(4), recovered: RecoveredState(initialMembership: Membership(voters: [])))
+        cluster.add(NodeID(4), recovered: RecoveredRaftState(initialMembership: Membership(voters: [])))
         try change(&cluster, .addLearner(NodeID(4)))
         let id = cluster.propose(at: 4)
         #expect(cluster.hasApplied(id, at: 4))
@@ -201,7 +201,7 @@ import Testing
             let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: before, state: [])
             return (
                 node,
-                RecoveredState(
+                RecoveredRaftState(
                     hardState: HardState(term: Term(1)), snapshot: snapshot, entries: entries,
                     initialMembership: before)
             )

@@ -7,8 +7,8 @@ import Testing
 @Suite struct PlausibilityCheckTests {
     private static let hugeTerm: UInt64 = 1 << 61
 
-    private func recovered(_ term: UInt64) -> RecoveredState {
-        RecoveredState(
+    private func recovered(_ term: UInt64) -> RecoveredRaftState {
+        RecoveredRaftState(
             hardState: HardState(term: Term(term)), initialMembership: Membership(voters: CoreCluster.ids))
     }
 
@@ -77,7 +77,7 @@ import Testing
         var cluster = CoreCluster(
             recovered: Dictionary(uniqueKeysWithValues: CoreCluster.ids.map { ($0, recovered(Self.hugeTerm)) }))
         cluster.elect(1)
-        cluster.add(NodeID(4), recovered: RecoveredState(initialMembership: Membership(voters: [])))
+        cluster.add(NodeID(4), recovered: RecoveredRaftState(initialMembership: Membership(voters: [])))
         #expect(throws: Never.self) { try cluster[1].changeMembership(.addLearner(NodeID(4)), at: cluster.now) }
         cluster.run(.milliseconds(300), ticking: [NodeID(1)])
         #expect(cluster[4].commit == cluster[1].commit)

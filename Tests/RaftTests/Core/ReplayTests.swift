@@ -3,8 +3,8 @@ import Raft
 import Testing
 
 struct ReplayTests {
-    private func recovered(commit: LogPosition?) -> RecoveredState {
-        RecoveredState(
+    private func recovered(commit: LogPosition?) -> RecoveredRaftState {
+        RecoveredRaftState(
             hardState: HardState(term: Term(1)),
             entries: (1...5).map { LogEntry(term: Term(1), index: LogIndex($0), payload: .noop) }, commit: commit,
             initialMembership: Membership(voters: CoreCluster.ids))
@@ -52,7 +52,7 @@ struct ReplayTests {
     }
 
     @Test func aSteadyStreamOfChangesIsServedOneWriteLate() {
-        var served = ServedState<UInt64>()
+        var served = ServedStateSelector<UInt64>()
         let states = (1...4 as ClosedRange<UInt64>).map { index in
             _ = served.update(
                 index, lastChange: LogIndex(index), recordedCommit: LogIndex(index - 1), isReplaying: false)

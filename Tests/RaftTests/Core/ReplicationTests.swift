@@ -15,7 +15,7 @@ import Testing
                 entries: entries, commit: LogIndex(commit)))
     }
 
-    private func replies(_ ready: Ready) -> [AppendReply.Outcome] {
+    private func replies(_ ready: RaftReady) -> [AppendReply.Outcome] {
         ready.messages.compactMap { if case .appendReply(let reply) = $0.message { reply.outcome } else { nil } }
     }
 
@@ -42,7 +42,7 @@ import Testing
     func earlierTermIsNotCommittedByCounting() {
         let log = [entry(1, 1), entry(2, 2)]
         let membership = Membership(voters: (1...5).map { NodeID($0) })
-        let recovered = RecoveredState(
+        let recovered = RecoveredRaftState(
             hardState: HardState(term: Term(3)), entries: log, initialMembership: membership)
         let ids = membership.voters
         var cluster = CoreCluster(ids, recovered: [NodeID(1): recovered, NodeID(2): recovered])
@@ -103,11 +103,11 @@ import Testing
         cluster.deliver(append(term: 3, after: (1, 1), [entry(2, 1), entry(3, 3)]), from: 1, to: 2)
         let thirdReady = cluster[2].ready()
         let third = try #require(thirdReady.write)
-        cluster[2].persisted(first.id, at: cluster.now)
+        cluster[2].didPersist(first.id, at: cluster.now)
         #expect(cluster[2].status.durable == LogIndex(1))
-        cluster[2].persisted(second.id, at: cluster.now)
+        cluster[2].didPersist(second.id, at: cluster.now)
         #expect(cluster[2].status.durable == LogIndex(1))
-        cluster[2].persisted(third.id, at: cluster.now)
+        cluster[2].didPersist(third.id, at: cluster.now)
         #expect(cluster[2].status.durable == LogIndex(3))
         #expect(replies(cluster[2].ready()) == [.matched(LogIndex(3))])
     }
@@ -119,7 +119,7 @@ import Testing
         #expect(replies(ready).isEmpty)
         cluster.deliver(append(term: 1, after: (0, 0), [entry(1, 1)]), from: 1, to: 2)
         #expect(replies(cluster[2].ready()).isEmpty)
-        cluster[2].persisted(try #require(ready.write).id, at: cluster.now)
+        cluster[2].didPersist(try #require(ready.write).id, at: cluster.now)
         #expect(replies(cluster[2].ready()) == [.matched(LogIndex(1))])
     }
 
@@ -179,8 +179,8 @@ import Testing
     @Test func backOffSkipsWholeTerms() {
         let long = (1...200).map { entry(UInt64($0), $0 <= 10 ? 1 : 2) }
         let other = (1...200).map { entry(UInt64($0), $0 <= 10 ? 1 : 3) }
-        func recovered(_ entries: [LogEntry], _ term: UInt64) -> RecoveredState {
-            RecoveredState(
+        func recovered(_ entries: [LogEntry], _ term: UInt64) -> RecoveredRaftState {
+            RecoveredRaftState(
                 hardState: HardState(term: Term(term)), entries: entries,
                 initialMembership: Membership(voters: CoreCluster.ids))
         }

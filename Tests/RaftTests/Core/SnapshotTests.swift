@@ -31,7 +31,7 @@ import Testing
     private func compact(_ cluster: inout CoreCluster, _ number: UInt64, state: Int) {
         let bytes = (0..<state).map { UInt8(truncatingIfNeeded: $0) }
         let snapshot = cluster[number].snapshot(ofAppliedState: bytes)
-        cluster[number].snapshotTaken(snapshot, at: cluster.now)
+        cluster[number].didTakeSnapshot(snapshot, at: cluster.now)
     }
 
     @Test(arguments: [0, 1, 10, 95])
@@ -56,7 +56,7 @@ import Testing
         }
         cluster.run(.milliseconds(100), ticking: [NodeID(1)])
         #expect(chunks > 4)
-        cluster.add(NodeID(3), recovered: RecoveredState(initialMembership: Self.members), limits: limits)
+        cluster.add(NodeID(3), recovered: RecoveredRaftState(initialMembership: Self.members), limits: limits)
         cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(200), ticking: [NodeID(1)])
         #expect(cluster[3].applied == cluster[1].commit)
@@ -78,7 +78,7 @@ import Testing
     @Test("conflicting entry kept at the snapshot index (hashicorp/raft#697): the log from it on is dropped")
     func logThatConflictsWithTheSnapshotIsDropped() {
         let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(2), membership: Self.members, state: [1])
-        let recovered = RecoveredState(
+        let recovered = RecoveredRaftState(
             hardState: HardState(term: Term(2)), snapshot: snapshot,
             entries: [entry(1, 1), entry(2, 1), entry(3, 1)], initialMembership: Self.members)
         let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
@@ -87,7 +87,7 @@ import Testing
 
     @Test func aLogThatContinuesTheSnapshotIsKept() {
         let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
-        let recovered = RecoveredState(
+        let recovered = RecoveredRaftState(
             hardState: HardState(term: Term(1)), snapshot: snapshot,
             entries: [entry(1, 1), entry(2, 1), entry(3, 1)], initialMembership: Self.members)
         let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
@@ -96,7 +96,7 @@ import Testing
 
     @Test func aGapAfterTheSnapshotEndsTheLog() {
         let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
-        let recovered = RecoveredState(
+        let recovered = RecoveredRaftState(
             snapshot: snapshot, entries: [entry(4, 1), entry(5, 1)], initialMembership: Self.members)
         let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
         #expect(core.last.index == LogIndex(2))
@@ -109,7 +109,7 @@ import Testing
         for _ in 0..<5 { cluster.propose(at: 1) }
         let snapshot = cluster[1].snapshot(ofAppliedState: [1])
         #expect(cluster[1].entry(at: LogIndex(1)) != nil)
-        cluster[1].snapshotTaken(snapshot, at: cluster.now)
+        cluster[1].didTakeSnapshot(snapshot, at: cluster.now)
         #expect(cluster[1].entry(at: LogIndex(1)) == nil)
         #expect(cluster[1].snapshotIndex == snapshot.index)
     }

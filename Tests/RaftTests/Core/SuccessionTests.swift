@@ -49,7 +49,7 @@ import Testing
         cluster.elect(1)
         cluster.isolate(1)
         for id in [UInt64(2), 3] {
-            cluster[id].leaderReleased(cluster[1].term, by: NodeID(1), processGone: true, at: cluster.now)
+            cluster[id].handleLeaderRelease(cluster[1].term, by: NodeID(1), processGone: true, at: cluster.now)
         }
         cluster.run(.milliseconds(3), ticking: [NodeID(2), NodeID(3)])
         #expect(cluster[3].role == .leader)

@@ -6,11 +6,11 @@ struct HostTurnSchedulerTests {
     private let now = Instant(nanoseconds: 1_000_000_000)
     private let deadline = Instant(nanoseconds: 1_040_000_000)
 
-    private func lease(until end: Instant) -> Lease { Lease(term: Term(3), validUntil: end, claimableFrom: .zero) }
+    private func lease(until end: Instant) -> LeaderLease { LeaderLease(term: Term(3), validUntil: end, claimableFrom: .zero) }
 
-    private func makeScheduler(isIdle: Bool = true) -> HostTurnScheduler {
-        var scheduler = HostTurnScheduler()
-        scheduler.recordTurn(lease(until: deadline), 4, HostTurnResult(deadline: deadline, isIdle: isIdle), at: now)
+    private func makeScheduler(isIdle: Bool = true) -> RaftApplicationTurnScheduler {
+        var scheduler = RaftApplicationTurnScheduler()
+        scheduler.recordTurn(lease(until: deadline), 4, RaftApplicationTurnResult(deadline: deadline, isIdle: isIdle), at: now)
         return scheduler
     }
 
@@ -18,7 +18,7 @@ struct HostTurnSchedulerTests {
         var scheduler = makeScheduler()
         let longer = lease(until: deadline + .milliseconds(10))
         #expect(scheduler.canSkipTurn(longer, 4, at: now + .milliseconds(10)))
-        var notified: [Lease] = []
+        var notified: [LeaderLease] = []
         for _ in 0..<2 {
             scheduler.extendLease(longer) { lease in
                 notified.append(lease)
@@ -30,7 +30,7 @@ struct HostTurnSchedulerTests {
     }
 
     @Test func busyHostGetsEveryTurn() {
-        #expect(!HostTurnScheduler().canSkipTurn(nil, 0, at: now))
+        #expect(!RaftApplicationTurnScheduler().canSkipTurn(nil, 0, at: now))
         #expect(!makeScheduler(isIdle: false).canSkipTurn(lease(until: deadline), 4, at: now))
     }
 
@@ -44,9 +44,9 @@ struct HostTurnSchedulerTests {
     }
 
     @Test func idleHostStillGetsPeriodicTurns() {
-        var scheduler = HostTurnScheduler()
-        scheduler.recordTurn(nil, 4, HostTurnResult(deadline: .distantFuture, isIdle: true), at: now)
+        var scheduler = RaftApplicationTurnScheduler()
+        scheduler.recordTurn(nil, 4, RaftApplicationTurnResult(deadline: .distantFuture, isIdle: true), at: now)
         #expect(scheduler.canSkipTurn(nil, 4, at: now + .milliseconds(249)))
-        #expect(!scheduler.canSkipTurn(nil, 4, at: now + HostTurnScheduler.refreshInterval))
+        #expect(!scheduler.canSkipTurn(nil, 4, at: now + RaftApplicationTurnScheduler.refreshInterval))
     }
 }

@@ -6,7 +6,7 @@ struct OutstandingWritesTests {
     private let start = Instant(nanoseconds: 1000)
 
     @Test func stallIsDetectedOnceAtTheTimeout() {
-        var writes = OutstandingWrites(stallTimeout: Nanoseconds(50))
+        var writes = DiskStallDetector(stallTimeout: Nanoseconds(50))
         writes.add(.init(1), at: start)
         writes.add(.init(2), at: start + Nanoseconds(20))
         #expect(writes.nextDeadline == start + Nanoseconds(50))
@@ -17,13 +17,13 @@ struct OutstandingWritesTests {
     }
 
     @Test func completedWriteEndsTheStallAndTimesTheNextTicket() {
-        var writes = OutstandingWrites(stallTimeout: Nanoseconds(50))
+        var writes = DiskStallDetector(stallTimeout: Nanoseconds(50))
         writes.add(.init(1), at: start)
         writes.add(.init(2), at: start + Nanoseconds(20))
         #expect(writes.detectStall(at: start + Nanoseconds(60)) != nil)
-        writes.finished(through: .init(1))
+        writes.recordCompletion(through: .init(1))
         #expect(writes.nextDeadline == start + Nanoseconds(70))
-        writes.finished(through: .init(2))
+        writes.recordCompletion(through: .init(2))
         #expect(writes.nextDeadline == .distantFuture)
     }
 }

@@ -26,8 +26,8 @@ struct PendingProposalsTests {
     @Test func appliedProposalCompletesOnce() {
         var pending = makePending()
         let id = add(&pending)
-        pending.applied(id, 7)
-        pending.applied(id, 8)
+        pending.handleApplied(id, 7)
+        pending.handleApplied(id, 8)
         pending.failAll(.stopping)
         #expect(results.values == [.success(7)])
     }
@@ -35,11 +35,11 @@ struct PendingProposalsTests {
     @Test func aDurableChangeIsConfirmedOnceItsCommitIndexIsOnDisk() {
         var pending = makePending()
         for index in 1...3 {
-            pending.applied(add(&pending, UInt64(index) * 100), index, awaitingRecordOf: LogIndex(UInt64(index)))
+            pending.handleApplied(add(&pending, UInt64(index) * 100), index, awaitingRecordOf: LogIndex(UInt64(index)))
         }
-        pending.restored()
+        pending.handleSnapshotInstall()
         #expect(results.values.isEmpty)
-        pending.recorded(through: LogIndex(1))
+        pending.handleDurableCommit(through: LogIndex(1))
         #expect(results.values == [.success(1)])
         // The other two proposals are committed too, so a stalled disk or a shutdown must not report them as failed.
         #expect(pending.takeDue(at: start + Nanoseconds(200)).isEmpty)
@@ -55,7 +55,7 @@ struct PendingProposalsTests {
         #expect(pending.takeDue(at: start + Nanoseconds(99)).isEmpty)
         #expect(results.values.isEmpty)
         #expect(pending.takeDue(at: start + Nanoseconds(100)).isEmpty)
-        pending.applied(id, 7)
+        pending.handleApplied(id, 7)
         #expect(results.values == [.failure(.timedOut)])
         #expect(pending.nextDeadline == .distantFuture)
     }
@@ -63,10 +63,10 @@ struct PendingProposalsTests {
     @Test func proposalIsRetriedWhileThereIsNoLeader() {
         var pending = makePending()
         let id = add(&pending)
-        pending.failed(id, .notLeader(leader: nil), retryAt: start + Nanoseconds(10), limit: 9)
+        pending.handleFailure(id, .notLeader(leader: nil), retryAt: start + Nanoseconds(10), limit: 9)
         #expect(pending.takeDue(at: start + Nanoseconds(9)).isEmpty)
         #expect(pending.takeDue(at: start + Nanoseconds(10)).map(\.id) == [id])
-        pending.failed(id, .handingOver, retryAt: start + Nanoseconds(200), limit: 9)
+        pending.handleFailure(id, .handingOver, retryAt: start + Nanoseconds(200), limit: 9)
         #expect(pending.takeDue(at: start + Nanoseconds(100)).isEmpty)
         #expect(results.values == [.failure(.noLeader)])
     }
@@ -74,7 +74,7 @@ struct PendingProposalsTests {
     @Test func otherFailuresAreNotRetried() {
         var pending = makePending()
         for reason in [ProposalFailure.overloaded, .tooLarge, .superseded] {
-            pending.failed(add(&pending), reason, retryAt: start, limit: 9)
+            pending.handleFailure(add(&pending), reason, retryAt: start, limit: 9)
         }
         let tooLarge = ProposalError.beyondLimit(.tooLong(label: "change", limit: 9, offset: 0))
         #expect(results.values == [.failure(.overloaded), .failure(tooLarge), .failure(.unknownOutcome)])
@@ -84,8 +84,8 @@ struct PendingProposalsTests {
         var pending = makePending()
         _ = add(&pending)
         let refused = add(&pending)
-        pending.failed(refused, .notLeader(leader: nil), retryAt: start + Nanoseconds(10), limit: 9)
-        pending.restored()
+        pending.handleFailure(refused, .notLeader(leader: nil), retryAt: start + Nanoseconds(10), limit: 9)
+        pending.handleSnapshotInstall()
         #expect(results.values == [.failure(.unknownOutcome)])
         #expect(pending.takeDue(at: start + Nanoseconds(10)).map(\.id) == [refused])
     }

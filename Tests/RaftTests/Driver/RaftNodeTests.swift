@@ -266,7 +266,7 @@ struct RaftNodeTests {
         let damaged = try cluster.follower()
         for value in 0..<10 { #expect(await cluster.propose([UInt8(value)], at: leader) == .success(value)) }
         cluster.stop(damaged)
-        let disk = FileSystem()
+        let disk = PosixFileSystem()
         let path = "\(cluster.directory.path)/\(damaged)/wal/00000000000000000001.wal"
         let byte = try disk.contents(of: path)[Self.firstHardStateOffset]
         try disk.write([byte ^ 4], to: disk.open(path), at: Self.firstHardStateOffset)
@@ -293,7 +293,7 @@ struct RaftNodeTests {
 
     /// Copies a data directory, as a nightly backup of the machine would.
     private func copyDirectory(_ source: String, to target: String) throws {
-        let disk = FileSystem()
+        let disk = PosixFileSystem()
         for directory in ["", "/wal", "/snapshots"] {
             try disk.createDirectory(target + directory)
             for name in try disk.names(in: source + directory) {

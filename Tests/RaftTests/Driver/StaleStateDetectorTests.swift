@@ -5,7 +5,7 @@ import Testing
 struct StaleStateDetectorTests {
     /// Returns whether the node is stale after each step. The steps are half a second apart.
     private func staleness(_ steps: (served: UInt64, committed: UInt64)...) -> [Bool] {
-        var detector = StaleStateDetector(.lan)
+        var detector = ApplyLagDetector(.lan)
         return steps.enumerated().map { number, step in
             let now = Instant.zero + .milliseconds(500 * UInt64(number))
             detector.update(served: LogIndex(step.served), committed: LogIndex(step.committed), at: now)

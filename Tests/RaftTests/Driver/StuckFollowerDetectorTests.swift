@@ -9,7 +9,7 @@ import Testing
         var detector = StuckFollowerDetector()
         var stuck: [NodeID] = []
         for _ in 0...seconds {
-            stuck = detector.stuck(cluster[1].status, at: cluster.now)
+            stuck = detector.detectStuckFollowers(cluster[1].status, at: cluster.now)
             cluster.run(.seconds(1), ticking: [NodeID(1)])
         }
         return stuck

@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 /// A state machine that records the commands it applies, so that a test can inspect them.
-final class JournalHost: ConsensusHost {
+final class JournalHost: RaftApplication {
     /// The applied commands, in order, and everything else that the host has observed. Tests read it from their own
     /// threads.
     final class Journal: Sendable {
@@ -83,23 +83,23 @@ final class JournalHost: ConsensusHost {
         }
     }
 
-    func turn(_ view: HostTurnContext) -> HostTurnResult {
+    func turn(_ view: RaftApplicationTurnContext) -> RaftApplicationTurnResult {
         journal.problems.withLock { $0 = view.problems }
         waiter.notify()
-        return HostTurnResult(deadline: .distantFuture, isIdle: true)
+        return RaftApplicationTurnResult(deadline: .distantFuture, isIdle: true)
     }
 
-    func leaseExtended(_ lease: Lease) -> Instant {
+    func didExtendLease(_ lease: LeaderLease) -> Instant {
         journal.leaseExtensions.withLock { $0 += 1 }
         waiter.notify()
         return .distantFuture
     }
 
-    func surrendered(lease term: Term) { node.leaseWithdrawn(term) }
+    func didSurrender(lease term: Term) { node.didWithdrawLease(term) }
 
-    func received(info: [UInt8], from node: NodeID, at now: Instant) { journal.infos.withLock { $0[node] = info } }
-    func received(hostConnection: Int32, _ tag: UInt64) { _ = FileDescriptor(owning: hostConnection) }
-    func received(peerMessage: [UInt8], from node: NodeID) {
+    func didReceive(info: [UInt8], from node: NodeID, at now: Instant) { journal.infos.withLock { $0[node] = info } }
+    func didReceive(hostConnection: Int32, _ tag: UInt64) { _ = FileDescriptor(owning: hostConnection) }
+    func didReceive(peerMessage: [UInt8], from node: NodeID) {
         journal.peerMessages.withLock { $0[node, default: []].append(peerMessage) }
     }
 }
@@ -184,7 +184,7 @@ final class TestCluster {
         }
     }
 
-    func read(at id: NodeID, seconds: UInt64 = 10) async -> Result<LogIndex, ReadError> {
+    func read(at id: NodeID, seconds: UInt64 = 10) async -> Result<LogIndex, LinearizableReadError> {
         let node = nodes[id]!
         return await withCheckedContinuation { continuation in
             node.readBarrier(timeout: .seconds(seconds)) { continuation.resume(returning: $0) }

@@ -7,7 +7,7 @@ import Testing
 struct CorpusTests {
     @Test(arguments: FuzzTarget.allCases)
     func replaysTheCorpus(target: FuzzTarget) throws {
-        let disk = FileSystem()
+        let disk = PosixFileSystem()
         let directory = Self.corpus + "/" + target.rawValue
         let names = try disk.names(in: directory)
         #expect(names.count > 10)

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct DiskThreadTests {
     /// A disk on which snapshot writes block until the test calls `unblock`.
-    private final class BlockingSnapshotDisk: Disk {
+    private final class BlockingSnapshotDisk: RaftFileSystem {
         struct File: Sendable {
             var file: MemoryDisk.File
             var isSnapshot: Bool
@@ -44,7 +44,7 @@ import Testing
         let waiter = ConditionWaiter()
         private let lines = Lock<[String]>([])
 
-        func record<D: Disk>(_ completion: DiskThread<D>.Completion) {
+        func record<D: RaftFileSystem>(_ completion: RaftDiskWriter<D>.Completion) {
             let line =
                 switch completion {
                 case .written(let ticket): "written \(ticket.number)"
@@ -63,15 +63,15 @@ import Testing
         func wait(for line: String) -> Bool { waiter.wait(seconds: 20) { all.contains(line) } }
     }
 
-    private func makeThread<D: Disk>(on disk: D, _ completions: CompletionRecorder) throws -> DiskThread<D> {
+    private func makeThread<D: RaftFileSystem>(on disk: D, _ completions: CompletionRecorder) throws -> RaftDiskWriter<D> {
         var recovered = NodeStorage<D>.Recovered()
         let owner = NodeStorage<D>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         let storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
-        return try DiskThread(storage) { completions.record($0) }
+        return try RaftDiskWriter(storage) { completions.record($0) }
     }
 
-    private func vote(_ term: UInt64) -> WriteTicket {
-        WriteTicket(
+    private func vote(_ term: UInt64) -> RaftDiskWrite {
+        RaftDiskWrite(
             id: .init(term), hardState: HardState(term: Term(term), vote: NodeID(2)), snapshot: nil, entries: [])
     }
 

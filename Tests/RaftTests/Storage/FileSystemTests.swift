@@ -4,12 +4,12 @@ import Testing
 
 @Suite struct FileSystemTests {
     private func readBack(_ directory: TemporaryDirectory, _ name: String) throws -> [UInt8] {
-        try FileSystem().contents(of: "\(directory.path)/\(name)")
+        try PosixFileSystem().contents(of: "\(directory.path)/\(name)")
     }
 
     @Test(arguments: [false, true]) func preallocatedFileReadsAsZerosUntilWritten(isPrepared: Bool) throws {
         let directory = TemporaryDirectory()
-        let disk = FileSystem()
+        let disk = PosixFileSystem()
         let path = "\(directory.path)/segment"
         if isPrepared { disk.prepare(path, reserving: 700_001) }
         let file = try disk.create(path, reserving: 700_001)
@@ -24,7 +24,7 @@ import Testing
 
     @Test func preparedFileIsUsedOnlyForTheSamePathAndSize() throws {
         let directory = TemporaryDirectory()
-        let disk = FileSystem()
+        let disk = PosixFileSystem()
         let path = "\(directory.path)/segment"
         disk.prepare(path, reserving: 1000)
         // Create a larger file at the same path, as for a batch that does not fit in an ordinary segment.
@@ -41,7 +41,7 @@ import Testing
 
     @Test func preparationErrorSurfacesOnCreate() throws {
         let directory = TemporaryDirectory()
-        let disk = FileSystem()
+        let disk = PosixFileSystem()
         let path = "\(directory.path)/missing/segment"
         disk.prepare(path, reserving: 1000)
         #expect(throws: SystemError.self) { try disk.create(path, reserving: 1000) }

@@ -89,7 +89,7 @@ struct NewClusterTests {
         var storage = try open(disk, into: &start)
         let entries = (1...3).map { LogEntry(term: Term(4), index: LogIndex($0), payload: .noop) }
         try storage.persist([
-            WriteTicket(
+            RaftDiskWrite(
                 id: .init(1), hardState: HardState(term: Term(5), vote: NodeID(3)), snapshot: nil, entries: entries)
         ])
         let forceNewCluster = { (disk: MemoryDisk) throws in
@@ -127,8 +127,8 @@ struct NewClusterTests {
         ("web@0", "web@5f", false), ("web@05f", "web@5f", false), ("web@", "web", false),
     ])
     func qualifiedNameCompatibilityIsSymmetric(one: String, other: String, isCompatible: Bool) {
-        #expect(QualifiedClusterName(one).isCompatible(with: QualifiedClusterName(other)) == isCompatible)
-        #expect(QualifiedClusterName(other).isCompatible(with: QualifiedClusterName(one)) == isCompatible)
-        #expect(QualifiedClusterName(one).description == one)
+        #expect(ClusterNameAndIncarnation(one).isCompatible(with: ClusterNameAndIncarnation(other)) == isCompatible)
+        #expect(ClusterNameAndIncarnation(other).isCompatible(with: ClusterNameAndIncarnation(one)) == isCompatible)
+        #expect(ClusterNameAndIncarnation(one).description == one)
     }
 }

@@ -68,7 +68,7 @@ struct NodeStorageTests {
             let next = (content.entries.last?.index ?? content.snapshot?.index ?? .zero).next
             let entry = LogEntry(term: Term(9), index: next, payload: .noop)
             let state = HardState(term: Term(9), vote: NodeID(2))
-            try storage.persist([WriteTicket(id: .init(900), hardState: state, snapshot: nil, entries: [entry])])
+            try storage.persist([RaftDiskWrite(id: .init(900), hardState: state, snapshot: nil, entries: [entry])])
         } catch {
             Issue.record("\(label): \(error)")
             return
@@ -159,7 +159,7 @@ struct NodeStorageTests {
             }
             guard let failure else { continue }
             let operations = disk.operationCount
-            let later = WriteTicket(id: .init(800), hardState: HardState(term: Term(8)), snapshot: nil, entries: [])
+            let later = RaftDiskWrite(id: .init(800), hardState: HardState(term: Term(8)), snapshot: nil, entries: [])
             #expect(throws: failure) { try storage.persist([later]) }
             #expect(throws: failure) { try storage.compact(before: LogIndex(1)) }
             #expect(disk.operationCount == operations, "operation \(operation)")
@@ -245,7 +245,7 @@ struct NodeStorageTests {
         let disk = MemoryDisk()
         var content = StorageScript.Content()
         var storage = try open(disk, into: &content)
-        let first = WriteTicket(id: .init(1), hardState: nil, snapshot: nil, entries: entries(1...30, term: 1))
+        let first = RaftDiskWrite(id: .init(1), hardState: nil, snapshot: nil, entries: entries(1...30, term: 1))
         try storage.persist([first])
         let new = entries(1...4, term: 1) + entries(5...7, term: 2)
         for operations in 0...3 {
@@ -253,7 +253,7 @@ struct NodeStorageTests {
                 let crashing = disk.copy()
                 var storage = try open(crashing, into: &content)
                 crashing.stop(after: operations)
-                let replacing = WriteTicket(
+                let replacing = RaftDiskWrite(
                     id: .init(2), hardState: nil, snapshot: nil, entries: entries(5...7, term: 2))
                 let didPersist = (try? storage.persist([replacing])) != nil
                 crashing.clearFaults()
@@ -293,7 +293,7 @@ struct NodeStorageTests {
         let zeros = [UInt8](repeating: 0, count: 1600)
         let id = ProposalID(node: NodeID(1), boot: 1, sequence: 1)
         let entry = LogEntry(term: Term(1), index: LogIndex(1), payload: .command(id, zeros))
-        try storage.persist([WriteTicket(id: .init(1), hardState: nil, snapshot: nil, entries: [entry])])
+        try storage.persist([RaftDiskWrite(id: .init(1), hardState: nil, snapshot: nil, entries: [entry])])
         let path = try #require(disk.paths.last { $0.hasSuffix(".wal") })
         let lastNonzero = try #require(disk.files[path]?.lastIndex { $0 != 0 })
         for offset in lastNonzero - 1500...lastNonzero {
@@ -349,7 +349,7 @@ struct NodeStorageTests {
             var recovered = NodeStorage<MemoryDisk>.Recovered()
             var storage = try NodeStorage.open("/data", disk: disk, owner: Self.owner, into: &recovered)
             try storage.persist([
-                WriteTicket(id: .init(1), hardState: nil, snapshot: nil, entries: [], commit: position)
+                RaftDiskWrite(id: .init(1), hardState: nil, snapshot: nil, entries: [], commit: position)
             ])
             return recovered.commit
         }

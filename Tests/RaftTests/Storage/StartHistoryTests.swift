@@ -5,8 +5,8 @@ import Simulation
 import Testing
 
 @Suite struct StartHistoryTests {
-    private func recordStart(_ mark: UInt64, on disk: MemoryDisk, isUpgrade: Bool = false) throws -> StartHistory {
-        try StartHistory.recordStart(mark, isUpgrade: isUpgrade, in: "/data", disk)
+    private func recordStart(_ mark: UInt64, on disk: MemoryDisk, isUpgrade: Bool = false) throws -> NodeStartHistory {
+        try NodeStartHistory.recordStart(mark, isUpgrade: isUpgrade, in: "/data", disk)
     }
 
     @Test func everyStartIsPersistedAndRecognized() throws {
@@ -35,15 +35,15 @@ import Testing
     @Test func startsOlderThanTheHistoryAreTrusted() throws {
         let disk = MemoryDisk()
         let first = try #require(recordStart(1, on: disk).newest)
-        var history = StartHistory()
-        for mark in 2...UInt64(StartHistory.maxMarks + 5) { history = try recordStart(mark, on: disk) }
-        #expect(history.marks.count == StartHistory.maxMarks && history.count == UInt64(StartHistory.maxMarks + 5))
+        var history = NodeStartHistory()
+        for mark in 2...UInt64(NodeStartHistory.maxMarks + 5) { history = try recordStart(mark, on: disk) }
+        #expect(history.marks.count == NodeStartHistory.maxMarks && history.count == UInt64(NodeStartHistory.maxMarks + 5))
         #expect(history.contains(first) && history.contains(.init(number: 1, mark: 999)))
         #expect(!history.contains(.init(number: history.count, mark: 999)))
         #expect(!history.contains(.init(number: history.count + 1, mark: 1)))
-        let message = StartHistoryMessage(history: history, last: LogIndex(7))
-        #expect(try StartHistoryMessage(message.encoded()) == message)
-        #expect(try StartHistoryMessage([5, 1]) == nil)
+        let message = NodeStartHistoryMessage(history: history, last: LogIndex(7))
+        #expect(try NodeStartHistoryMessage(message.encoded()) == message)
+        #expect(try NodeStartHistoryMessage([5, 1]) == nil)
     }
 
     @Test func peerStartsArePersistedAndDetectRollbacks() throws {
@@ -51,23 +51,23 @@ import Testing
         let owner = NodeStorage<MemoryDisk>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         var recovered = NodeStorage<MemoryDisk>.Recovered()
         var storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
-        #expect(try PeerStartRegistry.load(from: "/data", disk) == PeerStartRegistry())
-        var peerStarts = PeerStartRegistry()
-        let message = StartHistoryMessage(history: StartHistory(marks: [3, 4]), last: LogIndex(9))
+        #expect(try PeerStartHistoryFile.load(from: "/data", disk) == PeerStartHistoryFile())
+        var peerStarts = PeerStartHistoryFile()
+        let message = NodeStartHistoryMessage(history: NodeStartHistory(marks: [3, 4]), last: LogIndex(9))
         #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .updated)
         #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .known)
         let didChange = peerStarts.recordCommit(NodeID(2), through: LogIndex(9))
         #expect(didChange)
         try storage.save(peerStarts)
-        #expect(try PeerStartRegistry.load(from: "/data", disk) == peerStarts)
+        #expect(try PeerStartHistoryFile.load(from: "/data", disk) == peerStarts)
         #expect(
             peerStarts.register(
-                NodeID(2), incarnation: 8, StartHistoryMessage(history: message.history, last: LogIndex(8)))
+                NodeID(2), incarnation: 8, NodeStartHistoryMessage(history: message.history, last: LogIndex(8)))
                 == .rolledBack)
-        // A different incarnation of the data directory is not a rollback. `PeerRegistry` detects that case.
+        // A different incarnation of the data directory is not a rollback. `PeerIncarnationFile` detects that case.
         #expect(
             peerStarts.register(
-                NodeID(2), incarnation: 9, StartHistoryMessage(history: StartHistory(marks: [1]), last: .zero))
+                NodeID(2), incarnation: 9, NodeStartHistoryMessage(history: NodeStartHistory(marks: [1]), last: .zero))
                 == .updated)
     }
 
@@ -77,13 +77,13 @@ import Testing
         var recovered = NodeStorage<MemoryDisk>.Recovered()
         var storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
         disk.fail(after: 0, error: ENOSPC)
-        try storage.save(PeerRegistry([NodeID(2): 5]))
+        try storage.save(PeerIncarnationFile([NodeID(2): 5]))
         #expect(!disk.paths.contains("/data/peers"))
-        let ticket = WriteTicket(id: .init(1), hardState: HardState(term: Term(3)), snapshot: nil, entries: [])
+        let ticket = RaftDiskWrite(id: .init(1), hardState: HardState(term: Term(3)), snapshot: nil, entries: [])
         try storage.persist([ticket])
         try storage.flushUnsavedFiles()
         var reopened = NodeStorage<MemoryDisk>.Recovered()
         _ = try NodeStorage.open("/data", disk: disk, owner: owner, into: &reopened)
-        #expect(reopened.peers == PeerRegistry([NodeID(2): 5]) && reopened.hardState.term == Term(3))
+        #expect(reopened.peers == PeerIncarnationFile([NodeID(2): 5]) && reopened.hardState.term == Term(3))
     }
 }

@@ -4,7 +4,7 @@ import Raft
 /// local and installed snapshots, and a log truncation.
 struct StorageScript {
     enum Step {
-        case persist(WriteTicket)
+        case persist(RaftDiskWrite)
         case snapshot(RaftSnapshot)
     }
 
@@ -39,8 +39,8 @@ struct StorageScript {
 
     private mutating func persist(state: HardState? = nil, snapshot: RaftSnapshot? = nil, entries: [LogEntry] = []) {
         lastTicketNumber += 1
-        let id = WriteTicket.ID(lastTicketNumber)
-        steps.append(.persist(WriteTicket(id: id, hardState: state, snapshot: snapshot, entries: entries)))
+        let id = RaftDiskWrite.ID(lastTicketNumber)
+        steps.append(.persist(RaftDiskWrite(id: id, hardState: state, snapshot: snapshot, entries: entries)))
         var content = contents[contents.count - 1]
         if let state { content.hardState = state }
         if let snapshot {

@@ -43,7 +43,7 @@ struct TranscriptRunner {
             try cluster[numbers[0]].transferLeadership(to: NodeID(numbers[1]), at: cluster.now)
             cluster.settle()
         case ("join", 2):
-            let emptyState = RecoveredState(initialMembership: Membership(voters: []))
+            let emptyState = RecoveredRaftState(initialMembership: Membership(voters: []))
             cluster.add(NodeID(numbers[1]), recovered: emptyState)
             try cluster[numbers[0]].changeMembership(.addVoter(NodeID(numbers[1])), at: cluster.now)
             cluster.settle()

@@ -6,19 +6,19 @@ struct LaneDialerTests {
     private let start = Instant(nanoseconds: 1_000_000_000)
 
     @Test func redialsALostConnectionImmediately() {
-        var dialer = LaneDialer()
-        dialer.opened(token: 1)
+        var dialer = PeerReconnectStateMachine()
+        dialer.recordOpen(token: 1)
         #expect(dialer.nextAttempt == .distantFuture)
-        dialer.lost(at: start)
+        dialer.recordLoss(at: start)
         #expect(dialer.nextAttempt == start)
     }
 
     @Test func backoffDoublesUpToItsLimit() {
-        var dialer = LaneDialer()
+        var dialer = PeerReconnectStateMachine()
         var delays: [UInt64] = []
         for _ in 0..<10 {
             dialer.dial(token: 1)
-            dialer.lost(at: start)
+            dialer.recordLoss(at: start)
             delays.append((dialer.nextAttempt - start).count / 1_000_000)
         }
         #expect(delays == [1, 2, 4, 8, 16, 32, 64, 128, 200, 200])
@@ -26,22 +26,22 @@ struct LaneDialerTests {
 
     /// A dying process closes its connections before its listener, so the first redial may be accepted and then reset.
     @Test func refusalAfterAResetStillProvesThatTheProcessIsGone() {
-        var dialer = LaneDialer()
-        dialer.opened(token: 1)
-        dialer.lost(at: start)
+        var dialer = PeerReconnectStateMachine()
+        dialer.recordOpen(token: 1)
+        dialer.recordLoss(at: start)
         dialer.dial(token: 2)
-        dialer.lost(at: start)
+        dialer.recordLoss(at: start)
         dialer.dial(token: 3)
-        let first = dialer.foundNoListener(at: start)
+        let first = dialer.recordNoListener(at: start)
         dialer.dial(token: 4)
-        let second = dialer.foundNoListener(at: start)
+        let second = dialer.recordNoListener(at: start)
         #expect(first && !second)
     }
 
     @Test func refusalWithoutAnEarlierConnectionProvesNothing() {
-        var dialer = LaneDialer()
+        var dialer = PeerReconnectStateMachine()
         dialer.dial(token: 1)
-        let isGone = dialer.foundNoListener(at: start)
+        let isGone = dialer.recordNoListener(at: start)
         #expect(!isGone)
     }
 }

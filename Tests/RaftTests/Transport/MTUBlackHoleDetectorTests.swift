@@ -20,7 +20,7 @@ import Testing
     mutating func timeoutWithALivePeerIsReportedFor30Seconds(interval: Nanoseconds) {
         receiveTraffic(seconds: 3, every: interval)
         #expect(!reportsBlackHole)
-        detector.timedOut(at: now)
+        detector.recordTimeout(at: now)
         receiveTraffic(seconds: 29, every: interval)
         #expect(reportsBlackHole)
         receiveTraffic(seconds: 2, every: interval)
@@ -34,19 +34,19 @@ import Testing
         receiveTraffic(seconds: 10)
         now = now + .milliseconds(1400)
         receiveTraffic(seconds: trafficSeconds)
-        detector.timedOut(at: now)
+        detector.recordTimeout(at: now)
         receiveTraffic(seconds: 1)
         #expect(!reportsBlackHole)
     }
 
     @Test mutating func silenceResetsTheDetector() {
         receiveTraffic(seconds: 3)
-        detector.timedOut(at: now)
+        detector.recordTimeout(at: now)
         now = now + .seconds(2)
         #expect(!reportsBlackHole, "small packets do not arrive either")
         receiveTraffic(seconds: 3)
         #expect(!reportsBlackHole)
-        detector.timedOut(at: now)
+        detector.recordTimeout(at: now)
         #expect(reportsBlackHole)
     }
 }

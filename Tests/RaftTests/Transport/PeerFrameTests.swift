@@ -3,7 +3,7 @@ import Raft
 import Testing
 
 struct PeerFrameTests {
-    private let hello = HandshakeHello(
+    private let hello = PeerHandshakeHello(
         cluster: "demo", from: NodeID(1), to: NodeID(2), incarnation: 7, lane: .bulk)
 
     private func body(_ frame: [UInt8]) throws -> [UInt8]? {
@@ -46,17 +46,17 @@ struct PeerFrameTests {
             let rest = try parser.next()
             #expect(rest == nil)
             #expect(frame.message == message)
-            var written = [UInt8](repeating: 0xff, count: FastPathFrame.size)
+            var written = [UInt8](repeating: 0xff, count: FastPathHeartbeatFrame.size)
             written.withUnsafeMutableBytes { frame.write(into: $0) }
             #expect(written == bytes)
             written[Int(seed) % written.count] ^= 1
-            #expect(written.withUnsafeBytes { FastPathFrame($0) } == nil)
+            #expect(written.withUnsafeBytes { FastPathHeartbeatFrame($0) } == nil)
         }
     }
 
     @Test func nonRaftFramesRoundTrip() throws {
         let bodies: [PeerFrameBody] = [
-            .hello(hello), .welcome(HandshakeWelcome(from: NodeID(2), incarnation: 9)), .refusal("because"),
+            .hello(hello), .welcome(PeerHandshakeWelcome(from: NodeID(2), incarnation: 9)), .refusal("because"),
             .info([1, 2, 3]),
             .peerMessage([4, 5]),
             .removed,

@@ -17,9 +17,9 @@ struct PeerTransportTests {
         var events: [PeerTransport.Event] = []
 
         init(
-            _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil, registry: PeerRegistry = PeerRegistry(),
-            certificate: NodeCertificate? = nil, starts: StartHistory = StartHistory(),
-            peerStarts: PeerStartRegistry = PeerStartRegistry(),
+            _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil, registry: PeerIncarnationFile = PeerIncarnationFile(),
+            certificate: NodeCertificate? = nil, starts: NodeStartHistory = NodeStartHistory(),
+            peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(),
             at address: SocketAddress = freeAddress()
         ) throws {
             self.id = NodeID(id)
@@ -28,7 +28,7 @@ struct PeerTransportTests {
             self.address = address
             transport = try PeerTransport(
                 local: .init(
-                    cluster: QualifiedClusterName(cluster), id: NodeID(id), incarnation: incarnation ?? id,
+                    cluster: ClusterNameAndIncarnation(cluster), id: NodeID(id), incarnation: incarnation ?? id,
                     starts: starts),
                 certificate: certificate, listener: listener,
                 registry: registry, peerStarts: peerStarts, poller: poller, firstToken: 1, resolve: { _ in true })
@@ -146,7 +146,7 @@ struct PeerTransportTests {
     }
 
     @Test func aPeerWithALostDiskIsRefused() throws {
-        let one = try TransportNode(1, registry: PeerRegistry([NodeID(2): 77]))
+        let one = try TransportNode(1, registry: PeerIncarnationFile([NodeID(2): 77]))
         let two = try TransportNode(2, incarnation: 78)
         exchangeAddresses(one, two)
         #expect(try !run(one, two, turns: 50) { one.isConnected(to: 2) || two.isConnected(to: 1) })
@@ -168,13 +168,13 @@ struct PeerTransportTests {
         [UInt8](repeating: 0xff, count: 100),
         PeerFrameBody.message(.newerTerm(NewerTermNotice(term: Term(5)))).encoded(),
         PeerFrameBody.info([1]).encoded(),
-        Array(HostConnectionPreface.bytes(7).dropLast()),
+        Array(NonRaftConnectionPreface.bytes(7).dropLast()),
         PeerFrameBody.hello(
-            HandshakeHello(cluster: "test", from: NodeID(9), to: NodeID(1), incarnation: 1, lane: .control)
+            PeerHandshakeHello(cluster: "test", from: NodeID(9), to: NodeID(1), incarnation: 1, lane: .control)
         )
         .encoded(),
         PeerFrameBody.hello(
-            HandshakeHello(cluster: "test", from: NodeID(2), to: NodeID(3), incarnation: 1, lane: .control)
+            PeerHandshakeHello(cluster: "test", from: NodeID(2), to: NodeID(3), incarnation: 1, lane: .control)
         )
         .encoded(),
     ])
@@ -201,7 +201,7 @@ struct PeerTransportTests {
         let one = try TransportNode(
             1, certificate: usesTLS ? Self.makeCertificate(1, by: authority, trusting: authority) : nil)
         let socket = try Socket.startConnecting(to: one.address)
-        let bytes = HostConnectionPreface.bytes(0x0102_0304_0506_0708) + Array("more".utf8)
+        let bytes = NonRaftConnectionPreface.bytes(0x0102_0304_0506_0708) + Array("more".utf8)
         #expect(send(socket.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count)
         #expect(try run(one) { !one.events.isEmpty })
         guard case .hostConnection(let descriptor, 0x0102_0304_0506_0708) = one.events[0] else {

@@ -26,8 +26,8 @@ struct RandomMessageGenerator {
         case 12: return .timeoutNow(TimeoutNow(term: term()))
         case 13: return .proposal(ForwardedProposal(id: proposal(), command: bytes(upTo: 300)))
         case 14: return .proposalRefused(ProposalRefused(id: proposal(), reason: proposalFailure()))
-        case 15: return .readRequest(ReadRequest(id: read()))
-        case 16: return .readReply(ReadReply(id: read(), outcome: readOutcome()))
+        case 15: return .readRequest(ReadIndexRequest(id: read()))
+        case 16: return .readReply(ReadIndexReply(id: read(), outcome: readOutcome()))
         case 17: return .longLeaseRequest(LongLeaseRequest(term: term(), sentAt: stamp().sentAt))
         default: return .longLeaseGrant(LongLeaseGrant(term: term(), sentAt: stamp().sentAt))
         }
@@ -47,23 +47,23 @@ struct RandomMessageGenerator {
     private mutating func proposal() -> ProposalID {
         ProposalID(node: node(), boot: random.next(), sequence: random.next())
     }
-    private mutating func read() -> ReadID { ReadID(boot: random.next(), sequence: random.next()) }
+    private mutating func read() -> LinearizableReadID { LinearizableReadID(boot: random.next(), sequence: random.next()) }
     private mutating func stamp() -> HeartbeatStamp {
         HeartbeatStamp(round: number(), sentAt: Instant(nanoseconds: number()))
     }
 
-    private mutating func borrowerStamp() -> BorrowerTimestamp {
-        BorrowerTimestamp(boot: random.next(), sentAt: Instant(nanoseconds: number()))
+    private mutating func borrowerStamp() -> LoanReportTimestamp {
+        LoanReportTimestamp(boot: random.next(), sentAt: Instant(nanoseconds: number()))
     }
-    private mutating func resources() -> [LendableResource] {
-        (0..<random.next() % 4).map { _ in LendableResource(high: random.next(), low: random.next()) }
+    private mutating func resources() -> [LendableResourceID] {
+        (0..<random.next() % 4).map { _ in LendableResourceID(high: random.next(), low: random.next()) }
     }
-    private mutating func grant() -> LoanGrant? {
-        randomBool() ? LoanGrant(echo: borrowerStamp(), resources: resources(), isLong: randomBool()) : nil
+    private mutating func grant() -> LoanGrantToFollower? {
+        randomBool() ? LoanGrantToFollower(echo: borrowerStamp(), resources: resources(), isLongGrant: randomBool()) : nil
     }
-    private mutating func borrowerReport() -> BorrowerReport? {
+    private mutating func borrowerReport() -> LoanStatusReport? {
         guard randomBool() else { return nil }
-        return BorrowerReport(
+        return LoanStatusReport(
             stamp: borrowerStamp(), acceptsLoans: randomBool(), returned: resources(), settledGrant: number(),
             wantsLongGrant: randomBool())
     }
@@ -117,7 +117,7 @@ struct RandomMessageGenerator {
             Int(random.next() % 6)]
     }
 
-    private mutating func readOutcome() -> ReadReply.Outcome {
+    private mutating func readOutcome() -> ReadIndexReply.Outcome {
         [
             .index(index()), .refused(.overloaded), .refused(.notLeader(leader: nil)),
             .refused(.notLeader(leader: node())),

@@ -42,7 +42,7 @@ struct UnauthenticatedConnectionTests {
         let rogue = try PeerTransportTests.makeCertificate(2, by: authority, trusting: authority)
         let group = try openSockets(30, from: 0x7f00_0001, to: one.address)
         for socket in group.sockets {
-            let session = try BufferedTLSConnection(rogue.context(at: .now()), .client)
+            let session = try InMemoryTLSConnection(rogue.refreshedContext(at: .now()), .client)
             try session.startHandshake()
             var hello: [UInt8] = []
             session.takeOutput { hello.append(contentsOf: $0) }
@@ -89,33 +89,33 @@ struct UnauthenticatedConnectionTests {
         return false
     }
 
-    private func makePeerStarts(of history: StartHistory, holding index: UInt64 = 0) -> PeerStartRegistry {
-        var peerStarts = PeerStartRegistry()
-        _ = peerStarts.register(NodeID(2), incarnation: 2, StartHistoryMessage(history: history, last: LogIndex(index)))
+    private func makePeerStarts(of history: NodeStartHistory, holding index: UInt64 = 0) -> PeerStartHistoryFile {
+        var peerStarts = PeerStartHistoryFile()
+        _ = peerStarts.register(NodeID(2), incarnation: 2, NodeStartHistoryMessage(history: history, last: LogIndex(index)))
         _ = peerStarts.recordCommit(NodeID(2), through: LogIndex(index))
         return peerStarts
     }
 
     @Test func peerWithRolledBackDataIsRefused() throws {
-        let registry = PeerRegistry([NodeID(2): 2])
-        let knownStarts = makePeerStarts(of: StartHistory(marks: [1, 2]))
+        let registry = PeerIncarnationFile([NodeID(2): 2])
+        let knownStarts = makePeerStarts(of: NodeStartHistory(marks: [1, 2]))
         let older = try TransportNode(1, registry: registry, peerStarts: knownStarts)
-        #expect(try !connects(older, TransportNode(2, starts: StartHistory(marks: [1, 7]))))
+        #expect(try !connects(older, TransportNode(2, starts: NodeStartHistory(marks: [1, 7]))))
         #expect(older.transport.peers(at: .now())[0].refusal?.contains("rolled back to an older copy") == true)
         let same = try TransportNode(1, registry: registry, peerStarts: knownStarts)
-        #expect(try connects(same, TransportNode(2, starts: StartHistory(marks: [1, 2, 3]))))
+        #expect(try connects(same, TransportNode(2, starts: NodeStartHistory(marks: [1, 2, 3]))))
         #expect(same.transport.peerStarts.nodes[NodeID(2)]?.start == .init(number: 3, mark: 3))
         #expect(same.transport.peers(at: .now())[0].refusal == nil)
     }
 
     @Test func staleCopyOfARunningNodeIsDetectedByItsLog() throws {
-        let registry = PeerRegistry([NodeID(2): 2])
+        let registry = PeerIncarnationFile([NodeID(2): 2])
         let one = try TransportNode(
-            1, registry: registry, peerStarts: makePeerStarts(of: StartHistory(marks: [1]), holding: 50))
-        let copy = try TransportNode(2, starts: StartHistory(marks: [1, 2]))
+            1, registry: registry, peerStarts: makePeerStarts(of: NodeStartHistory(marks: [1]), holding: 50))
+        let copy = try TransportNode(2, starts: NodeStartHistory(marks: [1, 2]))
         copy.transport.lastLogIndex = LogIndex(49)
         #expect(try !connects(one, copy))
-        let intact = try TransportNode(2, starts: StartHistory(marks: [1, 2]))
+        let intact = try TransportNode(2, starts: NodeStartHistory(marks: [1, 2]))
         intact.transport.lastLogIndex = LogIndex(50)
         #expect(try connects(one, intact))
     }
@@ -123,7 +123,7 @@ struct UnauthenticatedConnectionTests {
     @Test("a program of the first release says nothing of its starts, and is let in as before")
     func peerWithoutAStartHistoryIsAccepted() throws {
         let one = try TransportNode(
-            1, registry: PeerRegistry([NodeID(2): 2]), peerStarts: makePeerStarts(of: StartHistory(marks: [1, 2])))
+            1, registry: PeerIncarnationFile([NodeID(2): 2]), peerStarts: makePeerStarts(of: NodeStartHistory(marks: [1, 2])))
         #expect(try connects(one, TransportNode(2)))
     }
 
@@ -137,7 +137,7 @@ struct UnauthenticatedConnectionTests {
         try one.turn()
         // Nothing listens on the first resolved address.
         let unreachable = SocketAddress(ip: IPAddress(v4: 0x7f00_0063), port: two.address.port)
-        one.transport.resolved(.init(address: "two.test:8101", found: [unreachable, two.address]), at: .now())
+        one.transport.handleResolution(.init(address: "two.test:8101", found: [unreachable, two.address]), at: .now())
         let deadline = Instant.now() + .seconds(20)
         while !one.isConnected(to: 2), Instant.now() < deadline { for peer in [one, two] { try peer.turn() } }
         #expect(one.isConnected(to: 2))

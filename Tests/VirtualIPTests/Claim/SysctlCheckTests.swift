@@ -7,7 +7,7 @@ import VirtualIP
         (0, 0, ["arp_announce"]), (2, 0, []), (0, 2, []), (1, 0, ["arp_announce"]),
     ])
     func warnsAboutWeakARPAnnounce(all: Int, perInterface: Int, expected: [String]) {
-        let warnings = SysctlCheck.warnings(interface: "eth0") { path in
+        let warnings = FailoverSysctlCheck.warnings(interface: "eth0") { path in
             switch path {
             case "net/ipv4/conf/all/arp_announce": all
             case "net/ipv4/conf/eth0/arp_announce": perInterface
@@ -19,7 +19,7 @@ import VirtualIP
 
     @Test(arguments: [(0, 1, true), (1, 0, true), (1, 2, false), (0, 0, false)])
     func warnsAboutStrictReversePathFilter(all: Int, perInterface: Int, isStrict: Bool) {
-        let warnings = SysctlCheck.warnings(interface: "eth0") { path in
+        let warnings = FailoverSysctlCheck.warnings(interface: "eth0") { path in
             switch path {
             case "net/ipv4/conf/all/rp_filter": all
             case "net/ipv4/conf/eth0/rp_filter": perInterface

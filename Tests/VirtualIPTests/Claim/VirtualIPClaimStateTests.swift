@@ -3,21 +3,21 @@ import Raft
 import Testing
 import VirtualIP
 
-private typealias Claim = VirtualIPClaimState
-private typealias Action = VirtualIPClaimState.Action
+private typealias Claim = VirtualIPClaimStateMachine
+private typealias Action = VirtualIPClaimStateMachine.Action
 
 private let one = IPAddress("10.0.0.1")!
 private let two = IPAddress("10.0.0.2")!
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 
-private func lease(_ term: UInt64, until: UInt64, from: UInt64 = 0) -> Lease {
-    Lease(term: Term(term), validUntil: at(until), claimableFrom: at(from))
+private func lease(_ term: UInt64, until: UInt64, from: UInt64 = 0) -> LeaderLease {
+    LeaderLease(term: Term(term), validUntil: at(until), claimableFrom: at(from))
 }
 
-extension VirtualIPClaimState.Conditions {
+extension VirtualIPClaimStateMachine.Conditions {
     fileprivate init(
-        _ milliseconds: UInt64, _ lease: Lease?, wanted: [IPAddress] = [one], carrier: Bool = true,
+        _ milliseconds: UInt64, _ lease: LeaderLease?, wanted: [IPAddress] = [one], carrier: Bool = true,
         shuttingDown: Bool = false
     ) {
         self.init(
@@ -227,7 +227,7 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
 private struct RandomWalkModel {
     private var now = Instant.zero + .milliseconds(1)
     private var term: UInt64 = 1
-    private var lease: Lease?
+    private var lease: LeaderLease?
     private var held: Set<IPAddress> = []
     private var lastHeldTerm: UInt64 = 0
     private var releasedTerms: Set<UInt64> = []
@@ -239,7 +239,7 @@ private struct RandomWalkModel {
             term += 1
             let claimable = now + .milliseconds(UInt64(random.below(50)))
             let isLeader = random.chance(2, in: 3)
-            lease = isLeader ? Lease(term: Term(term), validUntil: now, claimableFrom: claimable) : nil
+            lease = isLeader ? LeaderLease(term: Term(term), validUntil: now, claimableFrom: claimable) : nil
         }
         if lease != nil, random.chance(4, in: 5) { lease!.validUntil = now + .milliseconds(UInt64(random.below(60))) }
         if random.chance(1, in: 20) { wanted = [[], [one], [two], [one, two]][Int(random.below(4))] }

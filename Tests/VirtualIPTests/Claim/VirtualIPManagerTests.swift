@@ -5,7 +5,7 @@ import VirtualIP
 
 private let one = IPAddress("127.0.0.100")!
 private let two = IPAddress("127.0.0.101")!
-private let lease = Lease(term: Term(3), validUntil: at(140), claimableFrom: .zero)
+private let lease = LeaderLease(term: Term(3), validUntil: at(140), claimableFrom: .zero)
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 
@@ -15,7 +15,7 @@ private final class FakeProvider: VirtualIPProvider {
     var present: Set<IPAddress> = []
     var announcements = 0
     var blockedAddresses: [IPAddress] = []
-    var ingressBlock = IngressBlock.nothing
+    var ingressBlock = IngressBlockLevel.nothing
     var refusesClaims = false
     var refused: Set<IPAddress> = []
     var refusesReleases = false
@@ -24,7 +24,7 @@ private final class FakeProvider: VirtualIPProvider {
     var refusesExtensions = false
     var extendsTooLate = false
     var hasCarrier = true
-    var fence = AddressFence.kernel
+    var fence = VirtualIPFenceKind.kernel
     var extendedUntil = Instant.zero
     var extended: [IPAddress] = []
     var expiryLeadTime: Nanoseconds?
@@ -45,7 +45,7 @@ private final class FakeProvider: VirtualIPProvider {
 
     func announce(_ address: IPAddress) { announcements += 1 }
 
-    func blockIngress(_ block: IngressBlock, for addresses: [IPAddress]) {
+    func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) {
         (self.ingressBlock, blockedAddresses) = (block, addresses)
     }
 
@@ -60,8 +60,8 @@ private final class FakeProvider: VirtualIPProvider {
 @Suite struct VirtualIPManagerTests {
     private let provider = FakeProvider()
 
-    private func manager(_ addresses: [IPAddress] = [one]) -> VirtualIPManager {
-        let manager = VirtualIPManager(provider: provider)
+    private func manager(_ addresses: [IPAddress] = [one]) -> VirtualIPClaimDriver {
+        let manager = VirtualIPClaimDriver(provider: provider)
         manager.configure(addresses: addresses, ports: [80])
         return manager
     }
@@ -78,7 +78,7 @@ private final class FakeProvider: VirtualIPProvider {
     }
 
     @Test func aLeaderWithoutAProviderHoldsNothing() {
-        let manager = VirtualIPManager(provider: NullAddressProvider())
+        let manager = VirtualIPClaimDriver(provider: NullVirtualIPProvider())
         manager.configure(addresses: [one], ports: [80])
         let turn = manager.turn(now: at(100), lease: lease)
         #expect(manager.held == [] && !turn.didHeldAddressesChange && turn.resignation == nil)
@@ -116,7 +116,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(manager.turn(now: at(132), lease: lease).nextDeadline == at(140))
         #expect(provider.ingressBlock == .newConnections && provider.blockedAddresses == [one] && manager.held == [one])
         #expect(manager.turn(now: at(140), lease: lease).didHeldAddressesChange && manager.held == [])
-        let next = Lease(term: Term(4), validUntil: at(190), claimableFrom: .zero)
+        let next = LeaderLease(term: Term(4), validUntil: at(190), claimableFrom: .zero)
         _ = manager.turn(now: at(150), lease: next)
         #expect(manager.held == [one] && provider.ingressBlock == .nothing)
     }
@@ -162,7 +162,7 @@ private final class FakeProvider: VirtualIPProvider {
 
     @Test func reclaimedAddressIsNoLongerBlocked() {
         let manager = manager([one, two])
-        let borrowed = AddressShare.borrowed([two], bootID: 1)
+        let borrowed = VirtualIPsToHold.borrowed([two], bootID: 1)
         _ = manager.turn(now: at(100), lease: lease, share: .borrowed([one, two], bootID: 1))
         manager.blockIngress(.everything, for: [one])
         _ = manager.turn(now: at(101), lease: lease, share: borrowed)
@@ -261,10 +261,10 @@ private final class FakeProvider: VirtualIPProvider {
         let manager = manager([one, two])
         let turn = manager.turn(now: at(100), lease: lease)
         #expect(turn.resignation == nil && manager.held == [two] && provider.present == [two])
-        #expect(manager.problems == [AddressProblem(one, .refused, "refused; try elsewhere")])
+        #expect(manager.problems == [VirtualIPProblem(one, .refused, "refused; try elsewhere")])
         #expect(provider.announcements == 2)
         provider.refused = []
-        let later = Lease(term: Term(3), validUntil: at(2000), claimableFrom: .zero)
+        let later = LeaderLease(term: Term(3), validUntil: at(2000), claimableFrom: .zero)
         _ = manager.turn(now: at(110), lease: later)
         #expect(manager.held == [two] && manager.turn(now: at(1099), lease: later).nextDeadline == at(1100))
         _ = manager.turn(now: at(1100), lease: later)
@@ -277,7 +277,7 @@ private final class FakeProvider: VirtualIPProvider {
         provider.lost = [one]
         #expect(manager.turn(now: at(101), lease: lease).resignation == nil)
         #expect(manager.held == [two] && manager.refused == [])
-        #expect(manager.problems == [AddressProblem(one, .removedExternally, "another program removed it")])
+        #expect(manager.problems == [VirtualIPProblem(one, .removedExternally, "another program removed it")])
     }
 
     /// Another node may be able to hold the addresses.
@@ -290,20 +290,20 @@ private final class FakeProvider: VirtualIPProvider {
     }
 
     @Test func reportsAddressConflicts() {
-        var reported: [[AddressProblem]] = []
-        let manager = VirtualIPManager(provider: provider) { reported.append($0) }
+        var reported: [[VirtualIPProblem]] = []
+        let manager = VirtualIPClaimDriver(provider: provider) { reported.append($0) }
         manager.configure(addresses: [one], ports: [80])
         provider.conflicts = [one: [2, 0, 0, 0, 0xab, 1]]
         _ = manager.turn(now: at(100), lease: lease)
         _ = manager.turn(now: at(101), lease: lease)
-        #expect(reported == [[AddressProblem(one, .heldElsewhere, "02:00:00:00:ab:01")]])
+        #expect(reported == [[VirtualIPProblem(one, .heldElsewhere, "02:00:00:00:ab:01")]])
         provider.conflicts = [:]
         _ = manager.turn(now: at(102), lease: lease)
         #expect(reported.last == [])
     }
 
     @Test func deinitReleasesAllAddresses() {
-        var manager: VirtualIPManager? = manager()
+        var manager: VirtualIPClaimDriver? = manager()
         _ = manager?.turn(now: at(100), lease: lease)
         #expect(provider.present == [one])
         manager = nil

@@ -12,7 +12,7 @@ private let portClosed = NodeImpairments(closedPorts: 1)
 private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(1000 + seconds) }
 
 @Suite struct FitnessEvaluatorTests {
-    private var evaluator = FitnessEvaluator()
+    private var evaluator = NodeFitnessEvaluator()
     private let candidates: Set<NodeID> = [one, two, three]
 
     /// Returns the node to which `leader` should hand over at the given second, or nil if it should stay.

@@ -7,7 +7,7 @@ import VirtualIP
 
     /// The kernel rounds a shorter timeout up to one tick, which would close the gate too late.
     @Test func neverRequestsATimeoutShorterThanATick() {
-        let timeouts = GateTimeout(tick: .milliseconds(4))
+        let timeouts = NftablesGateTimeout(tick: .milliseconds(4))
         #expect(timeouts.milliseconds(from: now, until: now + .milliseconds(4)) == 4)
         #expect(timeouts.milliseconds(from: now, until: now + .microseconds(3999)) == nil)
         #expect(timeouts.milliseconds(from: now, until: now + .microseconds(19_999)) == 19)
@@ -15,19 +15,19 @@ import VirtualIP
     }
 
     @Test(arguments: [(1000, 4), (300, 7), (250, 8)]) func aPermitLastsTwoTicks(hertz: UInt64, milliseconds: UInt64) {
-        #expect(GateTimeout(tick: Nanoseconds(1_000_000_000 / hertz)).permitDuration == .milliseconds(milliseconds))
+        #expect(NftablesGateTimeout(tick: Nanoseconds(1_000_000_000 / hertz)).permitDuration == .milliseconds(milliseconds))
     }
 
-    @Test func aCoarseClockHasNoPermits() { #expect(GateTimeout(tick: .milliseconds(10)).permitDuration == nil) }
+    @Test func aCoarseClockHasNoPermits() { #expect(NftablesGateTimeout(tick: .milliseconds(10)).permitDuration == nil) }
 
     /// The gate may close early by one tick, plus the tolerance for submitting the update, plus the truncation to whole
     /// milliseconds.
     @Test func computesHowEarlyTheGateMayClose() {
-        #expect(GateTimeout(tick: .milliseconds(4), tolerance: .milliseconds(1)).maxEarlyClose == .milliseconds(6))
-        #expect(GateTimeout(tick: .milliseconds(10), tolerance: .milliseconds(1)).maxEarlyClose == nil)
+        #expect(NftablesGateTimeout(tick: .milliseconds(4), tolerance: .milliseconds(1)).maxEarlyClose == .milliseconds(6))
+        #expect(NftablesGateTimeout(tick: .milliseconds(10), tolerance: .milliseconds(1)).maxEarlyClose == nil)
     }
 
     @Test func thisKernelHasATick() {
-        #expect(KernelGate.tick() >= .milliseconds(1) && KernelGate.tick() <= .milliseconds(10))
+        #expect(NftablesLeaseGate.tick() >= .milliseconds(1) && NftablesLeaseGate.tick() <= .milliseconds(10))
     }
 }

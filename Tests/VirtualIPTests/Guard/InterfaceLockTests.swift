@@ -9,9 +9,9 @@ import VirtualIP
     private let interface = "test\(UInt32.random(in: 0 ... .max))"
 
     @Test func secondGatewayIsRejectedWithTheOwnersPID() throws {
-        let first = try InterfaceLock(of: interface)
+        let first = try NetworkInterfaceLock(of: interface)
         let error = #expect(throws: VirtualIPError.self) {
-            try InterfaceLock(of: interface, timeout: .milliseconds(20))
+            try NetworkInterfaceLock(of: interface, timeout: .milliseconds(20))
         }
         let reason = "another gateway, process \(getpid()), already manages the virtual addresses on \(interface)"
         #expect(error?.message == reason)
@@ -19,9 +19,9 @@ import VirtualIP
     }
 
     @Test func releasedLockCanBeAcquiredAgain() throws {
-        do { withExtendedLifetime(try InterfaceLock(of: interface)) {} }
-        #expect(InterfaceLock.owner(of: interface) == nil)
-        withExtendedLifetime(try InterfaceLock(of: interface)) {}
+        do { withExtendedLifetime(try NetworkInterfaceLock(of: interface)) {} }
+        #expect(NetworkInterfaceLock.owner(of: interface) == nil)
+        withExtendedLifetime(try NetworkInterfaceLock(of: interface)) {}
     }
 
     /// During an upgrade, the new process receives a duplicate of the lock's socket.
@@ -30,17 +30,17 @@ import VirtualIP
         let isBound = AbstractUnixAddress("gwnode-gateway-\(interface)").withSockaddr { bind(socket, $0, $1) } == 0
         try #require(isBound)
         let copy = FileDescriptor.duplicate(of: socket)
-        let adopted = InterfaceLock(adopting: copy)
+        let adopted = NetworkInterfaceLock(adopting: copy)
         close(socket)
-        #expect(InterfaceLock.owner(of: interface) == getpid())
+        #expect(NetworkInterfaceLock.owner(of: interface) == getpid())
         withExtendedLifetime(adopted) {}
     }
 
     @Test func aGuardOfAnotherGatewayIsLeftAlone() throws {
-        let interfaceLock = try InterfaceLock(of: interface)
-        let guardLock = try GuardLock(interface: interface, gateway: getpid())
+        let interfaceLock = try NetworkInterfaceLock(of: interface)
+        let guardLock = try VirtualIPGuardLock(interface: interface, gateway: getpid())
         let error = #expect(throws: VirtualIPError.self) {
-            _ = try GuardLock(interface: interface, gateway: getpid() + 1)
+            _ = try VirtualIPGuardLock(interface: interface, gateway: getpid() + 1)
         }
         #expect(error?.message.contains("process \(getpid())") == true)
         withExtendedLifetime(interfaceLock) {}
@@ -49,8 +49,8 @@ import VirtualIP
 
     @Test func hungOrphanedGuardIsKilled() throws {
         let staleGuard = try spawnLockHolder(of: "guard", arguments: ["guard", interface])
-        let interfaceLock = try InterfaceLock(of: interface)
-        let guardLock = try GuardLock(interface: interface, gateway: getpid(), timeout: .milliseconds(20))
+        let interfaceLock = try NetworkInterfaceLock(of: interface)
+        let guardLock = try VirtualIPGuardLock(interface: interface, gateway: getpid(), timeout: .milliseconds(20))
         #expect(staleGuard.wait() == .killed(signal: SIGKILL))
         _ = consume guardLock
         withExtendedLifetime(interfaceLock) {}
@@ -58,9 +58,9 @@ import VirtualIP
 
     @Test func lockHolderThatIsNotAGuardIsNotKilled() throws {
         let other = try spawnLockHolder(of: "guard", arguments: [])
-        let interfaceLock = try InterfaceLock(of: interface)
+        let interfaceLock = try NetworkInterfaceLock(of: interface)
         let error = #expect(throws: VirtualIPError.self) {
-            _ = try GuardLock(interface: interface, gateway: getpid(), timeout: .milliseconds(20))
+            _ = try VirtualIPGuardLock(interface: interface, gateway: getpid(), timeout: .milliseconds(20))
         }
         #expect(error?.message.contains("process \(other.pid)") == true && other.poll() == nil)
         other.signal(SIGKILL)
@@ -74,12 +74,12 @@ import VirtualIP
         let untrustedProcesses = try ["gateway", "guard"].map {
             try spawnLockHolder(of: $0, arguments: [], user: 65534)
         }
-        let interfaceLock = try InterfaceLock(of: interface, timeout: .milliseconds(20))
-        #expect(InterfaceLock.owner(of: interface) == getpid())
-        #expect(throws: VirtualIPError.self) { try InterfaceLock(of: interface, timeout: .milliseconds(20)) }
-        let guardLock = try GuardLock(interface: interface, gateway: getpid(), timeout: .milliseconds(20))
+        let interfaceLock = try NetworkInterfaceLock(of: interface, timeout: .milliseconds(20))
+        #expect(NetworkInterfaceLock.owner(of: interface) == getpid())
+        #expect(throws: VirtualIPError.self) { try NetworkInterfaceLock(of: interface, timeout: .milliseconds(20)) }
+        let guardLock = try VirtualIPGuardLock(interface: interface, gateway: getpid(), timeout: .milliseconds(20))
         #expect(throws: VirtualIPError.self) {
-            _ = try GuardLock(interface: interface, gateway: getpid() + 1, timeout: .milliseconds(20))
+            _ = try VirtualIPGuardLock(interface: interface, gateway: getpid() + 1, timeout: .milliseconds(20))
         }
         for process in untrustedProcesses {
             #expect(process.poll() == nil)
@@ -91,9 +91,9 @@ import VirtualIP
     }
 
     @Test func parsesCapNetAdminFromProcStatus() {
-        #expect(LockOwner.hasNetAdminCapability(status: "Name:\tgwnode\nCapEff:\t0000000000003000\n"))
-        #expect(!LockOwner.hasNetAdminCapability(status: "Name:\tother\nCapEff:\t0000000000002000\n"))
-        #expect(!LockOwner.hasNetAdminCapability(status: "Name:\tCapEff:\n"))
+        #expect(AbstractSocketLockOwner.hasNetAdminCapability(status: "Name:\tgwnode\nCapEff:\t0000000000003000\n"))
+        #expect(!AbstractSocketLockOwner.hasNetAdminCapability(status: "Name:\tother\nCapEff:\t0000000000002000\n"))
+        #expect(!AbstractSocketLockOwner.hasNetAdminCapability(status: "Name:\tCapEff:\n"))
     }
 
     /// Starts a process that binds the lock's abstract socket name and then sleeps. Returns once the name is bound.
@@ -105,7 +105,7 @@ import VirtualIP
             name.bind("\\0gwnode-\(name)-\(interface)"); name.listen()
             os.write(0, b"1"); time.sleep(1000)
             """
-        let ends = try GuardChannel.pair()
+        let ends = try VirtualIPGuardChannel.pair()
         let parentEnd = FileDescriptor(owning: ends.gateway)
         let childEnd = FileDescriptor(owning: ends.guard)
         let process = try ChildProcess("/usr/bin/python3", ["-c", program] + arguments, input: childEnd.raw)

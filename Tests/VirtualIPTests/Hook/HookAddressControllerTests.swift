@@ -11,9 +11,9 @@ private let one = IPAddress("203.0.113.10")!
 private final class HookFixture {
     let directory: String
     /// This is nil only during `deinit`, where the controller must be destroyed before the script is deleted.
-    private(set) var controller: HookAddressController!
-    private let lease = Lease(term: Term(4), validUntil: .now() + .seconds(600), claimableFrom: .zero)
-    private(set) var resignation: VirtualIPClaimState.Reason?
+    private(set) var controller: HookVirtualIPController!
+    private let lease = LeaderLease(term: Term(4), validUntil: .now() + .seconds(600), claimableFrom: .zero)
+    private(set) var resignation: VirtualIPClaimStateMachine.Reason?
 
     /// `body` is shell code that gets the verb in `$1` and the temporary directory in `$DIR`.
     init(_ body: String, timeout: Nanoseconds = .seconds(20)) throws {
@@ -24,8 +24,8 @@ private final class HookFixture {
         let path = "\(directory)/hook"
         try script.write(toFile: path, atomically: false, encoding: .utf8)
         chmod(path, 0o755)
-        controller = try HookAddressController(
-            AddressHookSettings(command: path, limits: .init(timeout: timeout, statusInterval: .milliseconds(100))),
+        controller = try HookVirtualIPController(
+            VirtualIPHookSettings(command: path, limits: .init(timeout: timeout, statusInterval: .milliseconds(100))),
             cluster: "web", node: NodeID(7), name: "gw7", onChange: {})
         controller.configure(addresses: [one], ports: [80])
     }
@@ -44,7 +44,7 @@ private final class HookFixture {
 
     func follow(until condition: () -> Bool) -> Bool { turn(nil, until: condition) }
 
-    private func turn(_ lease: Lease?, until condition: () -> Bool) -> Bool {
+    private func turn(_ lease: LeaderLease?, until condition: () -> Bool) -> Bool {
         let deadline = Instant.now() + .seconds(60)
         while Instant.now() < deadline {
             let turn = controller.turn(now: .now(), lease: lease, share: .all, isShuttingDown: false)
@@ -123,8 +123,8 @@ private final class HookFixture {
 
     @Test func missingCommandFailsAtStartup() {
         #expect(throws: VirtualIPError.self) {
-            try HookAddressController(
-                AddressHookSettings(
+            try HookVirtualIPController(
+                VirtualIPHookSettings(
                     command: "/no/such/hook", limits: .init(timeout: .seconds(1), statusInterval: .seconds(1))),
                 cluster: "web", node: NodeID(1), name: "gw1", onChange: {})
         }

@@ -4,20 +4,20 @@ import Testing
 import VirtualIP
 
 private let address = IPAddress("203.0.113.10")!
-private let limits = HookStateMachine.Limits(timeout: .seconds(5), statusInterval: .seconds(2))
+private let limits = VirtualIPHookStateMachine.Limits(timeout: .seconds(5), statusInterval: .seconds(2))
 
 private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(seconds) }
 
-private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookStateMachine.Action {
-    .run(HookCall(verb, address, Term(epoch)))
+private func call(_ verb: VirtualIPHookCall.Verb, _ epoch: UInt64) -> VirtualIPHookStateMachine.Action {
+    .run(VirtualIPHookCall(verb, address, Term(epoch)))
 }
 
 @Suite struct HookStateMachineTests {
-    private var machine = HookStateMachine(address, limits)
+    private var machine = VirtualIPHookStateMachine(address, limits)
 
     /// Returns a state machine that has done its initial release and then claimed the address in term 7.
-    private static func claimed() -> HookStateMachine {
-        var machine = HookStateMachine(address, limits)
+    private static func claimed() -> VirtualIPHookStateMachine {
+        var machine = VirtualIPHookStateMachine(address, limits)
         _ = machine.nextAction(at: at(1))
         _ = machine.handleExit(.exited(status: 0), at: at(1))
         machine.setWantedTerm(Term(7))
@@ -60,8 +60,8 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookStateMachine.Ac
     }
 
     @Test(
-        "a status that fails or hangs tells nothing", arguments: [HookOutcome.exited(status: 2), .killed, .notStarted])
-    func failedStatusCallChangesNothing(_ outcome: HookOutcome) {
+        "a status that fails or hangs tells nothing", arguments: [VirtualIPHookOutcome.exited(status: 2), .killed, .notStarted])
+    func failedStatusCallChangesNothing(_ outcome: VirtualIPHookOutcome) {
         var machine = Self.claimed()
         _ = machine.nextAction(at: at(1))
         #expect(machine.handleExit(outcome, at: at(4)) == nil)
@@ -71,8 +71,8 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookStateMachine.Ac
 
     @Test(
         "what a failed claim may have done is released",
-        arguments: [HookOutcome.exited(status: 1), .killed, .notStarted])
-    func failedClaimIsFollowedByARelease(_ outcome: HookOutcome) {
+        arguments: [VirtualIPHookOutcome.exited(status: 1), .killed, .notStarted])
+    func failedClaimIsFollowedByARelease(_ outcome: VirtualIPHookOutcome) {
         var machine = Self.claimed()
         machine.setWantedTerm(nil)
         _ = machine.nextAction(at: at(1))
@@ -96,7 +96,7 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookStateMachine.Ac
     }
 
     @Test func obsoleteClaimIsKilledAndReleased() {
-        var machine = HookStateMachine(address, limits)
+        var machine = VirtualIPHookStateMachine(address, limits)
         _ = machine.nextAction(at: at(1))
         _ = machine.handleExit(.exited(status: 0), at: at(1))
         machine.setWantedTerm(Term(7))
@@ -124,10 +124,10 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookStateMachine.Ac
     @Test(arguments: 1...200)
     func randomEventsKeepTheInvariants(_ seed: Int) {
         var random = XorshiftGenerator(seed: UInt64(seed))
-        var machine = HookStateMachine(address, limits)
-        var running: HookCall?
+        var machine = VirtualIPHookStateMachine(address, limits)
+        var running: VirtualIPHookCall?
         var wanted: Term?
-        var lastSuccess: HookCall?
+        var lastSuccess: VirtualIPHookCall?
         for second in 1...300 {
             let now = at(UInt64(second))
             switch random.next(below: 3) {
@@ -136,7 +136,7 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookStateMachine.Ac
                 machine.setWantedTerm(wanted)
             case 1:
                 if let call = running {
-                    let outcomes: [HookOutcome] = [.exited(status: 0), .exited(status: 1), .killed, .notStarted]
+                    let outcomes: [VirtualIPHookOutcome] = [.exited(status: 0), .exited(status: 1), .killed, .notStarted]
                     let outcome = outcomes[Int(random.next(below: 4))]
                     _ = machine.handleExit(outcome, at: now)
                     running = nil

@@ -13,26 +13,26 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     init() { detector.setHeld([address], at: at(1000)) }
 
     @Test mutating func probesAfterTheClaimAndThenPeriodically() {
-        #expect(detector.nextDeadline == at(1200) && detector.dueProbes(at: at(1199)) == [])
-        #expect(detector.dueProbes(at: at(1200)) == [address])
+        #expect(detector.nextDeadline == at(1200) && detector.takeDueProbes(at: at(1199)) == [])
+        #expect(detector.takeDueProbes(at: at(1200)) == [address])
         #expect(detector.nextDeadline == at(11_200))
     }
 
     @Test mutating func repliesToTwoProbesConfirmAConflict() {
-        _ = detector.dueProbes(at: at(1200))
+        _ = detector.takeDueProbes(at: at(1200))
         detector.handleReply(address, from: otherMAC, at: at(1201))
         #expect(detector.conflicts == [:] && detector.nextDeadline == at(1701))
-        #expect(detector.dueProbes(at: at(1701)) == [address])
+        #expect(detector.takeDueProbes(at: at(1701)) == [address])
         detector.handleReply(address, from: otherMAC, at: at(1702))
         #expect(detector.conflicts == [address: otherMAC])
     }
 
     /// The replies could be the previous holder's last packet and an immediate repeat of it.
     @Test mutating func repliesToOneProbeAreNotAConflict() {
-        _ = detector.dueProbes(at: at(1200))
+        _ = detector.takeDueProbes(at: at(1200))
         detector.handleReply(address, from: otherMAC, at: at(1201))
         detector.handleReply(address, from: otherMAC, at: at(1202))
-        for second in UInt64(2)...60 { _ = detector.dueProbes(at: at(second * 1000)) }
+        for second in UInt64(2)...60 { _ = detector.takeDueProbes(at: at(second * 1000)) }
         #expect(detector.conflicts == [:])
     }
 
@@ -44,7 +44,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
         var now = at(1801)
         while detector.conflicts != [:] {
             now = max(now, detector.nextDeadline)
-            probeCount += detector.dueProbes(at: now).count
+            probeCount += detector.takeDueProbes(at: now).count
         }
         #expect(probeCount == 4)
     }

@@ -36,10 +36,10 @@ extension NetlinkAsRoot {
     /// Some kernels delete the rules together with their interface, possibly while gwnode is not running.
     @Test func restoresMissingGateRules() throws {
         let veth = try VethPair()
-        let table = KernelGate.tableName(for: "near0")
+        let table = NftablesLeaseGate.tableName(for: "near0")
         #expect(try Program.run("nft", ["flush", "chain", "netdev", table, "ingress"]).succeeded)
         #expect(try Program.run("nft", ["delete", "chain", "netdev", table, "ingress"]).succeeded)
-        let successor = try NetlinkProvider(interface: "near0", fallbackFence: .lease) {}
+        let successor = try NetlinkVirtualIPProvider(interface: "near0", fallbackFence: .lease) {}
         #expect(successor.fence == .kernel)
         #expect(try Program.run("nft", ["list", "chain", "netdev", table, "ingress"]).output.contains("@virtual4"))
         withExtendedLifetime(veth) {}
@@ -58,7 +58,7 @@ extension NetlinkAsRoot {
     /// A second network namespace at the far end of the veth pair acts as another machine with the same addresses.
     @Test func detectsAnAddressConflict() throws {
         let veth = try VethPair()
-        let ends = try GuardChannel.pair()
+        let ends = try VirtualIPGuardChannel.pair()
         let parentEnd = FileDescriptor(owning: ends.gateway)
         let childEnd = FileDescriptor(owning: ends.guard)
         let other = try ChildProcess(

@@ -56,7 +56,7 @@ struct NetlinkAsRoot {
     @Test func addressOfAKilledProcessIsRemoved() throws {
         let veth = try VethPair()
         try VethPair.ip("address", "add", "10.9.8.7/32", "dev", "near0", "valid_lft", "3", "preferred_lft", "3")
-        let manager = VirtualIPManager(provider: veth.provider)
+        let manager = VirtualIPClaimDriver(provider: veth.provider)
         manager.configure(addresses: [ipv4], ports: [80])
         #expect(try !VethPair.addresses().contains("10.9.8.7"))
     }
@@ -65,7 +65,7 @@ struct NetlinkAsRoot {
     @Test(arguments: ["10.9.8.7/24", "10.9.8.7/32"])
     func hostAddressIsLeftAlone(address: String) throws {
         let veth = try VethPair()
-        let manager = VirtualIPManager(provider: veth.provider)
+        let manager = VirtualIPClaimDriver(provider: veth.provider)
         manager.configure(addresses: [ipv4, ipv6], ports: [80])
         #expect(try VethPair.gatedAddresses() == ["10.9.8.7", "fd00:9::7"])
         try VethPair.ip("address", "add", address, "dev", "near0")
@@ -75,7 +75,7 @@ struct NetlinkAsRoot {
         }
         manager.configure(addresses: [ipv6, ipv4], ports: [80])
         #expect(try VethPair.addresses().contains(address))
-        let lease = Lease(term: Term(3), validUntil: later, claimableFrom: .zero)
+        let lease = LeaderLease(term: Term(3), validUntil: later, claimableFrom: .zero)
         #expect(manager.turn(now: .now(), lease: lease).resignation == nil)
         #expect(manager.held == [ipv6] && manager.refused == [ipv4])
         _ = manager.turn(now: .now(), lease: nil)
@@ -177,7 +177,7 @@ struct NetlinkAsRoot {
         let veth = try VethPair()
         veth.provider.configure(addresses: [ipv4], ports: [])
         try veth.provider.claim(ipv4, until: later)
-        let successor = try NetlinkProvider(interface: "near0", fallbackFence: .lease) {}
+        let successor = try NetlinkVirtualIPProvider(interface: "near0", fallbackFence: .lease) {}
         #expect(try VethPair.openAddresses() == [], "closed, although the address is still there")
         #expect(try Program.run("nft", ["list", "ruleset"]).output.contains("elements = { 10.9.8.7 }"))
         withExtendedLifetime(successor) {}
@@ -192,7 +192,7 @@ struct NetlinkAsRoot {
 
     @Test func missingInterfaceIsExplained() {
         let error = #expect(throws: VirtualIPError.self) {
-            try NetlinkProvider(interface: "nope0", fallbackFence: .lease) {}
+            try NetlinkVirtualIPProvider(interface: "nope0", fallbackFence: .lease) {}
         }
         #expect(error?.message == "there is no interface nope0")
     }
@@ -203,7 +203,7 @@ struct NetlinkAsRoot {
 struct NetlinkUnprivileged {
     @Test func errorNamesTheMissingCapabilities() {
         let error = #expect(throws: VirtualIPError.self) {
-            try NetlinkProvider(interface: "lo", fallbackFence: .lease) {}
+            try NetlinkVirtualIPProvider(interface: "lo", fallbackFence: .lease) {}
         }
         #expect(error?.message == "cannot manage addresses of lo: remove address 192.0.2.1: Operation not permitted")
         #expect(error?.hint.contains("CAP_NET_ADMIN and CAP_NET_RAW") == true)

@@ -5,10 +5,10 @@ import Posix
 import Testing
 import VirtualIP
 
-/// A veth pair with a `NetlinkProvider` on its near end and a packet socket on its far end.
+/// A veth pair with a `NetlinkVirtualIPProvider` on its near end and a packet socket on its far end.
 final class VethPair {
     let changes: Mailbox<Void>
-    let provider: NetlinkProvider
+    let provider: NetlinkVirtualIPProvider
     private let farSocket: FileDescriptor
 
     init() throws {
@@ -18,7 +18,7 @@ final class VethPair {
         let raw = socket(AF_PACKET, Int32(SOCK_DGRAM.rawValue), 0)
         guard raw >= 0 else { throw SystemError("packet socket") }
         farSocket = FileDescriptor(owning: raw)
-        provider = try NetlinkProvider(interface: "near0", fallbackFence: .lease) { changes.post(()) }
+        provider = try NetlinkVirtualIPProvider(interface: "near0", fallbackFence: .lease) { changes.post(()) }
     }
 
     /// Errors are ignored, because the pair is already gone if its far end was in a namespace that has been destroyed.
@@ -54,7 +54,7 @@ final class VethPair {
 
     private static func sets(_ names: String...) throws -> [String] {
         try names.map {
-            try Program.run("nft", ["list", "set", "netdev", KernelGate.tableName(for: "near0"), $0]).output
+            try Program.run("nft", ["list", "set", "netdev", NftablesLeaseGate.tableName(for: "near0"), $0]).output
         }
     }
 

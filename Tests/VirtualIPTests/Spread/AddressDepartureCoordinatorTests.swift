@@ -7,32 +7,32 @@ private let one = IPAddress("10.0.0.100")!
 private let two = IPAddress("10.0.0.101")!
 
 @Suite struct AddressDepartureCoordinatorTests {
-    private let departure = AddressDeparture([one, two], to: NodeID(2))
+    private let departure = VirtualIPMove([one, two], to: NodeID(2))
 
     @Test func addressThatReturnsImmediatelyStillCountsAsDeparted() {
-        let coordinator = AddressDepartureCoordinator()
+        let coordinator = VirtualIPMoveCoordinator()
         #expect(coordinator.request(departure, held: [one, two]))
         #expect(coordinator.start() == departure && coordinator.start() == nil)
         coordinator.record(evacuated: [one, two])
         _ = coordinator.request(departure, held: [one, two])
-        #expect(!coordinator.haveLeft, "nothing was given up yet")
-        _ = coordinator.request(AddressDeparture([two], to: NodeID(2)), held: [two])
-        #expect(!coordinator.haveLeft)
-        _ = coordinator.request(AddressDeparture(), held: [one])
+        #expect(!coordinator.haveEvacuatedAddressesLeft, "nothing was given up yet")
+        _ = coordinator.request(VirtualIPMove([two], to: NodeID(2)), held: [two])
+        #expect(!coordinator.haveEvacuatedAddressesLeft)
+        _ = coordinator.request(VirtualIPMove(), held: [one])
         _ = coordinator.request(departure, held: [one, two])
-        #expect(coordinator.haveLeft, "both came back at once")
+        #expect(coordinator.haveEvacuatedAddressesLeft, "both came back at once")
         coordinator.finish()
         #expect(coordinator.evacuated == [] && coordinator.start() == departure)
     }
 
     @Test func departureIsObsoleteIfAnAddressStaysOrGoesElsewhere() {
-        let coordinator = AddressDepartureCoordinator()
+        let coordinator = VirtualIPMoveCoordinator()
         _ = coordinator.request(departure, held: [one, two])
         #expect(
             coordinator.isStillRequested(departure)
-                && coordinator.isStillRequested(AddressDeparture([one], to: NodeID(2))))
-        #expect(!coordinator.isStillRequested(AddressDeparture([one], to: NodeID(3))))
-        _ = coordinator.request(AddressDeparture([one], to: NodeID(2)), held: [one, two])
+                && coordinator.isStillRequested(VirtualIPMove([one], to: NodeID(2))))
+        #expect(!coordinator.isStillRequested(VirtualIPMove([one], to: NodeID(3))))
+        _ = coordinator.request(VirtualIPMove([one], to: NodeID(2)), held: [one, two])
         #expect(!coordinator.isStillRequested(departure))
         #expect(coordinator.evacuated == [])
     }

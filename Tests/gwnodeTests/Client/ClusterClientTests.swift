@@ -20,8 +20,8 @@ private final class ScriptedNodes: Sendable {
 
     var contacted: [AdminAddress] { contactedNodes.withLock { $0 } }
 
-    var client: ClusterClient {
-        ClusterClient(addresses: [one, two]) { _, address throws(AdminExchangeError) in
+    var client: ClusterAdminClient {
+        ClusterAdminClient(addresses: [one, two]) { _, address throws(AdminExchangeError) in
             self.contactedNodes.withLock { $0.append(address) }
             return try self.results[address]!.get()
         }

@@ -22,12 +22,12 @@ import gwnode
             try #require(mkdir("\(directory)/disk", 0o700) == 0)
             try #require(symlink("disk/backup", "\(directory)/latest") == 0)
             for bytes in [[1, 2], [3]] as [[UInt8]] {
-                try FileIO.write(bytes, to: "\(directory)/latest")
+                try CommandLineFileIO.write(bytes, to: "\(directory)/latest")
                 #expect(fileType("\(directory)/latest") == S_IFLNK)
                 #expect(try readFile("\(directory)/disk/backup", limit: 9) == bytes)
             }
             try #require(symlink("loop", "\(directory)/loop") == 0)
-            #expect(throws: CommandError.self) { try FileIO.write([1], to: "\(directory)/loop") }
+            #expect(throws: CommandError.self) { try CommandLineFileIO.write([1], to: "\(directory)/loop") }
         }
     }
 
@@ -37,18 +37,18 @@ import gwnode
             try #require(mkfifo(pipe, 0o600) == 0)
             // Opening the FIFO with O_RDWR does not block, and gives the writer a reader immediately.
             let reader = FileDescriptor(owning: open(pipe, O_RDWR))
-            try FileIO.write([7, 8, 9], to: pipe)
+            try CommandLineFileIO.write([7, 8, 9], to: pipe)
             var buffer = [UInt8](repeating: 0, count: 9)
             #expect(read(reader.raw, &buffer, buffer.count) == 3 && buffer.starts(with: [7, 8, 9]))
             #expect(fileType(pipe) == S_IFIFO)
-            try FileIO.write([1], to: "/dev/null")
+            try CommandLineFileIO.write([1], to: "/dev/null")
             #expect(fileType("/dev/null") == S_IFCHR)
         }
     }
 
     @Test func directoriesAreRefused() throws {
         try withDirectory { directory in
-            #expect(throws: CommandError.self) { try FileIO.write([1], to: directory) }
+            #expect(throws: CommandError.self) { try CommandLineFileIO.write([1], to: directory) }
             #expect(fileType(directory) == S_IFDIR)
         }
     }

@@ -12,7 +12,7 @@ private let defaultOptions = AdminClientOptions(addresses: nil, configPath: nil)
 private func splitArguments(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
 
 @Suite struct InvocationTests {
-    private static let accepted: [(String, Invocation)] = [
+    private static let accepted: [(String, CLIInvocation)] = [
         ("", .help(nil)),
         ("--help", .help(nil)),
         ("help", .help(nil)),
@@ -75,12 +75,12 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         (
             "backend register app web-7 10.0.0.9:80 --weight 3",
             .register(
-                defaultOptions, RegistrationKey(upstream: "app", id: "web-7"),
-                Registration(address: SocketAddress("10.0.0.9:80")!, weight: 3, timeToLiveSeconds: 30))
+                defaultOptions, BackendRegistrationKey(upstream: "app", id: "web-7"),
+                BackendRegistration(address: SocketAddress("10.0.0.9:80")!, weight: 3, timeToLiveSeconds: 30))
         ),
         (
             "backend deregister app web-7",
-            .deregister(defaultOptions, RegistrationKey(upstream: "app", id: "web-7"))
+            .deregister(defaultOptions, BackendRegistrationKey(upstream: "app", id: "web-7"))
         ),
         (
             "explain https://a.org/x",
@@ -124,13 +124,13 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ("node undrain gw1", .undrainNode(defaultOptions, "gw1")),
         ("keys list", .listKeys(defaultOptions, prefix: "", .table, .linearizable)),
         ("keys list a/ --stale --format json", .listKeys(defaultOptions, prefix: "a/", .json, .stale)),
-        ("keys get a/b", .getKey(defaultOptions, KeyName("a/b")!, .linearizable)),
-        ("keys put a b --if-absent", .putKey(defaultOptions, KeyName("a")!, .text("b"), .absent)),
+        ("keys get a/b", .getKey(defaultOptions, KeyValueKey("a/b")!, .linearizable)),
+        ("keys put a b --if-absent", .putKey(defaultOptions, KeyValueKey("a")!, .text("b"), .absent)),
         (
             "keys put a --file f --if-revision 3",
-            .putKey(defaultOptions, KeyName("a")!, .file("f"), .unchangedSince(KeyRevision(3)))
+            .putKey(defaultOptions, KeyValueKey("a")!, .file("f"), .unchangedSince(KeyValueRevision(3)))
         ),
-        ("keys delete a", .deleteKey(defaultOptions, KeyName("a")!, .any)),
+        ("keys delete a", .deleteKey(defaultOptions, KeyValueKey("a")!, .any)),
         ("consumers password anna", .setConsumerPassword(defaultOptions, "anna")),
         ("consumers password anna --remove", .removeConsumerPassword(defaultOptions, "anna")),
         ("snapshot save f --stale", .saveSnapshot(defaultOptions, file: "f", .stale)),
@@ -143,23 +143,23 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ("leader transfer", .transferLeadership(defaultOptions, to: nil)),
         ("leader transfer --to gw2", .transferLeadership(defaultOptions, to: "gw2")),
         ("config show --stale", .showConfiguration(defaultOptions, nil, .stale)),
-        ("config show --revision 3", .showConfiguration(defaultOptions, Revision(3), .linearizable)),
+        ("config show --revision 3", .showConfiguration(defaultOptions, ConfigurationRevision(3), .linearizable)),
         ("config history --format json", .listHistory(defaultOptions, .json, .linearizable)),
         ("config diff", .compareRevisions(defaultOptions, from: nil, to: nil, .linearizable, exitCode: false)),
         (
             "config diff --from 2 --to=4",
-            .compareRevisions(defaultOptions, from: Revision(2), to: Revision(4), .linearizable, exitCode: false)
+            .compareRevisions(defaultOptions, from: ConfigurationRevision(2), to: ConfigurationRevision(4), .linearizable, exitCode: false)
         ),
         (
             "config diff g.json5 --stale --exit-code",
             .compareFile(defaultOptions, from: nil, file: "g.json5", .stale, exitCode: true)
         ),
         ("config rollback", .rollBack(defaultOptions, to: nil, ifRevision: nil)),
-        ("config rollback 3 --if-revision 5", .rollBack(defaultOptions, to: Revision(3), ifRevision: Revision(5))),
+        ("config rollback 3 --if-revision 5", .rollBack(defaultOptions, to: ConfigurationRevision(3), ifRevision: ConfigurationRevision(5))),
         ("events --follow", .events(defaultOptions, .table, .linearizable, follow: true)),
         (
             "config apply g.json5 --if-revision 4",
-            .applyConfiguration(defaultOptions, file: "g.json5", ifRevision: Revision(4), message: nil)
+            .applyConfiguration(defaultOptions, file: "g.json5", ifRevision: ConfigurationRevision(4), message: nil)
         ),
         (
             "config apply - --message release-7",
@@ -250,13 +250,13 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
     ]
 
     @Test(arguments: accepted)
-    fileprivate func accepts(_ line: String, _ expected: Invocation) throws {
-        #expect(try Invocation(splitArguments(line)) == expected)
+    fileprivate func accepts(_ line: String, _ expected: CLIInvocation) throws {
+        #expect(try CLIInvocation(splitArguments(line)) == expected)
     }
 
     @Test(arguments: refused)
     fileprivate func refuses(_ line: String, _ message: String) {
-        #expect(throws: UsageError(message)) { try Invocation(splitArguments(line)) }
+        #expect(throws: UsageError(message)) { try CLIInvocation(splitArguments(line)) }
     }
 
     @Test(arguments: CommandName.allCases)
@@ -271,7 +271,7 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
     func everyExampleIsAccepted(_ command: CommandName) throws {
         for example in command.syntax.examples {
             let line = example.line.prefix { $0 != ">" }
-            _ = try Invocation(Array(splitArguments(String(line)).dropFirst()))
+            _ = try CLIInvocation(Array(splitArguments(String(line)).dropFirst()))
         }
     }
 }

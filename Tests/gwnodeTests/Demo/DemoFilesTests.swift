@@ -8,7 +8,7 @@ import gwnode
 
     /// Regenerate the shipped files with `gwnode demo --directory DIR`.
     @Test func shippedFilesMatchGeneratedDemoFiles() throws {
-        let layout = DemoLayout(directory: Self.directory)
+        let layout = DemoPortsAndPaths(directory: Self.directory)
         func shipped(_ name: String) throws -> String {
             String(decoding: try readFile("\(Self.directory)/\(name).json5", limit: 65_536), as: UTF8.self)
         }

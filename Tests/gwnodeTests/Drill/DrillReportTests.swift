@@ -6,13 +6,13 @@ import gwnode
     private static func times(_ milliseconds: UInt64...) -> [Nanoseconds] { milliseconds.map { .milliseconds($0) } }
 
     @Test func computesMinimumMedianAndMaximum() {
-        #expect(DrillTimeStats([]) == nil)
-        let one = DrillTimeStats(Self.times(7))
+        #expect(DrillDurationSummary([]) == nil)
+        let one = DrillDurationSummary(Self.times(7))
         #expect(one?.minimum == .milliseconds(7) && one?.median == .milliseconds(7) && one?.maximum == .milliseconds(7))
-        let four = DrillTimeStats(Self.times(40, 10, 30, 20))
+        let four = DrillDurationSummary(Self.times(40, 10, 30, 20))
         #expect(four?.minimum == .milliseconds(10) && four?.maximum == .milliseconds(40))
         #expect(four?.median == .milliseconds(20), "the lower one in the middle")
-        #expect(DrillTimeStats(Self.times(3, 1, 2))?.median == .milliseconds(2))
+        #expect(DrillDurationSummary(Self.times(3, 1, 2))?.median == .milliseconds(2))
     }
 
     @Test func histogramUsesOneTwoFiveBuckets() {
@@ -31,12 +31,12 @@ import gwnode
     }
 
     @Test func summarizesAllRounds() {
-        var report = DrillReport()
+        var report = FailoverDrillFormatter()
         report.add(
-            DrillRoundResult(
+            FailoverDrillRoundResult(
                 detection: .milliseconds(8), election: .milliseconds(12), address: .microseconds(12_340),
                 firstResponse: .milliseconds(15), lost: 2))
-        report.add(DrillRoundResult(firstResponse: .milliseconds(25), lost: 1))
+        report.add(FailoverDrillRoundResult(firstResponse: .milliseconds(25), lost: 1))
         #expect(
             report.summary == [
                 "",
@@ -52,15 +52,15 @@ import gwnode
     }
 
     @Test func formatsOneLinePerRound() {
-        let round = DrillRoundResult(detection: .milliseconds(8), firstResponse: .milliseconds(1500), lost: 12)
-        let line = DrillReport.line(3, round, leaders: "gw1 -> gw2")
+        let round = FailoverDrillRoundResult(detection: .milliseconds(8), firstResponse: .milliseconds(1500), lost: 12)
+        let line = FailoverDrillFormatter.line(3, round, leaders: "gw1 -> gw2")
         #expect(
-            DrillReport.heading
+            FailoverDrillFormatter.heading
                 == "ROUND      DETECTION      ELECTION       ADDRESS  FIRST ANSWER          LOST  LEADER")
         #expect(line == "3             8.0 ms             -             -     1500.0 ms            12  gw1 -> gw2")
     }
 
     @Test func emptyReportSaysNoRoundSucceeded() {
-        #expect(DrillReport().summary == ["no round succeeded"])
+        #expect(FailoverDrillFormatter().summary == ["no round succeeded"])
     }
 }

@@ -9,7 +9,7 @@ import gwnode
     }
 
     private static let beforeFault = Instant(nanoseconds: 990_000_000)
-    private var timeline = DrillTimeline(faultTime: Self.at(0), leader: 1, term: 3)
+    private var timeline = FailoverDrillTimeline(faultTime: Self.at(0), leader: 1, term: 3)
 
     private mutating func recordStatus(_ time: UInt64, term: UInt64, leader: UInt64?, holder: UInt64?) {
         timeline.record(.init(at: Self.at(time), term: term, leader: leader, holders: [holder]))
@@ -31,7 +31,7 @@ import gwnode
         recordRequest(17, until: 18, succeeded: true)
         #expect(
             timeline.result
-                == DrillRoundResult(
+                == FailoverDrillRoundResult(
                     detection: .milliseconds(8), election: .milliseconds(12), address: .milliseconds(13),
                     firstResponse: .milliseconds(15), lost: 2))
     }
@@ -39,7 +39,7 @@ import gwnode
     @Test mutating func ignoresEventsBeforeFault() {
         timeline.record(.init(at: Self.beforeFault, term: 9, leader: 2, holders: [2]))
         timeline.record(.init(startTime: Self.beforeFault, endTime: Self.beforeFault, succeeded: false))
-        #expect(timeline.result == DrillRoundResult())
+        #expect(timeline.result == FailoverDrillRoundResult())
     }
 
     /// Of two independent observations, the earlier one counts, whichever is recorded first.

@@ -31,7 +31,7 @@ import gwnode
             2 problems, above
 
             """
-        let text = StatusReport.text(try withProblems(SampleStatus.degraded()), coloured: false)
+        let text = ClusterStatusFormatter.text(try withProblems(SampleStatus.degraded()), coloured: false)
         #expect(text == expected)
     }
 
@@ -39,9 +39,9 @@ import gwnode
         var status = try SampleStatus.healthy()
         status.nodes[0].name = String(repeating: "n", count: 64)
         status.upstreams[0].backends[0].reason = String(repeating: "why ", count: 40)
-        let text = StatusReport.text(status, coloured: false)
+        let text = ClusterStatusFormatter.text(status, coloured: false)
         #expect(text.split(separator: "\n").allSatisfy { $0.count <= 80 }, "\(text)")
-        let wide = StatusReport.text(status, coloured: false, wide: true)
+        let wide = ClusterStatusFormatter.text(status, coloured: false, wide: true)
         #expect(
             wide.contains("\n" + status.nodes[0].name + " ") && wide.contains(status.upstreams[0].backends[0].reason))
         for title in ["TERM", "COMMIT", "APPLIED", "FENCE", "PID", "RAFT", "ALGORITHM", "WEIGHT"] {
@@ -53,21 +53,21 @@ import gwnode
     private func withProblems(_ status: StatusDocument) -> StatusDocument {
         var status = status
         let time = WallTime(millisecondsSince1970: 1_795_352_825_000)
-        status.problems = ProblemEvaluator.problems(of: status, at: time).map(ProblemDocument.init)
+        status.problems = ClusterProblemEvaluator.problems(of: status, at: time).map(ProblemDocument.init)
         return status
     }
 
     @Test func theFeatureLevelIsShownWithoutOlderNodes() throws {
         var status = try SampleStatus.healthy()
         status.featureLevel = 2
-        #expect(StatusReport.text(status, coloured: false).contains("\nfeature level 2\n"))
+        #expect(ClusterStatusFormatter.text(status, coloured: false).contains("\nfeature level 2\n"))
     }
 
     @Test func reportsGuardWithDifferentVersion() throws {
         var status = try SampleStatus.healthy()
-        status.nodes[0].guard = GuardIdentity(pid: 4711, version: "0.0.9")
-        status.nodes[1].guard = GuardIdentity(pid: 4712, version: "0.1.0")
-        let text = StatusReport.text(status, coloured: false, wide: true)
+        status.nodes[0].guard = GuardPIDAndVersion(pid: 4711, version: "0.0.9")
+        status.nodes[1].guard = GuardPIDAndVersion(pid: 4712, version: "0.1.0")
+        let text = ClusterStatusFormatter.text(status, coloured: false, wide: true)
         #expect(text.contains("\ngw1 still has the guard process of version 0.0.9, pid 4711\n"))
         #expect(!text.contains("4712"))
     }
@@ -77,7 +77,7 @@ import gwnode
         status.upstreams[0].queue = try JSONDecoder().decode(
             StatusDocument.Queue.self,
             from: Data(#"{"waiting":12,"reason":"12 at gw1, where limits.requests (100) is reached"}"#.utf8))
-        let text = StatusReport.text(status, coloured: false)
+        let text = ClusterStatusFormatter.text(status, coloured: false)
         #expect(
             text.hasSuffix(
                 """
@@ -92,10 +92,10 @@ import gwnode
 
     @Test func colourDoesNotChangeText() throws {
         let status = withProblems(try SampleStatus.degraded())
-        var text = StatusReport.text(status, coloured: true)
+        var text = ClusterStatusFormatter.text(status, coloured: true)
         #expect(text.contains("\u{1b}[31munreachable\u{1b}[0m"))
         for code in [0, 1, 2, 31, 32] { text.replace("\u{1b}[\(code)m", with: "") }
-        #expect(text == StatusReport.text(status, coloured: false))
+        #expect(text == ClusterStatusFormatter.text(status, coloured: false))
     }
 }
 
@@ -115,9 +115,9 @@ import gwnode
         var status = try SampleStatus.healthy()
         let time = WallTime(millisecondsSince1970: 0)
         for (severity, code) in [
-            (Problem.Severity.warning, ExitCode.success), (.degraded, .failure), (.outage, .failure),
+            (ClusterProblem.Severity.warning, ExitCode.success), (.degraded, .failure), (.outage, .failure),
         ] {
-            status.problems = [ProblemDocument(Problem("disk", severity, summary: "full", effect: "none", since: time))]
+            status.problems = [ProblemDocument(ClusterProblem("disk", severity, summary: "full", effect: "none", since: time))]
             #expect(ClusterHealth(status).exitCode == code && ClusterHealth(status).line == "full")
         }
     }

@@ -27,7 +27,7 @@ import gwnode
     }
 
     @Test func showsRatesByUpstreamAndNode() throws {
-        let lines = TopReport.lines(try Self.live(), coloured: false)
+        let lines = TopScreenFormatter.lines(try Self.live(), coloured: false)
         #expect(
             lines == [
                 "gwnode top, 2026-11-22T13:07:05.123Z",
@@ -48,7 +48,7 @@ import gwnode
             .init(name: "shop.test /", requestsPerSecond: 3, errorsPerSecond: 0, meanMilliseconds: 1500),
         ]
         #expect(
-            TopReport.lines(live, coloured: false).suffix(4) == [
+            TopScreenFormatter.lines(live, coloured: false).suffix(4) == [
                 "",
                 "ROUTE        REQUESTS/S  ERRORS/S    MEAN",
                 "orders              120       0.5  4.25ms",
@@ -59,7 +59,7 @@ import gwnode
     @Test(arguments: [(3, 20), (1, 1), (100, 60)])
     func fitsTerminalSize(rows: Int, columns: Int) throws {
         for coloured in [false, true] {
-            let lines = TopReport.lines(try Self.live(), coloured: coloured, rows: rows, columns: columns)
+            let lines = TopScreenFormatter.lines(try Self.live(), coloured: coloured, rows: rows, columns: columns)
             #expect(lines.count <= rows)
             for line in lines {
                 #expect(Self.withoutColours(line).count <= columns)
@@ -69,8 +69,8 @@ import gwnode
     }
 
     @Test func colourDoesNotChangeText() throws {
-        let coloured = TopReport.lines(try Self.live(), coloured: true)
-        #expect(coloured.map(Self.withoutColours) == TopReport.lines(try Self.live(), coloured: false))
+        let coloured = TopScreenFormatter.lines(try Self.live(), coloured: true)
+        #expect(coloured.map(Self.withoutColours) == TopScreenFormatter.lines(try Self.live(), coloured: false))
         #expect(coloured[2].contains("\u{1b}[31m2"), "errors are red")
     }
 

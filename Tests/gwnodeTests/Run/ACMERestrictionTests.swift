@@ -9,12 +9,12 @@ import gwnode
     func otherHostsAreRefused(text: String) throws {
         let directory = try #require(HTTPURL(text))
         #expect(throws: TLSError("\(text) is not on loopback; unset GWNODE_ACME_LOOPBACK_ONLY to use it")) {
-            try ACMERestriction.check(directory)
+            try ACMETestLoopbackRestriction.check(directory)
         }
     }
 
     @Test(arguments: ["https://localhost:14000/dir", "http://127.0.0.2/dir", "https://[::1]:14000/dir"])
     func loopbackIsAllowed(text: String) throws {
-        try ACMERestriction.check(try #require(HTTPURL(text)))
+        try ACMETestLoopbackRestriction.check(try #require(HTTPURL(text)))
     }
 }

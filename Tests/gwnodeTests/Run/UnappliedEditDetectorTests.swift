@@ -6,11 +6,11 @@ import gwnode
 
 @Suite struct UnappliedEditDetectorTests {
     @Test func onlyLaterDifferingEditCountsAsUnapplied() {
-        let record = ConfigurationRecord(
-            revision: Revision(3), source: "{}", virtualAddresses: [], author: "eva",
+        let record = CommittedConfiguration(
+            revision: ConfigurationRevision(3), source: "{}", virtualAddresses: [], author: "eva",
             at: WallTime(millisecondsSince1970: 1000))
         func isUnapplied(_ text: String, _ time: Int64) -> Bool {
-            UnappliedEditDetector.isUnappliedEdit(
+            UnappliedConfigEditDetector.isUnappliedEdit(
                 Array(text.utf8), editedAt: WallTime(millisecondsSince1970: time), record)
         }
         #expect(isUnapplied("{ }", 2000))

@@ -11,7 +11,7 @@ extension AdminHandler {
     private static let maxEditAttempts = 50
 
     func setMode(
-        _ backend: BackendKey, _ mode: BackendMode, author: String,
+        _ backend: BackendKey, _ mode: BackendAdminMode, author: String,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.setMode(backend, mode, author) { [services] result in
@@ -35,7 +35,7 @@ extension AdminHandler {
     /// Edits the source text of the active configuration. `expected` lists the revisions that the client allows to be
     /// active. If it is nil, the edit is retried after a revision conflict instead of failing.
     func edit(
-        _ edit: ConfigurationEdit, expected: [Revision]?, author: String, attemptsLeft: Int = maxEditAttempts,
+        _ edit: ConfigurationEdit, expected: [ConfigurationRevision]?, author: String, attemptsLeft: Int = maxEditAttempts,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.readState(.linearizable) { [self] result in
@@ -46,7 +46,7 @@ extension AdminHandler {
             }
             if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
             let source: String
-            do throws(AdminAction.Rejection) {
+            do throws(ParsedAdminOperation.Rejection) {
                 guard let edited = try edit.applied(to: state.configuration?.source ?? "{ upstreams: [] }") else {
                     return respond(.json(RevisionDocument(revision: state.revision.number)))
                 }

@@ -3,7 +3,7 @@ import Posix
 import State
 
 extension AdminHandler {
-    static func configuration(at revision: Revision?, in state: ClusterState) -> AdminResponse {
+    static func configuration(at revision: ConfigurationRevision?, in state: ClusterState) -> AdminResponse {
         guard let record = state.configuration(at: revision ?? state.revision) else {
             return revisionNotFound(revision, in: state)
         }
@@ -12,7 +12,7 @@ extension AdminHandler {
         return response
     }
 
-    static func diff(from: Revision?, to: Revision?, in state: ClusterState) -> AdminResponse {
+    static func diff(from: ConfigurationRevision?, to: ConfigurationRevision?, in state: ClusterState) -> AdminResponse {
         guard let from = from ?? state.history.last?.revision else { return noEarlierRevision }
         guard let old = state.configuration(at: from) else { return revisionNotFound(from, in: state) }
         guard let new = state.configuration(at: to ?? state.revision) else { return revisionNotFound(to, in: state) }
@@ -22,7 +22,7 @@ extension AdminHandler {
 
     /// Applies the uploaded configuration, unless its text is identical to that of the active one.
     func apply(
-        _ upload: ConfigurationUpload, expected: [Revision]?, _ respond: @escaping @Sendable (AdminResponse) -> Void
+        _ upload: ConfigurationUpload, expected: [ConfigurationRevision]?, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.readState(.linearizable) { [services] result in
             var upload = upload
@@ -46,7 +46,7 @@ extension AdminHandler {
     /// Rolls the configuration back by applying the text of an earlier revision as a new revision. This fails if
     /// another revision is applied concurrently, or if `expected` is set and does not contain the active revision.
     func rollBack(
-        to revision: Revision?, expected: [Revision]?, author: String,
+        to revision: ConfigurationRevision?, expected: [ConfigurationRevision]?, author: String,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.readState(.linearizable) { [services] result in
@@ -56,7 +56,7 @@ extension AdminHandler {
             case .failure(let failure): return respond(Self.response(failure))
             }
             if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
-            guard let target = revision ?? ConfigurationRecord.rollbackTarget(state) else {
+            guard let target = revision ?? CommittedConfiguration.rollbackTarget(state) else {
                 return respond(Self.noEarlierRevision)
             }
             guard let record = state.configuration(at: target) else {
@@ -69,7 +69,7 @@ extension AdminHandler {
             }
             let upload = ConfigurationUpload(
                 source: record.source, name: "revision \(target)", expectedRevision: state.revision,
-                author: ConfigurationRecord.author(author, restoring: target), isNew: false)
+                author: CommittedConfiguration.author(author, restoring: target), isNew: false)
             services.apply(upload) { result in
                 respond(
                     Self.response(result) {
@@ -81,7 +81,7 @@ extension AdminHandler {
 
     /// Returns a 412 response if the active configuration revision is not among `expected`, the revisions in
     /// `If-Match`. Returns nil if it is, or if `expected` is nil.
-    static func conflictResponse(_ expected: [Revision]?, in state: ClusterState) -> AdminResponse? {
+    static func conflictResponse(_ expected: [ConfigurationRevision]?, in state: ClusterState) -> AdminResponse? {
         guard let expected, let last = expected.last, !expected.contains(state.revision) else { return nil }
         return response(.refused(.revisionConflict(expected: last, current: state.revision)))
     }
@@ -89,7 +89,7 @@ extension AdminHandler {
     private static let noEarlierRevision = AdminResponse.problem(
         404, "there is no earlier revision", hint: "see /v1/config/history")
 
-    private static func revisionNotFound(_ revision: Revision?, in state: ClusterState) -> AdminResponse {
+    private static func revisionNotFound(_ revision: ConfigurationRevision?, in state: ClusterState) -> AdminResponse {
         guard let revision, state.configuration != nil else {
             return .problem(404, "the cluster has no configuration yet", hint: "apply a gateway file")
         }
@@ -100,25 +100,25 @@ extension AdminHandler {
     }
 }
 
-extension ConfigurationRecord {
+extension CommittedConfiguration {
     private static let restoring = ", back to "
 
     /// Returns the author string under which the configuration history records a rollback to `revision`.
-    static func author(_ author: String, restoring revision: Revision) -> String {
+    static func author(_ author: String, restoring revision: ConfigurationRevision) -> String {
         "\(author)\(restoring)\(revision)"
     }
 
     /// The earlier configuration revision whose text this revision restored, or nil if this revision is not a rollback.
-    private var restoredRevision: Revision? {
+    private var restoredRevision: ConfigurationRevision? {
         guard let end = author.ranges(of: Self.restoring).last?.upperBound,
-            let restoredRevision = Revision(parsing: author[end...])
+            let restoredRevision = ConfigurationRevision(parsing: author[end...])
         else { return nil }
         return restoredRevision < revision ? restoredRevision : nil
     }
 
     /// Returns the default target of a configuration rollback: the revision before the one that first introduced the
     /// active text. A second rollback therefore goes further back instead of undoing the first.
-    package static func rollbackTarget(_ state: ClusterState) -> Revision? {
+    package static func rollbackTarget(_ state: ClusterState) -> ConfigurationRevision? {
         var origin = state.configuration
         while let restoredRevision = origin?.restoredRevision, let record = state.configuration(at: restoredRevision) {
             origin = record

@@ -12,10 +12,10 @@ extension AdminHandler {
     }
 
     func change(
-        _ name: String, _ change: ConsumerChange.Change, author: String,
+        _ name: String, _ change: APIConsumerChange.Change, author: String,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        services.changeConsumer(ConsumerChange(name: name, change, author: author, at: .now())) { result in
+        services.changeConsumer(APIConsumerChange(name: name, change, author: author, at: .now())) { result in
             respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
         }
     }
@@ -34,9 +34,9 @@ extension AdminHandler {
     /// Creates an API key for the consumer. Only its digest is stored, so the key appears in this response and never
     /// again.
     func createKey(of name: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
-        let secret = ConsumerSecret.random()
-        let change = ConsumerChange.Change.addKey(ConsumerKey(secret, at: .now()))
-        services.changeConsumer(ConsumerChange(name: name, change, author: author, at: .now())) { result in
+        let secret = PlaintextAPIKey.random()
+        let change = APIConsumerChange.Change.addKey(StoredAPIKey(secret, at: .now()))
+        services.changeConsumer(APIConsumerChange(name: name, change, author: author, at: .now())) { result in
             respond(Self.response(result) { .json(NewKeyDocument(id: secret.id, key: secret.text)) })
         }
     }

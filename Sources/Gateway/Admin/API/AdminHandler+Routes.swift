@@ -33,7 +33,7 @@ extension AdminHandler {
         }
         let result = explain(request, configuration, state.consumers) { name in
             let backends = status.upstreams.first { $0.name == name }?.backends ?? []
-            return backends.filter { $0.healthy && $0.mode == BackendMode.enabled.rawValue }.map(\.address)
+            return backends.filter { $0.healthy && $0.mode == BackendAdminMode.enabled.rawValue }.map(\.address)
         }
         return switch result {
         case .success(let document): .json(document)

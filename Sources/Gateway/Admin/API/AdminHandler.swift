@@ -22,8 +22,8 @@ package struct AdminHandler: Sendable {
     /// Decides from the head alone whether an admin API request is admitted, so that the body of a rejected request
     /// need not be read.
     package func checkAdmission(_ head: AdminRequest) -> AdminRequestReader.Admission {
-        do throws(AdminAction.Rejection) {
-            let admitted = try AdminAction.admit(head, allowedHosts: allowedHosts, token: token)
+        do throws(ParsedAdminOperation.Rejection) {
+            let admitted = try ParsedAdminOperation.admit(head, allowedHosts: allowedHosts, token: token)
             return admitted.operation.isPublic && token != nil ? .publicEndpoint : .authenticated
         } catch {
             return .refused(error.response)
@@ -35,9 +35,9 @@ package struct AdminHandler: Sendable {
         let respond = { @Sendable (response: AdminResponse) in
             respond(response.withInstance(request.path).applyingIfNoneMatch(request))
         }
-        do throws(AdminAction.Rejection) {
+        do throws(ParsedAdminOperation.Rejection) {
             serve(
-                try AdminAction.parse(request, allowedHosts: allowedHosts, token: token), author: request.author,
+                try ParsedAdminOperation.parse(request, allowedHosts: allowedHosts, token: token), author: request.author,
                 respond)
         } catch {
             respond(error.response)
@@ -49,7 +49,7 @@ package struct AdminHandler: Sendable {
     package func flush() { services.flush() }
 
     private func serve(
-        _ action: AdminAction, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
+        _ action: ParsedAdminOperation, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         switch action {
         case .document: respond(.json(OpenAPIDocument.make(version: services.node().version)))
@@ -87,7 +87,7 @@ package struct AdminHandler: Sendable {
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .changeMember(let memberRequest):
-            services.changeMember(MemberChange(memberRequest, author: author, at: .now())) {
+            services.changeMember(MemberChangeCommand(memberRequest, author: author, at: .now())) {
                 respond(Self.response(accepting: $0))
             }
         case .transferLeadership(let target):
@@ -156,10 +156,10 @@ package struct AdminHandler: Sendable {
     /// Sets a key in the key-value store, or deletes it if `value` is nil. The preconditions in `conditions` are tried
     /// in turn until one is met.
     private func change(
-        _ key: KeyName, to value: [UInt8]?, _ conditions: ArraySlice<KeyChange.Condition>,
+        _ key: KeyValueKey, to value: [UInt8]?, _ conditions: ArraySlice<KeyValueChange.Condition>,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        let change = KeyChange(key: key, value: value, condition: conditions.first ?? .any, at: .now())
+        let change = KeyValueChange(key: key, value: value, condition: conditions.first ?? .any, at: .now())
         services.keys.change(change) { result in
             if case .failure(.refused(.keyConflict)) = result, conditions.count > 1 {
                 self.change(key, to: value, conditions.dropFirst(), respond)
@@ -207,7 +207,7 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    private static func status(of refusal: CommandRefusal) -> UInt16 {
+    private static func status(of refusal: StateCommandRefusal) -> UInt16 {
         switch refusal {
         case .beyondLimit: 400
         case .revisionConflict, .keyConflict: 412

@@ -12,7 +12,7 @@ package struct AdminServices: Sendable {
     /// Returns the reason why the node cannot serve clients, or nil if it is ready.
     package var notReadyReason: @Sendable () -> String?
     package var metrics: @Sendable () -> NodeMetrics
-    package var live: @Sendable () -> LiveClusterView
+    package var live: @Sendable () -> EventStreamClusterSnapshot
     package var readState: @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void
     /// Validates the text of a configuration and returns one line per problem. The result is empty if the text is
     /// valid.
@@ -20,17 +20,17 @@ package struct AdminServices: Sendable {
     /// Describes how the proxy would route and handle a hypothetical request, for `gwnode explain`.
     package var explain: Explain
     package var apply: @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void
-    package var setMode: @Sendable (BackendKey, BackendMode, _ author: String, @escaping Completion<Void>) -> Void
+    package var setMode: @Sendable (BackendKey, BackendAdminMode, _ author: String, @escaping Completion<Void>) -> Void
     /// Proposes a change of cluster membership. Completes when the request is committed, not when the leader has
     /// carried it out.
-    package var changeMember: @Sendable (MemberChange, @escaping Completion<Void>) -> Void
+    package var changeMember: @Sendable (MemberChangeCommand, @escaping Completion<Void>) -> Void
     package var transferLeadership: @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void
     /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
     /// has failed.
     package var upgrade: @Sendable (@escaping Completion<UpgradeDocument>) -> Void
     package var keys: KeyValueServices
     package var registrations: RegistrationServices
-    package var changeConsumer: @Sendable (ConsumerChange, @escaping Completion<Void>) -> Void
+    package var changeConsumer: @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
     /// Takes a backup of the complete replicated state.
     package var snapshot: @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void
@@ -41,12 +41,12 @@ package struct AdminServices: Sendable {
     package struct RegistrationServices: Sendable {
         /// Adds or renews a backend's self-registration. Completes with true if it already existed and was only
         /// renewed.
-        package var put: @Sendable (RegistrationKey, Registration, @escaping Completion<Bool>) -> Void
-        package var remove: @Sendable (RegistrationKey, @escaping Completion<Void>) -> Void
+        package var put: @Sendable (BackendRegistrationKey, BackendRegistration, @escaping Completion<Bool>) -> Void
+        package var remove: @Sendable (BackendRegistrationKey, @escaping Completion<Void>) -> Void
 
         package init(
-            put: @escaping @Sendable (RegistrationKey, Registration, @escaping Completion<Bool>) -> Void,
-            remove: @escaping @Sendable (RegistrationKey, @escaping Completion<Void>) -> Void
+            put: @escaping @Sendable (BackendRegistrationKey, BackendRegistration, @escaping Completion<Bool>) -> Void,
+            remove: @escaping @Sendable (BackendRegistrationKey, @escaping Completion<Void>) -> Void
         ) {
             self.put = put
             self.remove = remove
@@ -55,15 +55,15 @@ package struct AdminServices: Sendable {
 
     package struct KeyValueServices: Sendable {
         /// Reads a key. Completes with nil if the key does not exist.
-        package var read: @Sendable (KeyName, Consistency, @escaping Completion<KeyRecord?>) -> Void
-        package var list: @Sendable (_ prefix: String, Consistency, @escaping Completion<KeyListing>) -> Void
+        package var read: @Sendable (KeyValueKey, Consistency, @escaping Completion<KeyValueRecord?>) -> Void
+        package var list: @Sendable (_ prefix: String, Consistency, @escaping Completion<KeyValueListing>) -> Void
         /// Sets or deletes a key. Completes with the new revision, or with nil if there was no key to delete.
-        package var change: @Sendable (KeyChange, @escaping Completion<KeyRevision?>) -> Void
+        package var change: @Sendable (KeyValueChange, @escaping Completion<KeyValueRevision?>) -> Void
 
         package init(
-            read: @escaping @Sendable (KeyName, Consistency, @escaping Completion<KeyRecord?>) -> Void,
-            list: @escaping @Sendable (_ prefix: String, Consistency, @escaping Completion<KeyListing>) -> Void,
-            change: @escaping @Sendable (KeyChange, @escaping Completion<KeyRevision?>) -> Void
+            read: @escaping @Sendable (KeyValueKey, Consistency, @escaping Completion<KeyValueRecord?>) -> Void,
+            list: @escaping @Sendable (_ prefix: String, Consistency, @escaping Completion<KeyValueListing>) -> Void,
+            change: @escaping @Sendable (KeyValueChange, @escaping Completion<KeyValueRevision?>) -> Void
         ) {
             self.read = read
             self.list = list
@@ -72,7 +72,7 @@ package struct AdminServices: Sendable {
     }
 
     package typealias Explain =
-        @Sendable (RequestToExplain, GatewayConfiguration, Consumers, _ usableBackends: (String) -> [String])
+        @Sendable (RequestToExplain, GatewayConfiguration, APIConsumers, _ usableBackends: (String) -> [String])
         -> Result<ExplanationDocument, RequestToExplainError>
 
     package typealias Completion<Value> = @Sendable (Result<Value, AdminError>) -> Void
@@ -89,17 +89,17 @@ package struct AdminServices: Sendable {
         node: @escaping @Sendable () -> NodeDocument,
         notReadyReason: @escaping @Sendable () -> String?,
         metrics: @escaping @Sendable () -> NodeMetrics,
-        live: @escaping @Sendable () -> LiveClusterView,
+        live: @escaping @Sendable () -> EventStreamClusterSnapshot,
         readState: @escaping @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void,
         validate: @escaping @Sendable (_ source: String, _ name: String) -> [String],
         explain: @escaping Explain,
         apply: @escaping @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void,
-        setMode: @escaping @Sendable (BackendKey, BackendMode, String, @escaping Completion<Void>) -> Void,
-        changeMember: @escaping @Sendable (MemberChange, @escaping Completion<Void>) -> Void,
+        setMode: @escaping @Sendable (BackendKey, BackendAdminMode, String, @escaping Completion<Void>) -> Void,
+        changeMember: @escaping @Sendable (MemberChangeCommand, @escaping Completion<Void>) -> Void,
         transferLeadership: @escaping @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void,
         upgrade: @escaping @Sendable (@escaping Completion<UpgradeDocument>) -> Void,
         keys: KeyValueServices, registrations: RegistrationServices,
-        changeConsumer: @escaping @Sendable (ConsumerChange, @escaping Completion<Void>) -> Void,
+        changeConsumer: @escaping @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void,
         purgeCache: @escaping @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void,
         snapshot: @escaping @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void,
         flush: @escaping @Sendable () -> Void
@@ -132,7 +132,7 @@ package struct ConfigurationUpload: Sendable {
     /// The file name to show in validation messages.
     package var name: String
     /// The configuration revision that must be active for this upload to be applied, or nil to replace any revision.
-    package var expectedRevision: Revision?
+    package var expectedRevision: ConfigurationRevision?
     package var author: String
     /// The operator's description of the change.
     package var message: String
@@ -141,7 +141,7 @@ package struct ConfigurationUpload: Sendable {
     package var isNew: Bool
 
     package init(
-        source: String, name: String, expectedRevision: Revision? = nil, author: String, message: String = "",
+        source: String, name: String, expectedRevision: ConfigurationRevision? = nil, author: String, message: String = "",
         isNew: Bool = true
     ) {
         self.source = source
@@ -155,12 +155,12 @@ package struct ConfigurationUpload: Sendable {
 
 /// The result of applying a configuration successfully.
 package struct AppliedConfiguration: Sendable {
-    package var revision: Revision
+    package var revision: ConfigurationRevision
     /// Warnings about settings that are allowed but probably unintended, and about problems that existed before this
     /// change.
     package var warnings: [String]
 
-    package init(revision: Revision, warnings: [String] = []) {
+    package init(revision: ConfigurationRevision, warnings: [String] = []) {
         self.revision = revision
         self.warnings = warnings
     }
@@ -170,7 +170,7 @@ package struct AppliedConfiguration: Sendable {
 package enum AdminError: Error, Sendable {
     /// The configuration is invalid. The payload has one line per problem.
     case invalid([String])
-    case refused(CommandRefusal)
+    case refused(StateCommandRefusal)
     /// The binary upgrade did not happen, for the given reason.
     case upgrade(String)
     /// The cluster is temporarily unavailable. Nothing was changed, and a later retry may succeed.

@@ -2,13 +2,13 @@ import Model
 
 /// The request and response body of `PUT /v1/backends/{upstream}/{address}`.
 package struct BackendModeDocument: Codable, Sendable {
-    package var mode: BackendMode
+    package var mode: BackendAdminMode
 
-    package init(mode: BackendMode) { self.mode = mode }
+    package init(mode: BackendAdminMode) { self.mode = mode }
 }
 
 /// The body of `PUT /v1/upstreams/{upstream}/backends/{address}`.
-package struct BackendWeightDocument: Codable, Sendable, SchemaAnnotated {
+package struct BackendWeightDocument: Codable, Sendable, JSONSchemaAnnotated {
     /// The backend's weight. If omitted, an existing backend keeps its weight and a new one gets 1.
     package var weight: Int?
 

@@ -17,17 +17,17 @@ package struct CachePurgeDocument: Codable, Equatable, Sendable {
     static let example = "{\"path\": \"/images\"}, {\"tag\": \"news\"} or {\"all\": true}"
 
     /// The purge that this document describes, or nil if the document is invalid.
-    package var purge: CachePurge? {
+    package var purge: CachePurgeSelector? {
         switch (path, tag, all) {
-        case (let path?, nil, nil): CachePurge(path: path)
-        case (nil, let tag?, nil): 1...CachePurge.Limit.tagBytes ~= tag.utf8.count ? .tag(tag) : nil
+        case (let path?, nil, nil): CachePurgeSelector(path: path)
+        case (nil, let tag?, nil): 1...CachePurgeSelector.Limit.tagBytes ~= tag.utf8.count ? .tag(tag) : nil
         case (nil, nil, true): .all
         case (_, _, _): nil
         }
     }
 }
 
-extension CachePurge {
+extension CachePurgeSelector {
     /// - Parameter text: A path such as `/images` or a URL such as `https://example.org/images`.
     fileprivate init?(path text: String) {
         var (path, host) = (text[...], String?.none)

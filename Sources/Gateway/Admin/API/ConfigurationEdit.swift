@@ -2,24 +2,24 @@ import Configuration
 
 /// An edit of a single setting in the configuration's source text.
 package enum ConfigurationEdit: Sendable {
-    case backend(BackendEdit)
+    case backend(BackendConfigurationEdit)
     case routeWeight(RouteWeightEdit)
 
     /// Returns `source` with the edit applied, or nil if the edit changes nothing.
-    func applied(to source: String) throws(AdminAction.Rejection) -> String? {
+    func applied(to source: String) throws(ParsedAdminOperation.Rejection) -> String? {
         switch self {
         case .backend(let edit):
-            do throws(BackendEdit.EditError) { return try edit.applied(to: source) } catch {
-                throw AdminAction.Rejection(response: Self.response(to: error))
+            do throws(BackendConfigurationEdit.EditError) { return try edit.applied(to: source) } catch {
+                throw ParsedAdminOperation.Rejection(response: Self.response(to: error))
             }
         case .routeWeight(let edit):
             do throws(RouteWeightEdit.EditError) { return try edit.applied(to: source) } catch {
-                throw AdminAction.Rejection(response: Self.response(to: error))
+                throw ParsedAdminOperation.Rejection(response: Self.response(to: error))
             }
         }
     }
 
-    private static func response(to refusal: BackendEdit.EditError) -> AdminResponse {
+    private static func response(to refusal: BackendConfigurationEdit.EditError) -> AdminResponse {
         switch refusal {
         case .unknownUpstream(let name, let known): .unknown(upstream: name, known: known)
         case .unknownBackend(let backend, let known): .unknown(backend, known: known)

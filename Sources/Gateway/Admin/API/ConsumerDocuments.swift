@@ -19,7 +19,7 @@ package struct ConsumersDocument: Codable, Sendable {
 
     package var consumers: [Consumer]
 
-    init(_ consumers: Consumers) {
+    init(_ consumers: APIConsumers) {
         self.consumers = consumers.entries.sorted { $0.key < $1.key }.map { name, consumer in
             Consumer(
                 name: name, groups: consumer.groups,
@@ -30,7 +30,7 @@ package struct ConsumersDocument: Codable, Sendable {
 }
 
 /// The body of `PUT /v1/consumers/{consumer}`.
-package struct ConsumerDocument: Codable, Sendable, SchemaAnnotated {
+package struct ConsumerDocument: Codable, Sendable, JSONSchemaAnnotated {
     /// The groups that the consumer belongs to. The default is none.
     package var groups: [String]?
 
@@ -40,14 +40,14 @@ package struct ConsumerDocument: Codable, Sendable, SchemaAnnotated {
         [
             "groups": [
                 "description": "The groups that the consumer belongs to. Routes can refer to them. Default: none.",
-                "maxItems": .integer(Consumers.Limit.groups),
+                "maxItems": .integer(APIConsumers.Limit.groups),
             ]
         ]
     }
 }
 
 /// The body of `PUT /v1/consumers/{consumer}/password`.
-package struct PasswordDocument: Codable, Sendable, SchemaAnnotated {
+package struct PasswordDocument: Codable, Sendable, JSONSchemaAnnotated {
     package var password: String
 
     package init(password: String) { self.password = password }

@@ -62,7 +62,7 @@ package struct EventsDocument: Codable, Sendable {
     /// newer events.
     package var last: UInt64
 
-    package init(_ journal: EventJournal, after: UInt64) {
+    package init(_ journal: ClusterEventJournal, after: UInt64) {
         events = journal.entries.filter { $0.sequence > after }.map { entry in
             Event(
                 sequence: entry.sequence, at: entry.at.description, kind: entry.event.kind,

@@ -18,7 +18,7 @@ package struct KeysDocument: Codable, Sendable {
         package var changedAt: String
     }
 
-    package init(_ listing: KeyListing) {
+    package init(_ listing: KeyValueListing) {
         revision = listing.revision.number
         keys = listing.entries.map { key, record in
             Key(
@@ -30,7 +30,7 @@ package struct KeysDocument: Codable, Sendable {
 
 extension AdminResponse {
     /// Returns the stored value of a key verbatim, or a 404 response if `record` is nil.
-    static func value(of key: KeyName, _ record: KeyRecord?) -> AdminResponse {
+    static func value(of key: KeyValueKey, _ record: KeyValueRecord?) -> AdminResponse {
         guard let record else { return .problem(404, "there is no key \(key)") }
         var response = AdminResponse(contentType: "application/octet-stream", body: record.value)
         response.entityTag = "\"\(record.revision)\""
@@ -39,7 +39,7 @@ extension AdminResponse {
 
     /// Returns the response to a key change. `revision` is the resulting revision, or nil if there was no key to
     /// delete.
-    static func changed(_ key: KeyName, _ revision: KeyRevision?, isDeletion: Bool) -> AdminResponse {
+    static func changed(_ key: KeyValueKey, _ revision: KeyValueRevision?, isDeletion: Bool) -> AdminResponse {
         guard let revision else { return .problem(404, "there is no key \(key)") }
         // Build the JSON by hand, because `JSONEncoder` would take longer than all the other work of writing a key.
         let body = Array("{\"revision\": \(revision)}\n".utf8)

@@ -52,7 +52,7 @@ package struct AcceptedDocument: Codable, Sendable {
     package var accepted: Bool
 }
 
-extension NewMemberDocument: SchemaAnnotated {
+extension NewMemberDocument: JSONSchemaAnnotated {
     static var properties: [String: [String: JSONValue]] {
         let address: [String: JSONValue] = ["description": "HOST:PORT.", "examples": ["10.0.0.4:8101"]]
         return [

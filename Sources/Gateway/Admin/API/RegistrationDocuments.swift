@@ -3,21 +3,21 @@ import Posix
 import State
 
 /// The body of `PUT /v1/upstreams/{upstream}/registrations/{name}`.
-package struct RegistrationDocument: Codable, Sendable, SchemaAnnotated {
+package struct RegistrationDocument: Codable, Sendable, JSONSchemaAnnotated {
     package var address: String
     /// How long a backend's self-registration lasts unless the backend renews it.
     package var ttlSeconds: Int
     /// The backend's load-balancing weight. The default is 1.
     package var weight: Int?
 
-    package init(_ registration: Registration) {
+    package init(_ registration: BackendRegistration) {
         address = registration.address.description
         ttlSeconds = registration.timeToLiveSeconds
         weight = registration.weight
     }
 
     static var properties: [String: [String: JSONValue]] {
-        let (ttlRange, weights) = (Registrations.ttlRange, GatewayLimits.backendWeights)
+        let (ttlRange, weights) = (BackendRegistrations.ttlRange, GatewayLimits.backendWeights)
         return [
             "address": [
                 "description": "The backend's address, such as 10.0.0.1:8080 or [fd00::1]:8080.",
@@ -45,7 +45,7 @@ package struct RegisteredDocument: Codable, Sendable {
     /// Whether the backend was already registered, so that only the expiry of its registration was extended.
     package var renewed: Bool
 
-    init(_ id: String, _ registration: Registration, renewed: Bool) {
+    init(_ id: String, _ registration: BackendRegistration, renewed: Bool) {
         self.id = id
         address = registration.address.description
         ttlSeconds = registration.timeToLiveSeconds
@@ -65,7 +65,7 @@ package struct RegistrationsDocument: Codable, Sendable {
 
     package var registrations: [Entry]
 
-    init(_ registrations: Registrations, of upstream: String) {
+    init(_ registrations: BackendRegistrations, of upstream: String) {
         self.registrations = registrations.entries.filter { $0.key.upstream == upstream }
             .sorted { $0.key < $1.key }.map { key, entry in
                 Entry(

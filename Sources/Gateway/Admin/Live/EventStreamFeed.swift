@@ -3,17 +3,17 @@ import Posix
 import State
 
 /// Everything that the admin API's event stream publishes about the cluster, captured at one moment.
-package struct LiveClusterView: Sendable {
+package struct EventStreamClusterSnapshot: Sendable {
     package var node: NodeDocument
     package var status: StatusDocument
     package var live: LiveDocument
     /// The cluster's rates over the last few minutes, oldest first and including the current point.
     package var history: [LiveDocument.Point]
-    package var journal: EventJournal
+    package var journal: ClusterEventJournal
 
     package init(
         node: NodeDocument, status: StatusDocument, live: LiveDocument, history: [LiveDocument.Point],
-        journal: EventJournal
+        journal: ClusterEventJournal
     ) {
         self.node = node
         self.status = status
@@ -64,7 +64,7 @@ package struct EventStreamFeed {
 
     /// Returns the server-sent events that bring existing subscribers up to date with `view`, and records `view` as
     /// published.
-    package mutating func messages(on view: LiveClusterView) -> [Message] {
+    package mutating func takeMessages(on view: EventStreamClusterSnapshot) -> [Message] {
         var messages: [Message] = []
         let hasNewSample = sampledAt != view.live.at
         let currentStatus = view.status.withoutVolatileFields
@@ -80,7 +80,7 @@ package struct EventStreamFeed {
 
     /// Returns the first server-sent events for a new subscriber. Later updates from `takeMessages` must continue from
     /// the same `view`, or the subscriber would miss or repeat events.
-    package static func initialMessages(_ subscription: EventStreamSubscription, _ view: LiveClusterView) -> [UInt8] {
+    package static func initialMessages(_ subscription: EventStreamSubscription, _ view: EventStreamClusterSnapshot) -> [UInt8] {
         var messages = [
             message(.hello, view.node), message(.history, view.history), message(.status, view.status),
             message(.sample, view.live),
@@ -95,7 +95,7 @@ package struct EventStreamFeed {
     /// An empty comment that keeps proxies from timing out an idle event stream.
     package static let heartbeat = Array(":\n\n".utf8)
 
-    private static func events(_ journal: EventJournal, after sequence: UInt64) -> [Message] {
+    private static func events(_ journal: ClusterEventJournal, after sequence: UInt64) -> [Message] {
         EventsDocument(journal, after: sequence).events.map { message(.event, $0, id: $0.sequence) }
     }
 

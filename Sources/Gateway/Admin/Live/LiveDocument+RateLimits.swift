@@ -22,7 +22,7 @@ extension LiveDocument {
     }
 }
 
-extension StatusSources {
+extension ClusterStatusInputs {
     /// The busiest rate limit keys, summed over all nodes and sorted by rejected requests in descending order.
     var limitedKeys: [LiveDocument.LimitedKey] {
         var sums: [[String]: LiveDocument.LimitedKey] = [:]
@@ -40,21 +40,21 @@ extension StatusSources {
             }
             return (left.limit, left.subject) < (right.limit, right.subject)
         }
-        return Array(sorted.prefix(BusyRateLimitKey.Limit.keys))
+        return Array(sorted.prefix(BusyRateLimitKeyStats.Limit.keys))
     }
 
-    private func busyKeys(of id: NodeID) -> [BusyRateLimitKey] {
+    private func busyKeys(of id: NodeID) -> [BusyRateLimitKeyStats] {
         if id == node { return localExtension.busyKeys }
         return isAlive(id) ? lastReports[id]?.reportExtension.busyKeys ?? [] : []
     }
 }
 
-extension BusyRateLimitKey: BinaryCodable {
+extension BusyRateLimitKeyStats: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let limit = try reader.readString("limit", limit: BusyRateLimitKey.Limit.textBytes)
+        let limit = try reader.readString("limit", limit: BusyRateLimitKeyStats.Limit.textBytes)
         // Each invalid UTF-8 byte in the rate limit key has become a three-byte replacement character, so allow three
         // times the length.
-        let subject = try reader.readString("limited key", limit: 3 * BusyRateLimitKey.Limit.textBytes)
+        let subject = try reader.readString("limited key", limit: 3 * BusyRateLimitKeyStats.Limit.textBytes)
         self.init(limit: limit, subject: subject, requests: try reader.read(), refused: try reader.read())
     }
 

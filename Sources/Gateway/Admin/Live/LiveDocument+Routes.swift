@@ -23,7 +23,7 @@ extension LiveDocument {
     }
 }
 
-extension StatusSources {
+extension ClusterStatusInputs {
     /// The busiest routes, summed over all nodes and sorted by request rate in descending order.
     var busiestRoutes: [LiveDocument.Route] {
         var routes: [String: LiveDocument.Route] = [:]
@@ -40,10 +40,10 @@ extension StatusSources {
             }
         }
         let sorted = routes.values.sorted { ($1.requestsPerSecond, $0.name) < ($0.requestsPerSecond, $1.name) }
-        return Array(sorted.prefix(RouteTrafficSample.Limit.routes))
+        return Array(sorted.prefix(RouteTrafficInterval.Limit.routes))
     }
 
-    private func routeTraffic(of id: NodeID) -> RouteTrafficSample? {
+    private func routeTraffic(of id: NodeID) -> RouteTrafficInterval? {
         if id == node { return localExtension.routes }
         return isAlive(id) ? lastReports[id]?.reportExtension.routes : nil
     }

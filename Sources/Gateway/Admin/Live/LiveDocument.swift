@@ -57,7 +57,7 @@ package struct LiveDocument: Codable, Sendable {
     package var point: Point { Point(at: at, rates: total) }
 }
 
-extension StatusSources {
+extension ClusterStatusInputs {
     /// A traffic sample that is older than this is ignored as out of date.
     private static let maxSampleAge = Nanoseconds.seconds(3)
 
@@ -75,7 +75,7 @@ extension StatusSources {
             }, routes: busiestRoutes, limits: limitedKeys)
     }
 
-    func trafficSample(of id: NodeID) -> TrafficSample? {
+    func trafficSample(of id: NodeID) -> NodeTrafficInterval? {
         if id == node { return localSample }
         guard isAlive(id), let lastReport = lastReports[id], let sample = lastReport.sample else { return nil }
         return now - lastReport.sampledAt < Self.maxSampleAge ? sample : nil
@@ -83,7 +83,7 @@ extension StatusSources {
 }
 
 extension LiveDocument.Node {
-    fileprivate init(_ member: MemberDirectory.Entry, _ sample: TrafficSample?) {
+    fileprivate init(_ member: MemberDirectory.Entry, _ sample: NodeTrafficInterval?) {
         let seconds = sample.map(\.span.seconds) ?? 1
         self.init(
             id: member.id.number, name: member.name, known: sample != nil,
@@ -100,7 +100,7 @@ extension LiveDocument.Node {
 
 extension LiveDocument.Rates {
     /// Computes the combined traffic rates from one sample per node.
-    fileprivate init(_ samples: [TrafficSample]) {
+    fileprivate init(_ samples: [NodeTrafficInterval]) {
         let upstreams = samples.flatMap { sample in sample.upstreams.map { (sample.span, $0) } }
         self.init(upstreams)
         // Sum each node's total rather than its per-upstream counts, because the total also includes requests that
@@ -110,10 +110,10 @@ extension LiveDocument.Rates {
     }
 
     /// Sums the rates of per-upstream samples, which may come from different nodes.
-    fileprivate init(_ parts: [(span: Nanoseconds, upstream: TrafficSample.Upstream)]) {
+    fileprivate init(_ parts: [(span: Nanoseconds, upstream: NodeTrafficInterval.Upstream)]) {
         var durations = LatencyHistogram()
         for part in parts { durations.add(part.upstream.durations) }
-        func sum(_ count: (TrafficSample.Upstream) -> UInt64) -> Double {
+        func sum(_ count: (NodeTrafficInterval.Upstream) -> UInt64) -> Double {
             parts.reduce(0) { $0 + Double(count($1.upstream)) / max($1.span.seconds, 1e-3) }
         }
         self.init(

@@ -28,7 +28,7 @@ extension NodeMetrics {
         page.family(
             "gwnode_http2_floods_total", .counter,
             "HTTP/2 connections closed because the client flooded them with cheap frames, by kind of flood.",
-            FloodKind.allCases.map { .init(Double(proxy.floods[$0] ?? 0), ("kind", "\($0.name)")) })
+            HTTP2FloodKind.allCases.map { .init(Double(proxy.floods[$0] ?? 0), ("kind", "\($0.name)")) })
         page.family(
             "gwnode_compression_bytes_total", .counter, "Response body bytes before and after compression.",
             [

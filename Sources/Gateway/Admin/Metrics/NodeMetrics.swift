@@ -11,7 +11,7 @@ package struct NodeMetrics: Sendable {
 
     package var name: String
     package var version: String
-    package var status: StatusSources
+    package var status: ClusterStatusInputs
     package var raft: RaftCoreStatus?
     package var proxy: ProxyStatistics
     /// The statistics of each upstream, in configuration order.
@@ -30,7 +30,7 @@ package struct NodeMetrics: Sendable {
     package var certificates: [CertificateExpiry] = []
 
     package init(
-        name: String, version: String, status: StatusSources, raft: RaftCoreStatus?, proxy: ProxyStatistics,
+        name: String, version: String, status: ClusterStatusInputs, raft: RaftCoreStatus?, proxy: ProxyStatistics,
         upstreams: [(name: String, stats: UpstreamStats)], backends: [BackendKey: BackendStats],
         fsyncDurations: LatencyHistogram, heartbeatRoundTrips: [NodeID: LatencyHistogram], process: ProcessUsage
     ) {
@@ -87,7 +87,7 @@ package struct NodeMetrics: Sendable {
             "gwnode_upstream_failures_total", .counter,
             "Requests that got no complete response from a backend, by the reason shown in the access log.",
             upstreams.flatMap { upstream in
-                FailureReason.allCases.filter { $0 != .noRoute }.map { reason in
+                RequestFailureReason.allCases.filter { $0 != .noRoute }.map { reason in
                     .init(
                         Double(upstream.stats.failures[reason.rawValue]), ("upstream", upstream.name),
                         ("reason", "\(reason.name)"))
@@ -135,7 +135,7 @@ package struct NodeMetrics: Sendable {
         page.family(
             "gwnode_upstream_usable_backends", .gauge, "Backends that are healthy and neither draining nor disabled.",
             document.upstreams.map { upstream in
-                let usable = upstream.backends.count { $0.healthy && $0.mode == BackendMode.enabled.rawValue }
+                let usable = upstream.backends.count { $0.healthy && $0.mode == BackendAdminMode.enabled.rawValue }
                 return .init(Double(usable), ("upstream", upstream.name))
             })
         write(names: &page, of: document.upstreams)
@@ -161,7 +161,7 @@ package struct NodeMetrics: Sendable {
             "gwnode_backend_failure_reasons_total", .counter,
             "Failed requests to the backend, by reason; reasons that never occurred are omitted.",
             counts.flatMap { key, count in
-                PassiveFailure.Kind.allCases.compactMap { kind in
+                PassiveHealthFailure.Kind.allCases.compactMap { kind in
                     guard let failures = count.failureKinds[kind], failures > 0 else { return nil }
                     var sample = PrometheusTextWriter.Sample(Double(failures))
                     sample.labels = labels(key) + [("reason", kind.name)]
@@ -189,7 +189,7 @@ package struct NodeMetrics: Sendable {
             document.upstreams.flatMap { upstream in
                 upstream.backends.map { backend in
                     .init(
-                        backend.mode == BackendMode.enabled.rawValue ? 1 : 0, ("upstream", upstream.name),
+                        backend.mode == BackendAdminMode.enabled.rawValue ? 1 : 0, ("upstream", upstream.name),
                         ("backend", backend.address))
                 }
             })
@@ -223,7 +223,7 @@ package struct NodeMetrics: Sendable {
         let problems = status.currentProblems().all
         page.family(
             "gwnode_problems", .gauge, "Problems that `gwnode status` reports on this node, by severity.",
-            Problem.Severity.allCases.map { severity in
+            ClusterProblem.Severity.allCases.map { severity in
                 .init(Double(problems.count { $0.severity == severity }), ("severity", severity.name))
             })
         page.histograms(

@@ -75,12 +75,12 @@ package final class AdminConnection {
             case .handling, .writing, .streaming, .lingering, .closed: false
             }
         return AdminConnectionEviction.Candidate(
-            clientPrefix: clientPrefix, isAuthenticated: reader.isAuthenticated || socket.member != nil,
+            clientPrefix: clientPrefix, isAuthenticated: reader.isAuthenticated || socket.peerIdentity != nil,
             idleSince: isIdle ? idleSince : nil)
     }
 
     /// Reads and writes until the socket would block, a request is complete, or the connection must be closed.
-    package func advance(_ fields: borrowing FieldTable, at now: Instant) -> Step {
+    package func advance(_ fields: borrowing HeaderFieldTable, at now: Instant) -> Step {
         while true {
             switch phase {
             case .reading:
@@ -177,7 +177,7 @@ package final class AdminConnection {
 
     /// Parses buffered request bytes and reads more from the socket if necessary. Returns the result for `advance` to
     /// return, or nil if `advance` should keep looping.
-    private func read(_ fields: borrowing FieldTable, at now: Instant) -> Step? {
+    private func read(_ fields: borrowing HeaderFieldTable, at now: Instant) -> Step? {
         switch reader.next(fields) {
         case .request(let request, let isPersistent):
             phase = .handling
@@ -215,9 +215,9 @@ package final class AdminConnection {
 
     /// Reads from the socket. Returns false if the read would block.
     private func receive() -> Bool {
-        let wasAuthenticated = socket.member != nil
+        let wasAuthenticated = socket.peerIdentity != nil
         let received = socket.receive { reader.append($0) }
-        if !wasAuthenticated, let member = socket.member { reader.author = "\(member) at \(address)" }
+        if !wasAuthenticated, let member = socket.peerIdentity { reader.author = "\(member) at \(address)" }
         switch received {
         case .bytes: break
         case .wouldBlock: return false

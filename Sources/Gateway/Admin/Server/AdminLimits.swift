@@ -10,7 +10,7 @@ package enum AdminLimits {
     package static let maxUnauthenticatedConnections = 192
     package static let maxHeadBytes = 16 << 10
     /// The maximum size of a request body, which is that of the largest configuration that can be replicated.
-    package static let maxBodyBytes = ClusterCommand.Limit.sourceBytes
+    package static let maxBodyBytes = ClusterStateCommand.Limit.sourceBytes
     /// The time allowed from the accept, or from the first byte of a later request, to the end of the request head.
     package static let headTimeout = Nanoseconds.seconds(10)
     /// The time allowed from the end of a request's head to the end of its body.

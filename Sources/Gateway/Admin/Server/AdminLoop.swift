@@ -32,7 +32,7 @@ final class AdminLoop: @unchecked Sendable {
     private let tls: AdminServerTLS?
     private let notificationPending: CoalescingFlag
     private let poller: Poller
-    private let fields = FieldTable()
+    private let fields = HeaderFieldTable()
     private var connections: [UInt64: AdminConnection] = [:]
     private var nextToken = Token.firstConnection
     /// The latest time at which to resume accepting connections, or nil if accepting is not paused.
@@ -194,14 +194,14 @@ final class AdminLoop: @unchecked Sendable {
         let view = handler.services.live()
         // Publish pending changes to the existing event stream subscribers first, so that they and the new subscriber
         // continue from the same view of the cluster.
-        send(streams.feed.messages(on: view), at: now)
+        send(streams.feed.takeMessages(on: view), at: now)
         connection.stream(EventStreamFeed.initialMessages(subscription, view), at: now)
         streams.subscribers[token] = subscription
     }
 
     private func publishChanges(at now: Instant) {
-        guard streams.shouldPublish(at: now) else { return }
-        send(streams.feed.messages(on: handler.services.live()), at: now)
+        guard streams.startPublishingIfDue(at: now) else { return }
+        send(streams.feed.takeMessages(on: handler.services.live()), at: now)
     }
 
     private func send(_ messages: [EventStreamFeed.Message], at now: Instant) {

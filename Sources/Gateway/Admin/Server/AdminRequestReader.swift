@@ -38,7 +38,7 @@ package struct AdminRequestReader {
     package private(set) var isAuthenticated = false
     private let checkAdmission: AdmissionCheck
     private var input: [UInt8] = []
-    private var progress = ParseProgress()
+    private var progress = HeadParseProgress()
     private var pending: PendingRequest?
 
     package init(author: String, checkAdmission: @escaping AdmissionCheck) {
@@ -54,21 +54,21 @@ package struct AdminRequestReader {
 
     /// Parses the buffered input and returns the next request, an error response, or the need for more input. Do not
     /// call this again after it has returned `invalid`.
-    package mutating func next(_ fields: borrowing FieldTable) -> Result {
+    package mutating func next(_ fields: borrowing HeaderFieldTable) -> Result {
         if pending == nil, let result = readHead(fields) { return result }
         return readBody()
     }
 
     /// Parses a request head from the buffered input. Returns nil once the head is complete and accepted, and otherwise
     /// `needsMore` or `invalid`.
-    private mutating func readHead(_ fields: borrowing FieldTable) -> Result? {
+    private mutating func readHead(_ fields: borrowing HeaderFieldTable) -> Result? {
         switch input.withUnsafeMutableBytes({ RequestParser.parse($0, fields: fields, progress: &progress) }) {
         case .incomplete:
             return input.count < AdminLimits.maxHeadBytes ? .needsMore : .invalid(Self.headTooLarge)
         case .invalid(let error):
             return .invalid(Self.response(to: error))
         case .complete(let head):
-            progress = ParseProgress()
+            progress = HeadParseProgress()
             guard head.byteCount <= AdminLimits.maxHeadBytes else { return .invalid(Self.headTooLarge) }
             if let refusal = startRequest(head, fields) { return .invalid(refusal) }
             input.removeFirst(head.byteCount)
@@ -78,7 +78,7 @@ package struct AdminRequestReader {
 
     /// Validates a parsed head and stores it as the pending request. Returns the error response if the head is
     /// rejected, and nil otherwise.
-    private mutating func startRequest(_ head: RequestHead, _ fields: borrowing FieldTable) -> AdminResponse? {
+    private mutating func startRequest(_ head: RequestHead, _ fields: borrowing HeaderFieldTable) -> AdminResponse? {
         let bodyBytes: Int
         switch head.traits.framing {
         case .none: bodyBytes = 0
@@ -120,7 +120,7 @@ package struct AdminRequestReader {
         return .request(pending.request, isPersistent: pending.isPersistent)
     }
 
-    private func apiFields(_ head: RequestHead, _ table: borrowing FieldTable) -> AdminRequest.Fields {
+    private func apiFields(_ head: RequestHead, _ table: borrowing HeaderFieldTable) -> AdminRequest.Fields {
         var fields = AdminRequest.Fields(host: head.authority.isEmpty ? nil : text(head.authority))
         for index in 0..<head.fieldCount {
             let field = table[index]
@@ -137,7 +137,7 @@ package struct AdminRequestReader {
         return fields
     }
 
-    private func text(_ slice: ByteSlice) -> String { String(decoding: input[slice.range], as: UTF8.self) }
+    private func text(_ slice: HeadByteRange) -> String { String(decoding: input[slice.range], as: UTF8.self) }
 
     /// Returns the error response for a parse error. TRACE and CONNECT, which the parser rejects, get 405 because they
     /// are known methods that no resource supports (RFC 9110, section 15.5.6).

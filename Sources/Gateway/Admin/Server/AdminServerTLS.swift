@@ -9,12 +9,12 @@ package final class AdminServerTLS {
 
     package init(_ certificate: NodeCertificate) { self.certificate = certificate }
 
-    func session(at now: Instant) throws(TLSError) -> BufferedTLSConnection {
-        try BufferedTLSConnection(certificate.context(at: now), .server)
+    func session(at now: Instant) throws(TLSError) -> InMemoryTLSConnection {
+        try InMemoryTLSConnection(certificate.refreshedContext(at: now), .server)
     }
 
     /// Returns the peer's identity after the handshake, or nil if its certificate does not belong to this cluster.
-    func member(_ session: BufferedTLSConnection) -> ClusterIdentity? { session.peer(in: certificate.name.cluster) }
+    func peerIdentity(_ session: InMemoryTLSConnection) -> ClusterCertificateSubject? { session.peer(in: certificate.name.cluster) }
 
     /// Logs why a connection was rejected. The log is rate-limited because anyone can trigger a rejection.
     func logRejection(_ reason: String, from peer: String) {

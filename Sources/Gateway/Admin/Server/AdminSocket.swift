@@ -19,10 +19,10 @@ final class AdminSocket {
     private let socket: FileDescriptor
     private let tls: AdminServerTLS?
     private let peer: String
-    private var session: BufferedTLSConnection?
+    private var session: InMemoryTLSConnection?
     private var pendingCiphertext: [UInt8] = []
     /// The identity in the peer's certificate. Nil before the handshake completes, and without TLS.
-    private(set) var member: ClusterIdentity?
+    private(set) var peerIdentity: ClusterCertificateSubject?
 
     init(_ socket: consuming FileDescriptor, _ tls: AdminServerTLS?, peer: String, at now: Instant)
         throws(TLSError)
@@ -61,15 +61,15 @@ final class AdminSocket {
         do throws(TLSError) { try session.receive(bytes) { plaintext += $0 } } catch {
             bufferCiphertext(session)
             _ = flush()
-            if error == .notTLS, member == nil { sendPlaintextError() }
+            if error == .notTLS, peerIdentity == nil { sendPlaintextError() }
             tls?.logRejection("\(error)", from: peer)
             return .failed
         }
         bufferCiphertext(session)
         _ = flush()
-        if session.state != .handshake, member == nil {
-            member = tls?.member(session)
-            guard member != nil else {
+        if session.state != .handshake, peerIdentity == nil {
+            peerIdentity = tls?.peerIdentity(session)
+            guard peerIdentity != nil else {
                 tls?.logRejection("its certificate does not belong to this cluster", from: peer)
                 return .failed
             }
@@ -117,7 +117,7 @@ final class AdminSocket {
 
     func shutDownWrites() { shutdown(socket.raw, Int32(SHUT_WR)) }
 
-    private func bufferCiphertext(_ session: BufferedTLSConnection) { session.takeOutput { pendingCiphertext += $0 } }
+    private func bufferCiphertext(_ session: InMemoryTLSConnection) { session.takeOutput { pendingCiphertext += $0 } }
 
     private func write(_ bytes: ArraySlice<UInt8>) -> Int {
         bytes.withUnsafeBytes { bytes in

@@ -15,7 +15,7 @@ struct EventStreamSubscribers {
 
     /// Returns whether cluster changes are due to be sent to event stream subscribers. If so, marks them as sent and
     /// starts the minimum interval until the next batch.
-    mutating func shouldPublish(at now: Instant) -> Bool {
+    mutating func startPublishingIfDue(at now: Instant) -> Bool {
         guard now >= nextPublish else { return false }
         hasChanges = false
         earliestPublish = now + AdminLimits.minStreamInterval

@@ -15,17 +15,17 @@ package struct ClusterHealth: Sendable {
 
     package init(_ status: StatusDocument) {
         // Older versions do not list problems in their status, so derive them here.
-        problems = status.problems ?? ProblemEvaluator.sortedProblems(status).map(ProblemDocument.init)
-        let hasOnlyWarnings = problems.allSatisfy { $0.severity == Problem.Severity.warning.name }
+        problems = status.problems ?? ClusterProblemEvaluator.sortedProblems(status).map(ProblemDocument.init)
+        let hasOnlyWarnings = problems.allSatisfy { $0.severity == ClusterProblem.Severity.warning.name }
         condition = !status.quorum ? .noQuorum : hasOnlyWarnings ? .healthy : .degraded
     }
 
     package var line: String { problems.isEmpty ? "healthy" : problems.map(\.what).joined(separator: "; ") }
 }
 
-extension ProblemEvaluator {
-    fileprivate static func sortedProblems(_ status: StatusDocument) -> [Problem] {
-        var list = ProblemList()
+extension ClusterProblemEvaluator {
+    fileprivate static func sortedProblems(_ status: StatusDocument) -> [ClusterProblem] {
+        var list = ClusterProblemList()
         for problem in problems(of: status, at: .now()) { list.record(problem) }
         return list.all
     }

@@ -14,17 +14,17 @@ package struct NodeReport: Equatable, Sendable {
     package var commitIndex: LogIndex
     package var appliedIndex: LogIndex
     package var heldAddresses: [IPAddress]
-    package var fence: AddressFence
-    package var guardIdentity: GuardIdentity?
+    package var fence: VirtualIPFenceKind
+    package var guardIdentity: GuardPIDAndVersion?
     /// The I/O engine that the node's workers use. Never `auto`.
-    package var engine: EngineKind
+    package var engine: IOEngineKind
     /// The key with which the node's guard process signs the notices that tell peers that its virtual addresses were
     /// released. Peers use the key to verify those notices.
-    package var noticeKey: NoticeSigningKey
+    package var noticeKey: ReleaseNoticeSigningKey
     /// The number of in-flight requests per backend. Backends with none are omitted.
     package var activeRequests: [BackendKey: Int]
-    package var moved: MovedConnectionCounts
-    package var rebuilt: RebuiltConnectionCounts
+    package var movedConnections: MigratedConnectionCounts
+    package var rebuiltConnections: RebuiltConnectionCounts
     /// The backends that this node's outlier detection has ejected.
     package var ejected: [BackendKey]
     /// The queues of the upstreams at which requests are waiting.
@@ -35,16 +35,16 @@ package struct NodeReport: Equatable, Sendable {
     /// Human-readable problems with the node's certificate and key files.
     package var problems: [String]
     /// The node's latest traffic sample. It is included only in the first status report after it was taken.
-    package var sample: TrafficSample?
+    package var sample: NodeTrafficInterval?
 
     package init(
         pid: Int32, version: String, role: NodeRole, term: Term, commitIndex: LogIndex, appliedIndex: LogIndex,
-        heldAddresses: [IPAddress], fence: AddressFence, guardIdentity: GuardIdentity? = nil, engine: EngineKind,
-        noticeKey: NoticeSigningKey,
-        activeRequests: [BackendKey: Int], moved: MovedConnectionCounts = MovedConnectionCounts(),
-        rebuilt: RebuiltConnectionCounts = RebuiltConnectionCounts(), ejected: [BackendKey] = [],
+        heldAddresses: [IPAddress], fence: VirtualIPFenceKind, guardIdentity: GuardPIDAndVersion? = nil, engine: IOEngineKind,
+        noticeKey: ReleaseNoticeSigningKey,
+        activeRequests: [BackendKey: Int], movedConnections: MigratedConnectionCounts = MigratedConnectionCounts(),
+        rebuiltConnections: RebuiltConnectionCounts = RebuiltConnectionCounts(), ejected: [BackendKey] = [],
         queues: [UpstreamQueueStatus] = [], renewals: [UInt64] = [], problems: [String] = [],
-        sample: TrafficSample? = nil
+        sample: NodeTrafficInterval? = nil
     ) {
         self.pid = pid
         self.version = version
@@ -58,8 +58,8 @@ package struct NodeReport: Equatable, Sendable {
         self.engine = engine
         self.noticeKey = noticeKey
         self.activeRequests = activeRequests
-        self.moved = moved
-        self.rebuilt = rebuilt
+        self.movedConnections = movedConnections
+        self.rebuiltConnections = rebuiltConnections
         self.ejected = ejected
         self.queues = queues
         self.renewals = renewals
@@ -68,7 +68,7 @@ package struct NodeReport: Equatable, Sendable {
     }
 
     package enum Limit {
-        package static let versionBytes = GuardIdentity.maxVersionBytes
+        package static let versionBytes = GuardPIDAndVersion.maxVersionBytes
         /// The maximum number of backends whose in-flight requests are reported. Those with the fewest requests are
         /// omitted first.
         package static let backends = 190
@@ -113,11 +113,11 @@ package struct NodeReport: Equatable, Sendable {
             writer.write(reported: entry.key)
             writer.write(UInt32(clamping: entry.value))
         }
-        writer.write(moved.away)
-        writer.write(moved.here)
-        writer.write(moved.lost)
-        writer.write(moved.guarded)
-        for count in rebuilt.counts { writer.write(count) }
+        writer.write(movedConnections.away)
+        writer.write(movedConnections.here)
+        writer.write(movedConnections.lost)
+        writer.write(movedConnections.guarded)
+        for count in rebuiltConnections.counts { writer.write(count) }
         writer.write(list: ejected.prefix(Limit.ejected)) { writer, key in writer.write(reported: key) }
         let longest = queues.sorted { ($1.waiting, $0.upstream) < ($0.waiting, $1.upstream) }.prefix(Limit.queues)
         writer.write(list: longest) { writer, queue in
@@ -125,7 +125,7 @@ package struct NodeReport: Equatable, Sendable {
             writer.write(UInt32(clamping: queue.waiting))
             writer.write(UInt8(queue.isUpstreamFull ? 1 : 0))
         }
-        writer.write(list: renewals.prefix(Registrations.Limit.count)) { writer, serial in writer.write(serial) }
+        writer.write(list: renewals.prefix(BackendRegistrations.Limit.count)) { writer, serial in writer.write(serial) }
         writer.write(list: problems.prefix(Limit.problems)) { writer, problem in
             writer.write(problem.truncated(toBytes: Limit.problemBytes))
         }
@@ -150,26 +150,26 @@ package struct NodeReport: Equatable, Sendable {
             IPAddress(high: try reader.read(), low: try reader.read())
         }
         let fenceOffset = reader.offset
-        guard let fence = AddressFence(rawValue: try reader.read()) else {
+        guard let fence = VirtualIPFenceKind(rawValue: try reader.read()) else {
             throw .invalid(label: "fence", offset: fenceOffset)
         }
         self.fence = fence
         guardIdentity = try reader.readOptional("guard")
         let engineOffset = reader.offset
-        guard let engine = EngineKind(code: try reader.read()) else {
+        guard let engine = IOEngineKind(code: try reader.read()) else {
             throw .invalid(label: "engine", offset: engineOffset)
         }
         self.engine = engine
-        noticeKey = NoticeSigningKey(first: try reader.read(), second: try reader.read())
+        noticeKey = ReleaseNoticeSigningKey(first: try reader.read(), second: try reader.read())
         let active = try reader.readList("active requests", limit: Limit.backends) {
             reader throws(BinaryDecodingError) -> (BackendKey, Int) in
             (try reader.readReportedBackend(), Int(try reader.read(UInt32.self)))
         }
         activeRequests = Dictionary(active) { first, _ in first }
-        moved = MovedConnectionCounts(
+        movedConnections = MigratedConnectionCounts(
             away: try reader.read(), here: try reader.read(), lost: try reader.read(),
             guarded: try reader.read())
-        rebuilt = RebuiltConnectionCounts(
+        rebuiltConnections = RebuiltConnectionCounts(
             here: try reader.read(), ended: try reader.read(), gone: try reader.read(), known: try reader.read(),
             refused: try reader.read(), shared: try reader.read())
         ejected = try reader.readList("ejected backends", limit: Limit.ejected) {
@@ -180,7 +180,7 @@ package struct NodeReport: Equatable, Sendable {
                 upstream: try reader.readString("upstream", limit: GatewayLimits.nameBytes),
                 waiting: Int(try reader.read(UInt32.self)), isUpstreamFull: try reader.read(UInt8.self) == 1)
         }
-        renewals = try reader.readList("renewals", limit: Registrations.Limit.count) {
+        renewals = try reader.readList("renewals", limit: BackendRegistrations.Limit.count) {
             reader throws(BinaryDecodingError) in try reader.read(UInt64.self)
         }
         problems = try reader.readList("problems", limit: Limit.problems) { reader throws(BinaryDecodingError) in
@@ -232,7 +232,7 @@ extension NodeRole {
     }
 }
 
-extension EngineKind {
+extension IOEngineKind {
     fileprivate var code: UInt8 {
         switch self {
         case .auto: 0

@@ -6,7 +6,7 @@ package struct NodeReportScheduler: Sendable {
     /// The time between two status reports to the peers, unless an urgent change is reported earlier.
     package static let interval = Nanoseconds.milliseconds(100)
     /// The time between two status reports to the peers while their content is unchanged. Such reports only show that
-    /// the node is alive, so this must be well below `StatusSources.reportTimeout`.
+    /// the node is alive, so this must be well below `ClusterStatusInputs.reportTimeout`.
     package static let idleInterval = Nanoseconds.milliseconds(450)
 
     /// The last status report that was sent to the peers, without its traffic sample. New reports are compared with it
@@ -26,7 +26,7 @@ package struct NodeReportScheduler: Sendable {
 
     /// Returns whether `report` should be sent to the peers, and if so records it as sent. An unchanged report is sent
     /// only as a periodic keep-alive.
-    package mutating func shouldSend(_ report: NodeReport, at now: Instant) -> Bool {
+    package mutating func recordIfWorthSending(_ report: NodeReport, at now: Instant) -> Bool {
         nextReport = now + Self.interval
         var withoutSample = report
         withoutSample.sample = nil

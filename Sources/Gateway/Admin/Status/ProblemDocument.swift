@@ -1,7 +1,7 @@
 import Model
 import Posix
 
-/// The JSON representation of a `Problem` in the admin API.
+/// The JSON representation of a `ClusterProblem` in the admin API.
 package struct ProblemDocument: Codable, Equatable, Sendable {
     /// The severity is `outage` if clients are not served, `degraded` if some are not or will not be after the next
     /// failure, and `warning` if no client is affected yet.
@@ -16,7 +16,7 @@ package struct ProblemDocument: Codable, Equatable, Sendable {
     package var command: String?
     package var since: String
 
-    package init(_ problem: Problem) {
+    package init(_ problem: ClusterProblem) {
         severity = problem.severity.name
         subject = problem.subject
         what = problem.summary
@@ -26,7 +26,7 @@ package struct ProblemDocument: Codable, Equatable, Sendable {
     }
 }
 
-extension Problem.Severity {
+extension ClusterProblem.Severity {
     /// The name of the severity in the API and in metrics.
     package var name: String {
         switch self {

@@ -19,7 +19,7 @@ package final class ProblemStartTimeTracker: Sendable {
 
     /// Takes the complete list of current problems and returns it with the original start time on each problem that was
     /// seen before.
-    package func backdate(_ problems: [Problem], at now: Instant) -> [Problem] {
+    package func backdate(_ problems: [ClusterProblem], at now: Instant) -> [ClusterProblem] {
         entries.withLock { entries in
             let currentSubjects = Set(problems.map(\.subject))
             for subject in Array(entries.keys)

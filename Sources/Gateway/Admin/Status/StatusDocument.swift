@@ -69,13 +69,13 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         @NullIfAbsent package var fence: String?
         /// The separate guard process that adds and removes this node's virtual addresses, if any. An in-place upgrade
         /// does not replace that process, so its version may be older than the node's.
-        package var `guard`: GuardIdentity?
+        package var `guard`: GuardPIDAndVersion?
         /// The node's I/O engine: `io_uring` or `epoll`.
         @NullIfAbsent package var engine: String?
         /// The problems with the node's certificate and key files.
         package var problems: [String]
         /// Counts of the client connections that have migrated to or from this node since it started.
-        @NullIfAbsent package var movedConnections: MovedConnectionCounts?
+        @NullIfAbsent package var movedConnections: MigratedConnectionCounts?
         @NullIfAbsent package var rebuiltConnections: RebuiltConnectionCounts?
         package var raft: String
         package var admin: String
@@ -153,6 +153,6 @@ package enum NodeRole: String, Codable, Hashable, Sendable, CaseIterable {
     case leader
     case follower
     case candidate
-    /// No status report has arrived from the node within `StatusSources.reportTimeout`.
+    /// No status report has arrived from the node within `ClusterStatusInputs.reportTimeout`.
     case unreachable
 }

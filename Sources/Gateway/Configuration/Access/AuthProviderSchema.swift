@@ -74,7 +74,7 @@ extension AuthProvider {
     /// URL or file are not checked.
     fileprivate var hasKeysForItsAlgorithms: Bool {
         guard case .jwt(let settings) = kind, case .inline(let text) = settings.keys,
-            let keys = try? VerificationKeySet(reading: Array(text.utf8))
+            let keys = try? JWTVerificationKeySet(reading: Array(text.utf8))
         else { return true }
         return settings.algorithms.contains { algorithm in keys.all.contains { $0.supports(algorithm) } }
     }

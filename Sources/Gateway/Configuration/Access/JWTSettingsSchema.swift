@@ -99,9 +99,9 @@ extension Schema where Value == JWTSettings.KeySource {
         text("a URL, a path, a JWK set, or a public key in PEM", write: { _ in "\"…\"" }) {
             text throws(SchemaValueError) in
             if text.hasPrefix("https://") || text.hasPrefix("http://") {
-                guard text.utf8.count <= IssuerKeys.Limit.urlBytes else {
+                guard text.utf8.count <= ReplicatedJWTIssuerKeys.Limit.urlBytes else {
                     throw SchemaValueError(
-                        message: "the URL is too long", hint: "use a URL of at most \(IssuerKeys.Limit.urlBytes) bytes")
+                        message: "the URL is too long", hint: "use a URL of at most \(ReplicatedJWTIssuerKeys.Limit.urlBytes) bytes")
                 }
                 return .url(text)
             }
@@ -112,7 +112,7 @@ extension Schema where Value == JWTSettings.KeySource {
                 }
                 return .file(text)
             }
-            do throws(VerificationKeyError) { _ = try VerificationKeySet(reading: Array(text.utf8)) } catch {
+            do throws(JWTVerificationKeyError) { _ = try JWTVerificationKeySet(reading: Array(text.utf8)) } catch {
                 throw SchemaValueError(message: "\(error)", hint: "use a JWK set, or a public key in PEM")
             }
             return .inline(text)
@@ -122,7 +122,7 @@ extension Schema where Value == JWTSettings.KeySource {
 
 extension Schema where Value == [JWTSettings.ClaimCondition] {
     fileprivate static var claimConditions: Schema {
-        Schema<[SchemaEntry<[String]>]>.entries(of: .claimValues, maximumCount: 16).map(write: { _ in "{}" }) {
+        Schema<[SchemaDictionaryEntry<[String]>]>.entries(of: .claimValues, maximumCount: 16).map(write: { _ in "{}" }) {
             $0.map { JWTSettings.ClaimCondition(claim: $0.key, values: $0.value) }
         }
     }
@@ -143,7 +143,7 @@ extension Schema where Value == [String] {
 
 extension Schema where Value == [JWTSettings.ClaimHeader] {
     fileprivate static var claimHeaders: Schema {
-        Schema<[SchemaEntry<String>]>.entries(
+        Schema<[SchemaDictionaryEntry<String>]>.entries(
             of: .claimText, maximumCount: 16,
             key: { name throws(SchemaValueError) in
                 try checkHeaderName(name, isAllowed: HeaderEdits.isUsableForIdentity)

@@ -98,7 +98,7 @@ extension Schema where Value == String {
     static var method: Schema {
         let expected = "a method such as \"GET\""
         return text(expected) { text throws(SchemaValueError) in
-            guard 1...32 ~= text.utf8.count, text.utf8.allSatisfy(ByteSet.token.contains) else {
+            guard 1...32 ~= text.utf8.count, text.utf8.allSatisfy(ASCIICharacterSet.token.contains) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a method", hint: "use \(expected)")
             }
             guard text == text.uppercased() else {

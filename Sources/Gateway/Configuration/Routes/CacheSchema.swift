@@ -7,7 +7,7 @@ extension Schema where Value == CachePolicy? {
         make: { objectBytes, lifetime, key, ignoreCookies, askOtherNodes in
             CachePolicy(
                 objectBytes: objectBytes, lifetime: lifetime, key: key, ignoreCookies: ignoreCookies,
-                askOtherNodes: askOtherNodes)
+                allowsPeerFetch: askOtherNodes)
         }
     ).orShorthand(.boolean) { $0 ? CachePolicy() : nil }.map(write: { _ in "false" }) { $0 }
 

@@ -36,7 +36,7 @@ extension Schema where Value == HeaderEdits {
 
     private static func changes(isAllowed: @escaping @Sendable (String) -> Bool) -> SchemaFieldGroup<HeaderEdits> {
         let name = Schema<String>.headerName(isAllowed: isAllowed)
-        let lines = Schema<[SchemaEntry<Template>]>.entries(
+        let lines = Schema<[SchemaDictionaryEntry<Template>]>.entries(
             of: .headerValue, maximumCount: maximumNames,
             key: { text throws(SchemaValueError) in try checkHeaderName(text, isAllowed: isAllowed) }
         ).map(write: { _ in "{}" }) { $0.map { HeaderLine(name: $0.key, value: $0.value) } }
@@ -105,7 +105,7 @@ extension Schema where Value == String {
 ///
 /// - Parameter isAllowed: Returns false for headers that the gateway reserves for itself.
 func checkHeaderName(_ name: String, isAllowed: (String) -> Bool) throws(SchemaValueError) {
-    guard 1...128 ~= name.utf8.count, name.utf8.allSatisfy(ByteSet.token.contains) else {
+    guard 1...128 ~= name.utf8.count, name.utf8.allSatisfy(ASCIICharacterSet.token.contains) else {
         throw SchemaValueError(message: "\(quoted(name)) is not a header name", hint: "use a name such as \"X-Env\"")
     }
     guard !isAllowed(name) else { return }
@@ -116,6 +116,6 @@ func checkHeaderName(_ name: String, isAllowed: (String) -> Bool) throws(SchemaV
 extension KnownField {
     static func named(_ name: String) -> KnownField {
         let bytes = Array(name.utf8)
-        return classifyToken(bytes.span.bytes, ByteSlice(offset: 0, count: bytes.count))
+        return classifyToken(bytes.span.bytes, HeadByteRange(offset: 0, count: bytes.count))
     }
 }

@@ -1,14 +1,14 @@
 import HTTP
 import Model
 
-extension Schema where Value == RouteMatch.ValueTest {
+extension Schema where Value == RouteMatchConditions.ValueTest {
     /// The schema of a test on the value of a header or query parameter.
     static let matchTest = {
-        let objectForm = Schema<RouteMatch.ValueTest?>.object(
+        let objectForm = Schema<RouteMatchConditions.ValueTest?>.object(
             .optional("prefix", Schema<String>.matchText, "Prefix that the value must start with.").example("\"de\""),
             .optional("regex", Schema<String>.pattern, "Regular expression that must match the whole value.")
                 .example("\"[0-9]+\""),
-            make: { prefix, regex -> RouteMatch.ValueTest? in
+            make: { prefix, regex -> RouteMatchConditions.ValueTest? in
                 switch (prefix, regex) {
                 case (let prefix?, nil): .prefix(prefix)
                 case (nil, let regex?): .regex(regex)
@@ -71,7 +71,7 @@ extension Schema where Value == String {
     }
 }
 
-extension SchemaReader {
+extension SchemaReadingContext {
     /// Returns the first character in a string literal that looks like a regex escape but has only one backslash, as in
     /// `\d`. JSON5 does not preserve such a backslash, which would silently change the regex.
     fileprivate func droppedEscape(in node: JSON5Value) -> String? {

@@ -19,8 +19,8 @@ enum RouteActionSchema {
         "redirect", Schema<RouteRedirect>.redirect, "Redirect clients to another URL."
     ).since(.second).example("{ to: \"https://www.example.org{path}{query}\" }")
 
-    static let respond = SchemaField<RouteResponse?>.optional(
-        "respond", Schema<RouteResponse>.respond, "Respond directly, without a backend."
+    static let respond = SchemaField<FixedRouteResponse?>.optional(
+        "respond", Schema<FixedRouteResponse>.respond, "Respond directly, without a backend."
     ).since(.second).example("{ status: 503, body: \"Back at noon.\" }")
 
     static let group = {
@@ -44,7 +44,7 @@ enum RouteActionSchema {
     }()
 
     @Sendable private static func action(
-        _ upstream: String?, _ split: [WeightedUpstream]?, _ redirect: RouteRedirect?, _ respond: RouteResponse?
+        _ upstream: String?, _ split: [WeightedUpstream]?, _ redirect: RouteRedirect?, _ respond: FixedRouteResponse?
     ) -> RouteAction? {
         if let upstream { return .upstream(upstream) }
         if let split { return .split(split) }
@@ -52,8 +52,8 @@ enum RouteActionSchema {
         return respond.map { .respond($0) }
     }
 
-    private static func rejectBackendOnlyKeys(_ members: [String: JSON5Value], _ reader: inout SchemaReader) {
-        for key in RouteSettings.backendOnlyKeys.sorted() {
+    private static func rejectBackendOnlyKeys(_ members: [String: JSON5Value], _ reader: inout SchemaReadingContext) {
+        for key in InheritableRouteSettings.backendOnlyKeys.sorted() {
             guard let value = members[key] else { continue }
             reader.inside(key: key) { $0.report(at: value.offset, "the route has no backend", "remove it") }
         }

@@ -11,7 +11,7 @@ struct RouteInheritance {
 
     /// Returns the gateway file with the settings of `routeDefaults` and of the named `policies` merged into each route
     /// that inherits them.
-    static func resolve(_ file: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
+    static func resolve(_ file: JSON5Value, _ reader: inout SchemaReadingContext) -> JSON5Value {
         guard case .object(var members) = file.content, let routes = members.firstIndex(where: { $0.key == "routes" }),
             case .array(let elements) = members[routes].value.content
         else { return file }
@@ -27,21 +27,21 @@ struct RouteInheritance {
 
     /// Collects the gateway file's valid `policies` and `routeDefaults`. Invalid ones are skipped, so that they are
     /// reported once at their definition rather than for each route.
-    private init(_ file: JSON5Value, _ reader: SchemaReader) {
+    private init(_ file: JSON5Value, _ reader: SchemaReadingContext) {
         if case .array(let elements)? = file.member("policies")?.value.content {
             for policy in elements {
                 guard case .string(let name)? = policy.member("name")?.value.content else { continue }
                 var scratchReader = reader
-                if RouteSettings.policySchema.read(policy, &scratchReader) != nil { policies[name] = policy }
+                if InheritableRouteSettings.policySchema.read(policy, &scratchReader) != nil { policies[name] = policy }
             }
         }
         if let defaults = file.member("routeDefaults")?.value, case .object(let members) = defaults.content {
             var scratchReader = reader
-            if RouteSettings.defaultsSchema.read(defaults, &scratchReader) != nil { self.defaults = members }
+            if InheritableRouteSettings.defaultsSchema.read(defaults, &scratchReader) != nil { self.defaults = members }
         }
     }
 
-    private func resolve(_ route: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
+    private func resolve(_ route: JSON5Value, _ reader: inout SchemaReadingContext) -> JSON5Value {
         guard case .object(let routeMembers) = route.content else { return route }
         var inherited: [JSON5Member] = []
         for (name, node) in policyNames(of: route) {
@@ -58,7 +58,7 @@ struct RouteInheritance {
         }
         inherited = Self.merged(inherited, over: defaults)
         let hasBackends = !routeMembers.contains { $0.key == "redirect" || $0.key == "respond" }
-        if !hasBackends { inherited.removeAll { RouteSettings.backendOnlyKeys.contains($0.key) } }
+        if !hasBackends { inherited.removeAll { InheritableRouteSettings.backendOnlyKeys.contains($0.key) } }
         if inherited.isEmpty { return route }
         return JSON5Value(
             content: .object(Self.merged(routeMembers, over: inherited)), offset: route.offset, end: route.end)
@@ -67,7 +67,7 @@ struct RouteInheritance {
     private func policyNames(of route: JSON5Value) -> [(name: String, source: JSON5Value)] {
         guard let value = route.member("policies")?.value else { return [] }
         let elements = if case .array(let elements) = value.content { elements } else { [value] }
-        return elements.prefix(RouteSettings.maximumPolicies).compactMap { element in
+        return elements.prefix(InheritableRouteSettings.maximumPolicies).compactMap { element in
             if case .string(let name) = element.content { (name, element) } else { nil }
         }
     }

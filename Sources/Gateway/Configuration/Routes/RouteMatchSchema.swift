@@ -1,7 +1,7 @@
 import HTTP
 import Model
 
-extension Schema where Value == RouteMatch {
+extension Schema where Value == RouteMatchConditions {
     static let routeMatch = object(
         .optional(
             "methods", .array(of: .method.distinct(), count: 0...16), default: [],
@@ -19,15 +19,15 @@ extension Schema where Value == RouteMatch {
             "path", Schema<String>.matchedPath, "Condition on the whole path."
         ).example("{ regex: \"/users/[0-9]+\" }"),
         make: { methods, headers, query, path in
-            RouteMatch(methods: methods, headers: headers, query: query, path: path)
+            RouteMatchConditions(methods: methods, headers: headers, query: query, path: path)
         })
 
     private static func conditions(
         key: @escaping @Sendable (String) throws(SchemaValueError) -> Void
-    ) -> Schema<[RouteMatch.Condition]> {
-        Schema<[SchemaEntry<RouteMatch.ValueTest>]>.entries(of: .matchTest, maximumCount: 16, key: key)
+    ) -> Schema<[RouteMatchConditions.Condition]> {
+        Schema<[SchemaDictionaryEntry<RouteMatchConditions.ValueTest>]>.entries(of: .matchTest, maximumCount: 16, key: key)
             .map(write: { _ in "{}" }) { entries in
-                entries.map { RouteMatch.Condition(name: $0.key, test: $0.value) }.sorted { $0.name < $1.name }
+                entries.map { RouteMatchConditions.Condition(name: $0.key, test: $0.value) }.sorted { $0.name < $1.name }
             }
     }
 

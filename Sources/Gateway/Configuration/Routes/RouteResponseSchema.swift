@@ -22,7 +22,7 @@ extension Schema where Value == Int {
     }
 }
 
-extension Schema where Value == RouteResponse {
+extension Schema where Value == FixedRouteResponse {
     static let respond = object(
         .optional("status", .integer(200...599), default: 200, "Status code of the response.").example("503"),
         .optional(
@@ -31,19 +31,19 @@ extension Schema where Value == RouteResponse {
                 + "built-in error page for an error status."
         ).example("\"Back at noon.\""),
         bodyType,
-        make: RouteResponse.init
+        make: FixedRouteResponse.init
     ).rule(
         at: "body", { $0.body == nil || ![204, 205, 304].contains($0.status) },
         message: "a response with this status cannot have a body", hint: "remove it")
 
     fileprivate static var bodyType: SchemaField<String> {
-        .optional("type", .contentType, default: RouteResponse.defaultType, "Content-Type of the body.")
+        .optional("type", .contentType, default: FixedRouteResponse.defaultType, "Content-Type of the body.")
             .example("\"text/html\"")
     }
 }
 
 extension Schema where Value == [ErrorPage] {
-    static let errorPages = Schema<[SchemaEntry<ErrorPage>]>.entries(
+    static let errorPages = Schema<[SchemaDictionaryEntry<ErrorPage>]>.entries(
         of: page, maximumCount: 32,
         key: { text throws(SchemaValueError) in
             if errorStatuses(text) == nil {
@@ -70,7 +70,7 @@ extension Schema where Value == [ErrorPage] {
     private static let page = Schema<ErrorPage>.object(
         .required("body", .body, "Body of the error page. The status code does not change.").example(
             "\"<h1>Back soon</h1>\""),
-        Schema<RouteResponse>.bodyType,
+        Schema<FixedRouteResponse>.bodyType,
         .optional(
             "backends", .boolean, default: false,
             "Also replace error responses from backends, not only the gateway's own."
@@ -89,7 +89,7 @@ extension Schema where Value == String {
         return text(expected) { text throws(SchemaValueError) in
             let parts = text.prefix { $0 != ";" }.split(separator: "/", omittingEmptySubsequences: false)
             guard text.utf8.count <= 128, parts.count == 2, text.utf8.allSatisfy({ 0x20...0x7e ~= $0 }),
-                parts.allSatisfy({ part in !part.isEmpty && part.utf8.allSatisfy(ByteSet.token.contains) })
+                parts.allSatisfy({ part in !part.isEmpty && part.utf8.allSatisfy(ASCIICharacterSet.token.contains) })
             else { throw SchemaValueError(message: "\(quoted(text)) is not a content type", hint: "use \(expected)") }
             return text
         }

@@ -4,8 +4,8 @@ import Posix
 extension Schema where Value == Route {
     /// The schema of an element of `routes`, read after policies and defaults have been merged into it.
     static let route = object(
-        of: selector, RouteActionSchema.group, policies, RouteSettings.group
-    ) { (selector: RouteSelector, action: RouteAction, _: [String], settings: RouteSettings) in
+        of: selector, RouteActionSchema.group, policies, InheritableRouteSettings.group
+    ) { (selector: RouteSelector, action: RouteAction, _: [String], settings: InheritableRouteSettings) in
         Route(
             name: selector.name, hosts: selector.hosts, paths: selector.paths, pathType: selector.pathType,
             match: selector.match,
@@ -24,7 +24,7 @@ extension Schema where Value == Route {
         var hosts: [HostPattern]
         var paths: [String]
         var pathType: Route.PathType
-        var match: RouteMatch
+        var match: RouteMatchConditions
         var listeners: [String]
         var everyHost: Bool
     }
@@ -36,7 +36,7 @@ extension Schema where Value == Route {
             "policies",
             .array(
                 of: .name.distinct().reference(to: "policies[].name", "policy"),
-                count: 0...RouteSettings.maximumPolicies),
+                count: 0...InheritableRouteSettings.maximumPolicies),
             default: [],
             "Names of policies whose settings apply to this route. The route's own settings take precedence."
         ).since(.second).example("[\"api\"]"), make: { $0 })
@@ -77,7 +77,7 @@ extension Schema where Value == Route {
         ).since(.second).example("\"exact\"")
     }
 
-    private static var match: SchemaField<RouteMatch> {
+    private static var match: SchemaField<RouteMatchConditions> {
         .optional("match", .routeMatch, default: .all, "Additional conditions on the method, headers, query and path.")
             .since(.second).example("{ methods: [\"POST\"], headers: { \"X-Beta\": \"1\" } }")
     }

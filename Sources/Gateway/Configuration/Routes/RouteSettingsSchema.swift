@@ -3,7 +3,7 @@ import Posix
 
 /// The route settings that policies and `routeDefaults` can also supply: everything except request matching and the
 /// action.
-struct RouteSettings: Sendable {
+struct InheritableRouteSettings: Sendable {
     var policy: RouteUpstreamOverrides
     var behavior: RouteBehavior
 
@@ -13,7 +13,7 @@ struct RouteSettings: Sendable {
         make: {
             timeouts, retries, retry, rewrite, request, response, security, allow, deny, cors, errors, bodyBytes, log,
             mirror, rateLimits, auth, consumers, compression, cache, pathReadings in
-            RouteSettings(
+            InheritableRouteSettings(
                 policy: RouteUpstreamOverrides(timeouts: timeouts, retries: retries, retry: retry),
                 behavior: RouteBehavior(
                     rewrite: rewrite, requestHeaders: request, responseHeaders: response, securityHeaders: security,
@@ -29,7 +29,7 @@ struct RouteSettings: Sendable {
 
     static let policySchema = Schema.object(
         of: SchemaFieldGroup(name, make: { $0 }), group
-    ) { (name: String, _: RouteSettings) in name }
+    ) { (name: String, _: InheritableRouteSettings) in name }
 
     static let defaultsSchema = Schema.object(of: group)
 
@@ -39,14 +39,14 @@ struct RouteSettings: Sendable {
     /// The route keys that a shared policy can set, as a comma-separated list for the configuration reference.
     static let keyList = group.fields.map(\.key).joined(separator: ", ")
 
-    static let none = RouteSettings(policy: .none, behavior: .none)
+    static let none = InheritableRouteSettings(policy: .none, behavior: .none)
 
     private static var name: SchemaField<String> {
         .required("name", .name.distinct(), "Name of the policy.").example("\"api\"")
     }
 }
 
-extension RouteSettings {
+extension InheritableRouteSettings {
     private static var timeouts: SchemaField<RouteUpstreamOverrides.Timeouts> {
         .optional(
             "timeouts", .routeTimeouts, default: RouteUpstreamOverrides.Timeouts(),

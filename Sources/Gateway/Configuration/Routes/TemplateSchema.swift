@@ -4,8 +4,8 @@ import Model
 extension Schema where Value == Template {
     /// The schema of the body of a local response or error page.
     static var body: Schema {
-        template("a string of at most \(RouteResponse.maxBodyBytes) bytes") {
-            $0.utf8.count <= RouteResponse.maxBodyBytes
+        template("a string of at most \(FixedRouteResponse.maxBodyBytes) bytes") {
+            $0.utf8.count <= FixedRouteResponse.maxBodyBytes
         }
     }
 
@@ -48,7 +48,7 @@ extension Schema where Value == Template {
                 let known = Template.Variable.allCases.map { "{\($0.rawValue)}" }
                 throw SchemaValueError(
                     message: "\(quoted("{\(error.name)}")) is unknown",
-                    hint: SchemaReader.suggestion(for: "{\(error.name)}", among: known, else: "use a known placeholder")
+                    hint: SchemaReadingContext.suggestion(for: "{\(error.name)}", among: known, else: "use a known placeholder")
                         + "; for literal text, write \(quoted("{{\(error.name)}"))")
             }
         }

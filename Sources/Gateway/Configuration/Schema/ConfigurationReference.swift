@@ -3,8 +3,8 @@ import Model
 /// Generates the Markdown reference for the node file and the gateway file from their schemas.
 package enum ConfigurationReference {
     package static var markdown: String {
-        let node = ReferenceTables(NodeConfiguration.schema.shape)
-        let gateway = ReferenceTables(GatewayConfiguration.schema.shape)
+        let node = ConfigurationReferenceTables(NodeConfiguration.schema.shape)
+        let gateway = ConfigurationReferenceTables(GatewayConfiguration.schema.shape)
         return """
             # Configuration reference
 

@@ -34,7 +34,7 @@ extension Schema {
     static func dictionary<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int
     ) -> Schema where Value == [String: Element] {
-        Schema<[SchemaEntry<Element>]>.entries(of: element, maximumCount: maximumCount).map(write: { _ in "{}" }) {
+        Schema<[SchemaDictionaryEntry<Element>]>.entries(of: element, maximumCount: maximumCount).map(write: { _ in "{}" }) {
             entries in
             Dictionary(uniqueKeysWithValues: entries.map { ($0.key, $0.value) })
         }
@@ -45,7 +45,7 @@ extension Schema {
     static func entries<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int,
         key check: @escaping @Sendable (String) throws(SchemaValueError) -> Void = { _ in }
-    ) -> Schema where Value == [SchemaEntry<Element>] {
+    ) -> Schema where Value == [SchemaDictionaryEntry<Element>] {
         Schema(.dictionary(of: element.shape), write: { _ in "{}" }) { node, reader in
             guard case .object(let members) = node.content, members.count <= maximumCount else {
                 reader.report(at: node.offset, "found \(node.kind)", "use an object of at most \(maximumCount) keys")
@@ -53,14 +53,14 @@ extension Schema {
             }
             guard reader.distinctMembers(members).count == members.count else { return nil }
             let entries = members.compactMap { member in
-                reader.inside(key: member.key) { reader -> SchemaEntry<Element>? in
+                reader.inside(key: member.key) { reader -> SchemaDictionaryEntry<Element>? in
                     do throws(SchemaValueError) {
                         try check(member.key)
                     } catch {
                         reader.report(at: member.keyOffset, error.message, error.hint)
                         return nil
                     }
-                    return element.read(member.value, &reader).map { SchemaEntry(key: member.key, value: $0) }
+                    return element.read(member.value, &reader).map { SchemaDictionaryEntry(key: member.key, value: $0) }
                 }
             }
             return entries.count == members.count ? entries : nil
@@ -152,7 +152,7 @@ extension Schema {
 }
 
 /// One key and value of an object whose keys the operator chooses.
-struct SchemaEntry<Value: Sendable>: Sendable {
+struct SchemaDictionaryEntry<Value: Sendable>: Sendable {
     var key: String
     var value: Value
 }

@@ -5,10 +5,10 @@ struct SchemaFieldGroup<Value: Sendable>: Sendable {
     let fields: [SchemaFieldShape]
     /// Builds the value of this group of configuration keys from an object's members, indexed by key. Returns nil if
     /// they are invalid.
-    let read: @Sendable ([String: JSON5Value], inout SchemaReader) -> Value?
+    let read: @Sendable ([String: JSON5Value], inout SchemaReadingContext) -> Value?
 
     init(
-        _ fields: [SchemaFieldShape], read: @escaping @Sendable ([String: JSON5Value], inout SchemaReader) -> Value?
+        _ fields: [SchemaFieldShape], read: @escaping @Sendable ([String: JSON5Value], inout SchemaReadingContext) -> Value?
     ) {
         self.fields = fields
         self.read = read
@@ -68,7 +68,7 @@ extension Schema {
     }
 }
 
-extension SchemaReader {
+extension SchemaReadingContext {
     /// Returns the object's members by key, and reports every unknown, missing or duplicate key.
     fileprivate mutating func members(
         of node: JSON5Value, known: [String], required: [SchemaFieldShape]
@@ -82,8 +82,8 @@ extension SchemaReader {
             inside(key: member.key) { reader in
                 reader.report(
                     at: member.keyOffset, "unknown key",
-                    OtherGatewayKeyHints.hint(for: member.key, among: known)
-                        ?? SchemaReader.suggestion(for: member.key, among: known, else: "remove it"))
+                    ForeignConfigurationKeyHints.hint(for: member.key, among: known)
+                        ?? SchemaReadingContext.suggestion(for: member.key, among: known, else: "remove it"))
             }
         }
         for field in required where byKey[field.key] == nil {

@@ -16,7 +16,7 @@ extension Schema {
     /// duration such as "500ms"`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func text(
-        _ expected: String, kind: ScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
+        _ expected: String, kind: SchemaScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
         parse: @escaping @Sendable (String) throws(SchemaValueError) -> Value
     ) -> Schema {
         Schema(.scalar(expected, kind), write: write) { node, reader in
@@ -103,7 +103,7 @@ extension Schema where Value: KeywordEnum {
             if let value = Value(rawValue: text) { return value }
             throw SchemaValueError(
                 message: "\(quoted(text)) is unknown",
-                hint: SchemaReader.suggestion(for: text, among: keywords, else: "use \(expected)"))
+                hint: SchemaReadingContext.suggestion(for: text, among: keywords, else: "use \(expected)"))
         }
     }
 }

@@ -3,20 +3,20 @@ import Posix
 
 /// Parses, validates and documents one type of value in a configuration file.
 ///
-/// A schema does not stop at the first problem. It reports each one to the `SchemaReader`, continues, and finally
+/// A schema does not stop at the first problem. It reports each one to the `SchemaReadingContext`, continues, and finally
 /// returns nil.
 ///
 /// The generic builders disable specialization, because the specialized copies would make up a tenth of the module's
 /// code.
 package struct Schema<Value: Sendable>: Sendable {
     package let shape: SchemaShape
-    let read: @Sendable (JSON5Value, inout SchemaReader) -> Value?
+    let read: @Sendable (JSON5Value, inout SchemaReadingContext) -> Value?
     /// Formats a value in JSON5 syntax, to document defaults.
     let write: @Sendable (Value) -> String
 
     init(
         _ shape: SchemaShape, write: @escaping @Sendable (Value) -> String = { "\($0)" },
-        read: @escaping @Sendable (JSON5Value, inout SchemaReader) -> Value?
+        read: @escaping @Sendable (JSON5Value, inout SchemaReadingContext) -> Value?
     ) {
         self.shape = shape
         self.read = read
@@ -33,7 +33,7 @@ package struct Schema<Value: Sendable>: Sendable {
     package func load(
         _ bytes: [UInt8], file: String, as origin: LoadedConfiguration<Value>.Origin
     ) throws(ConfigurationProblems) -> LoadedConfiguration<Value> {
-        let source = SourceText(file: file, bytes: bytes)
+        let source = ConfigurationSourceText(file: file, bytes: bytes)
         let root: JSON5Value
         do throws(JSON5SyntaxError) {
             root = try JSON5Parser.parse(bytes)
@@ -42,7 +42,7 @@ package struct Schema<Value: Sendable>: Sendable {
                 source.problem(at: error.offset, path: "syntax", message: error.message, hint: error.hint)
             ])
         }
-        var reader = SchemaReader(source: source)
+        var reader = SchemaReadingContext(source: source)
         let value = read(root, &reader)
         let levelRequirement = reader.levelRequirement
         let (errors, newerRuleErrors) = reader.finish()
@@ -61,7 +61,7 @@ package struct Schema<Value: Sendable>: Sendable {
 
     /// Returns a schema that applies `transform` to the JSON5 value before reading it.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func preprocessed(_ transform: @escaping @Sendable (JSON5Value, inout SchemaReader) -> JSON5Value) -> Schema {
+    func preprocessed(_ transform: @escaping @Sendable (JSON5Value, inout SchemaReadingContext) -> JSON5Value) -> Schema {
         Schema(shape, write: write) { node, reader in read(transform(node, &reader), &reader) }
     }
 
@@ -80,7 +80,7 @@ package struct Schema<Value: Sendable>: Sendable {
             guard let value = self.read(node, &reader) else { return nil }
             if isSatisfied(value) { return value }
             let offset = key.flatMap { node.member($0)?.value.offset } ?? node.offset
-            func report(_ reader: inout SchemaReader) { reader.report(since: level, at: offset, message, hint) }
+            func report(_ reader: inout SchemaReadingContext) { reader.report(since: level, at: offset, message, hint) }
             if let key { reader.inside(key: key, report) } else { report(&reader) }
             return level == .released ? nil : value
         }
@@ -123,7 +123,7 @@ extension Schema where Value == Int {
 /// A description of the values that a schema accepts, for error messages and the configuration reference.
 package indirect enum SchemaShape: Hashable, Sendable {
     /// A scalar, described by a noun phrase with its article, such as `a whole number from 1 to 9`.
-    case scalar(String, ScalarKind = .any)
+    case scalar(String, SchemaScalarKind = .any)
     case array(of: SchemaShape, count: ClosedRange<Int>)
     case dictionary(of: SchemaShape)
     case object([SchemaFieldShape])
@@ -159,7 +159,7 @@ package indirect enum SchemaShape: Hashable, Sendable {
 
 /// The machine-readable type of a scalar configuration value, used for the JSON Schema export and the
 /// configuration reference.
-package enum ScalarKind: Hashable, Sendable {
+package enum SchemaScalarKind: Hashable, Sendable {
     case any
     case text
     case boolean

@@ -66,7 +66,7 @@ struct AnySchemaField: Sendable {
     fileprivate var optionalSince: FeatureLevel?
     fileprivate var definesNames = false
     private let defaultValue: (any Sendable)?
-    private let readValue: @Sendable (JSON5Value, inout SchemaReader) -> (any Sendable)?
+    private let readValue: @Sendable (JSON5Value, inout SchemaReadingContext) -> (any Sendable)?
 
     fileprivate init<Value>(_ shape: SchemaFieldShape, _ schema: Schema<Value>, default defaultValue: Value? = nil) {
         self.shape = shape
@@ -76,7 +76,7 @@ struct AnySchemaField: Sendable {
 
     /// Returns the field's value or default, which has exactly the field's type, or nil if the value is invalid or
     /// missing.
-    func read(among members: [String: JSON5Value], _ reader: inout SchemaReader) -> (any Sendable)? {
+    func read(among members: [String: JSON5Value], _ reader: inout SchemaReadingContext) -> (any Sendable)? {
         guard let node = members[shape.key] else {
             if definesNames { reader.inside(key: shape.key) { $0.enterArray() } }
             if let optionalSince { reader.inside(key: shape.key) { $0.requireLevel(optionalSince) } }

@@ -34,7 +34,7 @@ struct FlattenedJWS: Encodable {
 
     /// Creates the external account binding that ties the ACME account key `key` to an existing account at the CA (RFC
     /// 8555 section 7.3.4).
-    init(binding key: PrivateKey, to account: ACMEIssuance.ExternalAccount, address: String) {
+    init(binding key: PrivateKey, to account: ACMEIssuanceStateMachine.ExternalAccount, address: String) {
         protected = Base64.url.encode(ACMEMessages.encode(Header(alg: "HS256", url: address, kid: account.id)))
         payload = Base64.url.encode(ACMEMessages.encode(PublicJWK(key)))
         let text = Array("\(protected).\(payload)".utf8)

@@ -4,7 +4,7 @@ import Posix
 import TLS
 
 /// The sources of this node's DNS configuration: explicit name servers, resolv.conf and the hosts file.
-package struct DNSSources: Sendable {
+package struct DNSConfigurationSources: Sendable {
     /// The name servers that override those in resolv.conf. If the list is empty, resolv.conf applies.
     package var servers: [SocketAddress]
     package var resolverFile: String
@@ -35,7 +35,7 @@ final class DNSEventLoop {
     private static let wakeToken: UInt64 = 0
     private static let fileCheckInterval = Nanoseconds.seconds(1)
 
-    private let sources: DNSSources
+    private let sources: DNSConfigurationSources
     private var fingerprints: [FileFingerprint]
     private var nextFileCheck: Instant
     private let poller: Poller
@@ -43,13 +43,13 @@ final class DNSEventLoop {
     private(set) var resolver: DNSResolver
     private var exchanges: [UInt64: RunningExchange] = [:]
 
-    /// Boxes a noncopyable `DNSExchange` so that it can be stored in a dictionary.
+    /// Boxes a noncopyable `InFlightDNSQuery` so that it can be stored in a dictionary.
     private final class RunningExchange {
-        var exchange: DNSExchange
-        init(_ exchange: consuming DNSExchange) { self.exchange = exchange }
+        var exchange: InFlightDNSQuery
+        init(_ exchange: consuming InFlightDNSQuery) { self.exchange = exchange }
     }
 
-    init(_ sources: DNSSources) throws(SystemError) {
+    init(_ sources: DNSConfigurationSources) throws(SystemError) {
         self.sources = sources
         fingerprints = sources.fingerprints
         nextFileCheck = .now() + Self.fileCheckInterval
@@ -71,7 +71,7 @@ final class DNSEventLoop {
 
     /// Reloads resolv.conf and the hosts file if a periodic check finds them changed, and sends the DNS queries that
     /// are due.
-    func sendDueQueries() {
+    func reloadFilesAndSendQueries() {
         let now = Instant.now()
         if now >= nextFileCheck { refreshFiles(at: now) }
         perform(resolver.turn(at: now))
@@ -109,7 +109,7 @@ final class DNSEventLoop {
 
     private func start(_ query: DNSResolver.Query) {
         do throws(SystemError) {
-            let running = RunningExchange(try DNSExchange(query))
+            let running = RunningExchange(try InFlightDNSQuery(query))
             try poller.add(running.exchange.descriptor, running.exchange.interest, token: query.id)
             exchanges[query.id] = running
         } catch {

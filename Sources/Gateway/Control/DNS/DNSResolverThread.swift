@@ -23,7 +23,7 @@ package final class DNSResolverThread: Sendable {
     private let thread = Lock<Thread?>(nil)
 
     /// Starts the DNS resolver thread. `onChange` is called on that thread whenever it publishes changed results.
-    package init(_ sources: DNSSources, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
+    package init(_ sources: DNSConfigurationSources, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
         wake = try WakeEvent()
         // The loop is created here so that its errors reach the caller. Only the new thread uses it afterwards.
         nonisolated(unsafe) let loop = try DNSEventLoop(sources)
@@ -71,7 +71,7 @@ package final class DNSResolverThread: Sendable {
             if pending.isStopped { return }
             if let names = pending.names { loop.replaceNames(names) }
             if let expedited = pending.expedited { loop.expedite(expedited) }
-            loop.sendDueQueries()
+            loop.reloadFilesAndSendQueries()
             let hasChanged = snapshot.withLock { $0.revision != loop.resolver.revision }
             if hasChanged || .now() >= nextPublishTime {
                 nextPublishTime = .now() + Self.publishInterval

@@ -5,7 +5,7 @@ import State
 package struct BackendAvailability: Equatable, Sendable {
     /// A reason to avoid sending requests to a backend.
     package enum AvoidanceReason: Equatable, Sendable, CustomStringConvertible {
-        case mode(BackendMode)
+        case mode(BackendAdminMode)
         /// This node's own health checks found the backend down. The node avoids the backend regardless of what other
         /// nodes report.
         case localVerdict(HealthVerdict)
@@ -43,21 +43,21 @@ package struct BackendAvailability: Equatable, Sendable {
     ///   - local: The verdicts of this node's own health checks.
     ///   - hasQuorum: If false, the cluster's verdicts may be stale and are ignored.
     package init(
-        _ configuration: GatewayConfiguration, _ records: [BackendKey: BackendRecord],
+        _ configuration: GatewayConfiguration, _ records: [BackendKey: ReplicatedBackendState],
         local: [BackendKey: HealthVerdict], hasQuorum: Bool
     ) {
         for upstream in configuration.upstreams {
             let keys = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
             for key in keys {
                 avoidanceReasons[key] = Self.avoidanceReason(
-                    to: records[key] ?? BackendRecord(), local: local[key] ?? .unknown, hasQuorum: hasQuorum)
+                    to: records[key] ?? ReplicatedBackendState(), local: local[key] ?? .unknown, hasQuorum: hasQuorum)
             }
             let healthy = keys.filter { avoidanceReasons[$0] == nil }
             usable.formUnion(healthy.isEmpty ? lastResorts(of: keys, records, hasQuorum) : healthy)
         }
     }
 
-    private static func avoidanceReason(to record: BackendRecord, local: HealthVerdict, hasQuorum: Bool)
+    private static func avoidanceReason(to record: ReplicatedBackendState, local: HealthVerdict, hasQuorum: Bool)
         -> AvoidanceReason?
     {
         guard record.mode == .enabled else { return .mode(record.mode) }
@@ -73,7 +73,7 @@ package struct BackendAvailability: Equatable, Sendable {
     /// recovery only seconds later, so requests act as probes instead of being rejected needlessly. A backend that
     /// responded to its check with an unexpected status is excluded, because it has declined traffic explicitly.
     private func lastResorts(
-        of keys: [BackendKey], _ records: [BackendKey: BackendRecord], _ hasQuorum: Bool
+        of keys: [BackendKey], _ records: [BackendKey: ReplicatedBackendState], _ hasQuorum: Bool
     ) -> [BackendKey] {
         let unresponsive = keys.filter { key in
             let agreed = hasQuorum ? records[key]?.agreedVerdict : nil
@@ -119,6 +119,6 @@ extension BackendAvailability.AvoidanceReason {
 
 extension HealthVerdict {
     /// Whether the backend is down because it responded to its health checks with an unexpected status. This relies on
-    /// the wording of `ProbeResult.description`.
+    /// the wording of `HealthProbeResult.description`.
     fileprivate var hasUnexpectedStatus: Bool { status == .down && reason.hasPrefix("status ") }
 }

@@ -12,7 +12,7 @@ package struct HealthEvaluator: Sendable {
     private var opposingStreak = 0
     /// The latest failure of a down backend, if it differs from the reason in the health verdict. It replaces that
     /// reason after `fall` consecutive occurrences, which `candidateStreak` counts.
-    private var candidateReason: ProbeResult?
+    private var candidateReason: HealthProbeResult?
     private var candidateStreak = 0
 
     package init(rise: Int, fall: Int) {
@@ -21,7 +21,7 @@ package struct HealthEvaluator: Sendable {
     }
 
     /// Records a probe result and returns true if the verdict changed.
-    package mutating func record(_ result: ProbeResult) -> Bool {
+    package mutating func record(_ result: HealthProbeResult) -> Bool {
         guard let isSuccess = result.isSuccess else { return false }
         let status: HealthStatus = isSuccess ? .up : .down
         if verdict?.status == status {
@@ -38,7 +38,7 @@ package struct HealthEvaluator: Sendable {
 
     /// Records a failure of a backend that is already down, and returns true if the failure becomes the verdict's new
     /// reason.
-    private mutating func updateDownReason(_ result: ProbeResult) -> Bool {
+    private mutating func updateDownReason(_ result: HealthProbeResult) -> Bool {
         let newVerdict = HealthVerdict(.down, reason: result.description)
         if newVerdict == verdict {
             candidateReason = nil

@@ -7,22 +7,22 @@ import TLS
 
 /// Runs the health checks of all backends on a dedicated thread, using non-blocking I/O.
 package final class HealthProber: Sendable {
-    private let mailbox: ProberMailbox
+    private let mailbox: HealthProberMailbox
     private let thread: Thread
 
     /// Starts the prober thread. `seed` randomizes the timing of the first probes. `observe` is called on the prober
     /// thread for every result, once for each backend that shares the probe.
     package init(
-        seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
+        seed: UInt64, observe: @escaping @Sendable (EvaluatedProbeResult) -> Void
     ) throws(SystemError) {
-        mailbox = try ProberMailbox()
+        mailbox = try HealthProberMailbox()
         // The loop is created here so that its errors reach the caller. Only the new thread uses it afterwards.
-        nonisolated(unsafe) let loop = try ProberEventLoop(mailbox: mailbox, seed: seed, observe: observe)
+        nonisolated(unsafe) let loop = try HealthProberEventLoop(mailbox: mailbox, seed: seed, observe: observe)
         thread = try Thread(name: "health") { loop.run() }
     }
 
     /// Replaces all probe targets. Unchanged targets keep their verdict. This method can be called from any thread.
-    package func setTargets(_ targets: [ProbeTarget]) { mailbox.post { $0.targets = targets } }
+    package func setTargets(_ targets: [HealthProbeTarget]) { mailbox.post { $0.targets = targets } }
 
     /// Stops the prober thread and waits for it to exit. Call this at most once.
     package func stop() {
@@ -32,9 +32,9 @@ package final class HealthProber: Sendable {
 }
 
 /// The mailbox of the prober thread. A new list of targets replaces one that has not been read yet.
-private final class ProberMailbox: Sendable {
+private final class HealthProberMailbox: Sendable {
     struct Content {
-        var targets: [ProbeTarget]?
+        var targets: [HealthProbeTarget]?
         var isStopped = false
     }
 
@@ -61,36 +61,36 @@ private final class ProberMailbox: Sendable {
 }
 
 /// The event loop of the prober thread, which owns the poller, the timer, the schedule and the probes in flight.
-private final class ProberEventLoop {
+private final class HealthProberEventLoop {
     private static let mailboxToken: UInt64 = 0
     private static let timerToken = UInt64.max
 
-    private let mailbox: ProberMailbox
-    private let observe: @Sendable (HealthObservation) -> Void
+    private let mailbox: HealthProberMailbox
+    private let observe: @Sendable (EvaluatedProbeResult) -> Void
     private let poller: Poller
     private let timer: TimerDescriptor
-    private let fields = FieldTable()
-    private var schedule: ProbeSchedule
+    private let fields = HeaderFieldTable()
+    private var schedule: HealthProbeScheduler
     /// The probes in flight, indexed by probe number, which is also the poller token.
     private var probes: [UInt64: RunningProbe] = [:]
     private var nextWarningTime = Instant.zero
 
     /// Boxes a noncopyable `Probe` so that it can be stored in a dictionary.
     private final class RunningProbe {
-        var probe: Probe
-        init(_ probe: consuming Probe) { self.probe = probe }
+        var probe: HealthProbe
+        init(_ probe: consuming HealthProbe) { self.probe = probe }
     }
 
     init(
-        mailbox: ProberMailbox, seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
+        mailbox: HealthProberMailbox, seed: UInt64, observe: @escaping @Sendable (EvaluatedProbeResult) -> Void
     ) throws(SystemError) {
         self.mailbox = mailbox
         self.observe = observe
-        schedule = ProbeSchedule(seed: seed)
+        schedule = HealthProbeScheduler(seed: seed)
         poller = try Poller()
         timer = try TimerDescriptor()
-        try poller.add(mailbox.descriptor, .read, token: ProberEventLoop.mailboxToken)
-        try poller.add(timer.raw, .read, token: ProberEventLoop.timerToken)
+        try poller.add(mailbox.descriptor, .read, token: HealthProberEventLoop.mailboxToken)
+        try poller.add(timer.raw, .read, token: HealthProberEventLoop.timerToken)
     }
 
     func run() {
@@ -99,13 +99,13 @@ private final class ProberEventLoop {
             guard let count = wait() else { return }
             for index in 0..<count {
                 switch poller.event(index).token {
-                case ProberEventLoop.mailboxToken:
+                case HealthProberEventLoop.mailboxToken:
                     let content = mailbox.drain()
                     if content.isStopped { return }
                     if let targets = content.targets {
                         perform(schedule.replaceTargets(targets, at: .now()))
                     }
-                case ProberEventLoop.timerToken: timer.clear()
+                case HealthProberEventLoop.timerToken: timer.clear()
                 case let number: advance(number)
                 }
             }
@@ -122,7 +122,7 @@ private final class ProberEventLoop {
         }
     }
 
-    private func perform(_ actions: [ProbeSchedule.Action]) {
+    private func perform(_ actions: [HealthProbeScheduler.Action]) {
         for action in actions {
             switch action {
             case .start(let id, let target): start(id, target)
@@ -132,21 +132,21 @@ private final class ProberEventLoop {
         }
     }
 
-    private func start(_ id: ProbeID, _ target: ProbeTarget) {
+    private func start(_ id: HealthProbeID, _ target: HealthProbeTarget) {
         if case .unusable(let reason) = target.security { return finish(id, .unusableTLSFiles(reason)) }
         let running: RunningProbe
-        do throws(HTTPClientError) { running = RunningProbe(try Probe(target)) } catch {
-            return finish(id, ProbeResult(error))
+        do throws(HTTPClientError) { running = RunningProbe(try HealthProbe(target)) } catch {
+            return finish(id, HealthProbeResult(error))
         }
         do throws(SystemError) {
             try poller.add(running.probe.descriptor, [.read, .write, .edgeTriggered], token: id.number)
             probes[id.number] = running
         } catch {
-            finish(id, ProbeResult(failure: error.code))
+            finish(id, HealthProbeResult(failure: error.code))
         }
     }
 
-    private func warn(about result: ProbeResult) {
+    private func warn(about result: HealthProbeResult) {
         let now = Instant.now()
         if now < nextWarningTime { return }
         nextWarningTime = now + .seconds(10)
@@ -155,11 +155,11 @@ private final class ProberEventLoop {
 
     private func advance(_ number: UInt64) {
         guard let result = probes[number]?.probe.advance(fields: fields) else { return }
-        finish(ProbeID(number), result)
+        finish(HealthProbeID(number), result)
     }
 
     /// Records a probe's result and closes its connection, which also removes it from the poller.
-    private func finish(_ id: ProbeID, _ result: ProbeResult) {
+    private func finish(_ id: HealthProbeID, _ result: HealthProbeResult) {
         probes[id.number] = nil
         if result.isSuccess == nil { warn(about: result) }
         for observation in schedule.finish(id, result, at: .now()) { observe(observation) }

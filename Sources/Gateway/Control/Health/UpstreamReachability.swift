@@ -13,7 +13,7 @@ package struct UpstreamReachability: Sendable {
 
     private var upstreams: [String: Nodes] = [:]
 
-    package init(_ records: [BackendKey: BackendRecord]) {
+    package init(_ records: [BackendKey: ReplicatedBackendState]) {
         for (backend, record) in records where record.mode == .enabled && !record.reports.isEmpty {
             let reaching = record.reports.lazy.filter { $0.verdict.status == .up }.map(\.node)
             upstreams[backend.upstream, default: Nodes()].reporting.formUnion(record.reports.lazy.map(\.node))

@@ -2,7 +2,7 @@ import Model
 import Posix
 
 /// The load on one upstream, aggregated over all nodes.
-package struct ScalingLoad: Sendable {
+package struct UpstreamScalingLoad: Sendable {
     package var activeRequests: Int
     /// The 90th percentile of the response time in the last second, or nil if there were no responses.
     package var latency: Nanoseconds?
@@ -47,7 +47,7 @@ package struct ScalingEvaluator: Sendable {
     ///
     /// - Parameter desired: The backend count that the cluster has agreed on, or nil before the first decision.
     /// - Returns: The new backend count to propose, or nil if no change is needed.
-    package mutating func observe(_ load: ScalingLoad, desired: Int?, at now: Instant) -> Int? {
+    package mutating func observe(_ load: UpstreamScalingLoad, desired: Int?, at now: Instant) -> Int? {
         if desired != lastDesired {
             lastDesired = desired
             lastChange = now
@@ -64,7 +64,7 @@ package struct ScalingEvaluator: Sendable {
 
     /// Returns the number of backends that this observation alone calls for, clamped to the policy's minimum and
     /// maximum.
-    private func demand(for load: ScalingLoad, current: Int) -> Int {
+    private func demand(for load: UpstreamScalingLoad, current: Int) -> Int {
         let demand: Int
         switch policy.target {
         case .requests(let perBackend): demand = (load.activeRequests + perBackend - 1) / perBackend
@@ -75,7 +75,7 @@ package struct ScalingEvaluator: Sendable {
 
     /// Scales the number of backends that served the load by the ratio of observed to target latency. The ratio is
     /// capped at 2 because latency does not grow linearly with load.
-    private func demandByLatency(_ load: ScalingLoad, _ target: Nanoseconds, current: Int) -> Int {
+    private func demandByLatency(_ load: UpstreamScalingLoad, _ target: Nanoseconds, current: Int) -> Int {
         guard let latency = load.latency else { return policy.minimum }
         let ratio = min(Double(latency.count) / Double(target.count), 2)
         if abs(ratio - 1) <= Self.tolerance { return current }

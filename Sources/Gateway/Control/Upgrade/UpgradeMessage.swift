@@ -19,7 +19,7 @@ package enum UpgradeMessage: Equatable, Sendable {
     case listeners(SocketAddress)
     /// Passes the state from which the new process of an upgrade resumes. The attached descriptors are, in order: the
     /// data directory lock, the Raft and admin sockets, the UDP socket for notices from other nodes' guard processes if
-    /// there is one, and those of `GuardHandoff` if this node has a guard process.
+    /// there is one, and those of `VirtualIPGuardUpgradeHandoff` if this node has a guard process.
     case state(UpgradeResumeState)
     /// Passes client connections as attached descriptors, with the bytes that were received on each but not processed
     /// yet.

@@ -9,8 +9,8 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     /// The settings that an upgrade cannot change, each with its key in the node file.
     package var fixedSettings: [Setting]
     package var workers: UInt32
-    /// The protocol version (`GuardCommand.version`) of the running guard process, which manages the virtual addresses
-    /// and survives the upgrade, or 0 if there is none. The new process must speak the same version.
+    /// The protocol version (`MessageToVirtualIPGuard.version`) of the running guard process, which manages the virtual
+    /// addresses and survives the upgrade, or 0 if there is none. The new process must speak the same version.
     package var guardVersion: UInt8
 
     package struct Setting: Equatable, Sendable {
@@ -42,7 +42,7 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
                 "there would be \(newOffer.workers) workers instead of \(workers), but each worker holds a share of the "
                 + "pending connections: drain the node, then restart it"
         }
-        if guardVersion != 0 && guardVersion != GuardCommand.version {
+        if guardVersion != 0 && guardVersion != MessageToVirtualIPGuard.version {
             return "this version is incompatible with the running guard of the virtual addresses: drain the node, "
                 + "then restart it"
         }
@@ -69,7 +69,7 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     }
 }
 
-extension VirtualAddressProvider {
+extension VirtualIPProviderSettings {
     /// The virtual address provider as released versions spell it in an `UpgradeOffer`. The old and the new process of
     /// an upgrade compare this text, so it must not change.
     fileprivate var upgradeOfferText: String {

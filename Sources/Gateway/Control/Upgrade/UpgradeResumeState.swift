@@ -9,9 +9,9 @@ package struct UpgradeResumeState: Equatable, Sendable, BinaryCodable {
     /// Whether the node knew a leader before the upgrade or, if it was the leader itself, had a quorum.
     package var hadQuorum: Bool
     package var hasNoticeSocket: Bool
-    package var guardWatch: GuardSnapshot?
+    package var guardWatch: VirtualIPGuardUpgradeState?
 
-    package init(continuation: RaftResumeState?, hadQuorum: Bool, hasNoticeSocket: Bool, guardWatch: GuardSnapshot?) {
+    package init(continuation: RaftResumeState?, hadQuorum: Bool, hasNoticeSocket: Bool, guardWatch: VirtualIPGuardUpgradeState?) {
         self.continuation = continuation
         self.hadQuorum = hadQuorum
         self.hasNoticeSocket = hasNoticeSocket
@@ -73,12 +73,12 @@ extension RaftResumeState {
     }
 }
 
-extension BorrowedResources: BinaryCodable {
+extension LoansFromLeader: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            grant: GrantID(term: Term(try reader.read()), round: try reader.read()),
+            grant: LoanGrantID(term: Term(try reader.read()), round: try reader.read()),
             resources: try reader.readList("rights", limit: GatewayConfiguration.Limit.virtualAddresses) {
-                reader throws(BinaryDecodingError) in LendableResource(high: try reader.read(), low: try reader.read())
+                reader throws(BinaryDecodingError) in LendableResourceID(high: try reader.read(), low: try reader.read())
             },
             validUntil: Instant(nanoseconds: try reader.read()))
     }

@@ -75,11 +75,11 @@ public struct HTTPClient: Sendable {
         return try connection.receiveResponse(to: request.method, bodyLimit: limits.maxBodyBytes)
     }
 
-    private func makeTLSSession(with host: String, at ip: IPAddress) throws(HTTPClientError) -> BufferedTLSConnection {
+    private func makeTLSSession(with host: String, at ip: IPAddress) throws(HTTPClientError) -> InMemoryTLSConnection {
         let name = IPAddress(host) == nil ? host : nil
         do throws(TLSError) {
             let client = try TLSClientContext(TLSClientSettings(authority: caFile, serverName: name))
-            return try BufferedTLSConnection(connectingTo: ip.description, as: client)
+            return try InMemoryTLSConnection(connectingTo: ip.description, as: client)
         } catch { throw .tlsSetupFailed(error) }
     }
 }

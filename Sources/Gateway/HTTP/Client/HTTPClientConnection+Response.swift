@@ -5,8 +5,8 @@ extension HTTPClientConnection {
     public func receiveResponse(
         to method: HTTPMethod, bodyLimit: Int
     ) throws(HTTPClientError) -> HTTPClientResponse {
-        let fields = FieldTable()
-        var progress = ParseProgress()
+        let fields = HeaderFieldTable()
+        var progress = HeadParseProgress()
         var input: [UInt8] = []
         var interimCount = 0
         while true {
@@ -21,9 +21,9 @@ extension HTTPClientConnection {
                 guard head.traits.status != 101 else { throw .invalidResponse(.unexpectedSwitch) }
                 guard interimCount <= Self.maxInterimResponses else { throw .invalidResponse(.tooManyInterimResponses) }
                 input.removeFirst(head.byteCount)
-                progress = ParseProgress()
+                progress = HeadParseProgress()
             case .complete(let head):
-                func text(_ slice: ByteSlice) -> String { String(decoding: input[slice.range], as: UTF8.self) }
+                func text(_ slice: HeadByteRange) -> String { String(decoding: input[slice.range], as: UTF8.self) }
                 var response = HTTPClientResponse(status: Int(head.traits.status))
                 for index in 0..<head.fieldCount {
                     response.fields.append((text(fields[index].name), text(fields[index].value)))

@@ -24,7 +24,7 @@ public struct HTTPClientConnection {
     public var hasReceived: Bool { socket.hasReceived }
 
     /// Performs the TLS handshake, which verifies the server's identity.
-    public func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+    public func startTLS(_ session: InMemoryTLSConnection) throws(HTTPClientError) {
         try socket.startTLS(session)
         while try !socket.continueConnecting() { try wait() }
     }

@@ -17,7 +17,7 @@ public final class HTTPClientSocket {
     private let socket: FileDescriptor
     /// The server's address or socket path, for error messages.
     let peerName: String
-    public private(set) var session: BufferedTLSConnection?
+    public private(set) var session: InMemoryTLSConnection?
     private var isConnected = false
     /// Bytes that still have to be written to the socket, already encrypted if TLS is used.
     private var unsent: ArraySlice<UInt8> = []
@@ -54,7 +54,7 @@ public final class HTTPClientSocket {
     public var isAtEOF: Bool { eof != nil }
 
     /// Starts the TLS handshake. Call this before sending anything.
-    public func startTLS(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+    public func startTLS(_ session: InMemoryTLSConnection) throws(HTTPClientError) {
         self.session = session
         do throws(TLSError) { try session.startHandshake() } catch { throw .tlsSetupFailed(error) }
         try flush()
@@ -110,7 +110,7 @@ public final class HTTPClientSocket {
         return true
     }
 
-    private func decrypt(_ bytes: ArraySlice<UInt8>, _ session: BufferedTLSConnection) throws(HTTPClientError) {
+    private func decrypt(_ bytes: ArraySlice<UInt8>, _ session: InMemoryTLSConnection) throws(HTTPClientError) {
         let tlsError = bytes.withUnsafeBytes { bytes -> TLSError? in
             do throws(TLSError) { try session.receive(bytes) { input += $0 } } catch { return error }
             return nil

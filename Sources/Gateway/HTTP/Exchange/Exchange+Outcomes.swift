@@ -30,7 +30,7 @@ extension Exchange {
     /// A FIN acknowledges everything received before it, so a FIN that acknowledges nothing was sent before the request
     /// arrived. This is the usual race with a pooled connection. A reset proves less, because the backend's kernel may
     /// still have been delaying the ACK for bytes that the backend had read.
-    func mayHaveBeenSeen(_ delivery: RequestDelivery, byReset: Bool) -> Bool {
+    func mayHaveBeenSeen(_ delivery: RequestDeliveryProgress, byReset: Bool) -> Bool {
         switch delivery {
         case .unsent: false
         case .unacknowledged: byReset

@@ -42,9 +42,9 @@ public enum ExchangeEvent: Sendable {
     /// no extra bytes followed the response.
     case responseEnd(isClean: Bool)
     /// The backend has closed its side of the connection. The payload says how much of the request may have reached it.
-    case backendEOF(RequestDelivery)
+    case backendEOF(RequestDeliveryProgress)
     /// The backend reset the connection, or writing to it failed.
-    case backendLost(RequestDelivery)
+    case backendLost(RequestDeliveryProgress)
 
     /// The worker treats this attempt's response, or the lack of one, as a failure and retries on another backend.
     /// Report it only if `canRetrySafely` is true and another backend is available.
@@ -57,7 +57,7 @@ public enum ExchangeEvent: Sendable {
 }
 
 /// How far a request got on a backend connection that died.
-public enum RequestDelivery: Sendable, CaseIterable {
+public enum RequestDeliveryProgress: Sendable, CaseIterable {
     /// No byte of the request was handed to the kernel.
     case unsent
     /// The backend's kernel has acknowledged no byte of the request (`tcpi_bytes_acked` is unchanged).

@@ -12,7 +12,7 @@ public enum GRPCStatus: UInt8 {
     case unauthenticated = 16
 
     /// Reads the status from a gRPC Trailers-Only response. Returns nil for any other response.
-    public init?(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
+    public init?(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable) {
         guard head.traits.status == 200, head.traits.framing.isEmpty,
             let index = (0..<head.fieldCount).first(where: { source.equalsIgnoringCase(fields[$0].name, "grpc-status") }
             )

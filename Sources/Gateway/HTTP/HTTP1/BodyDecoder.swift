@@ -18,7 +18,7 @@ public struct BodyDecodeResult: Equatable, Sendable {
 
 /// The side that sent a body. A client's body is parsed strictly, because an attacker could craft it to be read in two
 /// ways.
-public enum BodySender: UInt8, Sendable {
+public enum BodyOrigin: UInt8, Sendable {
     case client, backend
 }
 
@@ -32,7 +32,7 @@ public struct BodyDecoder: Sendable {
 
     private var mode: Mode
 
-    public init(_ framing: BodyFraming, from sender: BodySender = .client) {
+    public init(_ framing: BodyFraming, from sender: BodyOrigin = .client) {
         mode =
             switch framing {
             case .none: .fixedLength(remaining: 0)

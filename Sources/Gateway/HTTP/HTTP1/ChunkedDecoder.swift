@@ -16,7 +16,7 @@ public struct ChunkedDecoder: Sendable {
         case extensionStart, extensionName, extensionSpace, extensionValue, quoted, quotedPair
     }
 
-    private let sender: BodySender
+    private let sender: BodyOrigin
     private var state = State.size
     private var sizeDigits: UInt8 = 0
     /// True if invalid but unambiguous framing was tolerated.
@@ -25,7 +25,7 @@ public struct ChunkedDecoder: Sendable {
     private var remaining: UInt64 = 0
     private var overhead: UInt64 = 0
 
-    public init(from sender: BodySender = .client) { self.sender = sender }
+    public init(from sender: BodyOrigin = .client) { self.sender = sender }
 
     var awaitsOnlyTrailer: Bool { state == .trailer }
 
@@ -147,8 +147,8 @@ public struct ChunkedDecoder: Sendable {
             break
         case (.extensionValue, UInt8(ascii: "\"")): state = .quoted
         case (.extensionValue, _): break
-        case (.extensionStart, _) where ByteSet.token.contains(byte): state = .extensionName
-        case (.extensionName, _) where ByteSet.token.contains(byte): break
+        case (.extensionStart, _) where ASCIICharacterSet.token.contains(byte): state = .extensionName
+        case (.extensionName, _) where ASCIICharacterSet.token.contains(byte): break
         default:
             guard tolerateError() else { throw .invalidChunkExtension }
             state = byte == .carriageReturn ? .sizeLineFeed : .extensionValue

@@ -17,9 +17,9 @@ public enum FieldLineParser {
         let lineEnd = ByteScanner.valueEnd(bytes, from: valueStart)
         let next = try endOfLine(bytes, at: lineEnd)
         let valueEnd = ByteScanner.trimWhitespace(bytes, from: valueStart, to: lineEnd)
-        let name = ByteSlice(from: start, to: nameEnd)
+        let name = HeadByteRange(from: start, to: nameEnd)
         field = HeaderField(
-            name: name, value: ByteSlice(from: valueStart, to: valueEnd),
+            name: name, value: HeadByteRange(from: valueStart, to: valueEnd),
             known: plainEnd == nameEnd ? .classifyPlain(bytes, name) : .classifyLookalike(bytes, name))
         position = next
         return true

@@ -28,7 +28,7 @@ public enum HopFieldWriter {
     }
 
     static func writeUpgrade(
-        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, to output: inout HeadWriter
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int, to output: inout HeadWriter
     ) {
         for index in 0..<count where fields[index].known == .upgrade {
             output.write("Upgrade: ")

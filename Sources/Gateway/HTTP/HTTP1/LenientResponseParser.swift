@@ -9,7 +9,7 @@ struct LenientResponseParser {
     private var position = 0
     private var head = ResponseHead()
     private var framing = LenientFramingFields()
-    private var connection = ConnectionOptions()
+    private var connection = ConnectionHeaderOptions()
     /// Whether the previous field line was kept or dropped. A folded line continues that field.
     private var previous = PreviousLine.none
 
@@ -19,8 +19,8 @@ struct LenientResponseParser {
 
     /// Parses a response head again after the strict parser has rejected one of its complete lines.
     static func parse(
-        _ bytes: RawSpan, to method: HTTPMethod, fields: borrowing FieldTable, _ limits: HeadLimits,
-        _ progress: inout ParseProgress
+        _ bytes: RawSpan, to method: HTTPMethod, fields: borrowing HeaderFieldTable, _ limits: HeadLimits,
+        _ progress: inout HeadParseProgress
     ) -> HeadParseResult<ResponseHead> {
         var parser = LenientResponseParser()
         do throws(HeadParseError) {
@@ -37,12 +37,12 @@ struct LenientResponseParser {
 
     /// Returns the next line without its terminator, which may be a bare LF (RFC 9112 section 2.2). A bare CR or a NUL
     /// is rejected, because some recipients treat these as the end of a line or a string.
-    private mutating func nextLine(_ bytes: RawSpan) throws(HeadParseError) -> ByteSlice {
+    private mutating func nextLine(_ bytes: RawSpan) throws(HeadParseError) -> HeadByteRange {
         guard let lineFeed = ByteScanner.firstLineFeed(bytes, from: position, to: bytes.byteCount) else {
             throw .incomplete
         }
         let hasCarriageReturn = lineFeed > position && ByteScanner.byte(bytes, lineFeed &- 1) == .carriageReturn
-        let line = ByteSlice(from: position, to: hasCarriageReturn ? lineFeed &- 1 : lineFeed)
+        let line = HeadByteRange(from: position, to: hasCarriageReturn ? lineFeed &- 1 : lineFeed)
         for index in line.range {
             let byte = ByteScanner.byte(bytes, index)
             if byte == .carriageReturn { throw .invalid(.bareCarriageReturn) }
@@ -71,11 +71,11 @@ struct LenientResponseParser {
         head.traits.status = status
         let reason = ByteScanner.skipWhitespace(bytes, from: end, to: line.end)
         // Recipients ignore the reason phrase, so an invalid one is simply dropped.
-        if ByteScanner.valueEnd(bytes, from: reason) >= line.end { head.reason = ByteSlice(from: reason, to: line.end) }
+        if ByteScanner.valueEnd(bytes, from: reason) >= line.end { head.reason = HeadByteRange(from: reason, to: line.end) }
     }
 
     private mutating func parseFields(
-        _ bytes: RawSpan, into fields: borrowing FieldTable, _ limits: HeadLimits
+        _ bytes: RawSpan, into fields: borrowing HeaderFieldTable, _ limits: HeadLimits
     ) throws(HeadParseError) {
         while true {
             let line = try nextLine(bytes)
@@ -97,17 +97,17 @@ struct LenientResponseParser {
 
     /// Parses one field line. Returns nil to drop a field whose name is not a token, since no recipient could look it
     /// up.
-    private func parseField(_ bytes: RawSpan, _ line: ByteSlice) throws(HeadParseError) -> HeaderField? {
+    private func parseField(_ bytes: RawSpan, _ line: HeadByteRange) throws(HeadParseError) -> HeaderField? {
         guard let colon = line.range.first(where: { ByteScanner.byte(bytes, $0) == .colon }) else {
             throw .invalid(.missingColon)
         }
-        let name = ByteSlice(from: line.start, to: ByteScanner.trimWhitespace(bytes, from: line.start, to: colon))
+        let name = HeadByteRange(from: line.start, to: ByteScanner.trimWhitespace(bytes, from: line.start, to: colon))
         guard CommaSeparatedList.isToken(bytes, name) else {
             if LenientFramingFields.resemblesFramingField(bytes, name) { throw .invalid(.invalidFieldName) }
             return nil
         }
         let start = ByteScanner.skipWhitespace(bytes, from: colon &+ 1, to: line.end)
-        let value = ByteSlice(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
+        let value = HeadByteRange(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
         let known = KnownField.classifyPlain(bytes, name)
         guard known == .unknown || ByteScanner.valueEnd(bytes, from: start) >= value.end else {
             throw .invalid(.invalidFieldValue)
@@ -117,9 +117,9 @@ struct LenientResponseParser {
 
     /// Appends a folded line to the previous field's value (RFC 9112 section 5.2). Some recipients treat a folded line
     /// as a separate field, so it is rejected wherever that difference would matter.
-    private func unfold(_ line: ByteSlice, _ bytes: RawSpan, _ fields: borrowing FieldTable) throws(HeadParseError) {
+    private func unfold(_ line: HeadByteRange, _ bytes: RawSpan, _ fields: borrowing HeaderFieldTable) throws(HeadParseError) {
         let start = ByteScanner.skipWhitespace(bytes, from: line.start, to: line.end)
-        let text = ByteSlice(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
+        let text = HeadByteRange(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
         guard previous != .none, !text.isEmpty, !LenientFramingFields.resemblesFramingField(bytes, text) else {
             throw .invalid(.foldedField)
         }
@@ -127,7 +127,7 @@ struct LenientResponseParser {
         let last = head.fieldCount - 1
         guard fields[last].known == .unknown else { throw .invalid(.foldedField) }
         let value = fields[last].value
-        fields[last].value = ByteSlice(from: value.isEmpty ? text.start : value.start, to: text.end)
+        fields[last].value = HeadByteRange(from: value.isEmpty ? text.start : value.start, to: text.end)
     }
 
     private mutating func handle(_ field: HeaderField, _ bytes: RawSpan) {
@@ -171,11 +171,11 @@ private struct LenientFramingFields {
 
     /// Parses a Content-Length value, which some servers send as a list that repeats the same length (RFC 9110 section
     /// 8.6).
-    mutating func addLengths(_ bytes: RawSpan, _ value: ByteSlice) {
+    mutating func addLengths(_ bytes: RawSpan, _ value: HeadByteRange) {
         var position = value.start
         if value.isEmpty { httpError = httpError ?? .invalidContentLength }
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
-            var single = FramingFields()
+            var single = BodyFramingFields()
             do throws(HeadParseError) {
                 try single.addContentLength(bytes, element)
             } catch {
@@ -188,7 +188,7 @@ private struct LenientFramingFields {
 
     /// Parses a Transfer-Encoding value. `identity` is ignored, and `chunked` is decoded once however often it is
     /// listed.
-    mutating func addCodings(_ bytes: RawSpan, _ value: ByteSlice) {
+    mutating func addCodings(_ bytes: RawSpan, _ value: HeadByteRange) {
         var position = value.start
         if value.isEmpty { httpError = httpError ?? .invalidTransferEncoding }
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
@@ -220,12 +220,12 @@ private struct LenientFramingFields {
 
     /// Returns whether a recipient that ignores stray characters could read `text` as Content-Length or
     /// Transfer-Encoding.
-    static func resemblesFramingField(_ bytes: RawSpan, _ text: ByteSlice) -> Bool {
+    static func resemblesFramingField(_ bytes: RawSpan, _ text: HeadByteRange) -> Bool {
         hasPrefix(bytes, text, with: "contentlength") || hasPrefix(bytes, text, with: "transferencoding")
     }
 
     /// Returns whether `text` starts with `name`, ignoring case and all characters other than letters and digits.
-    private static func hasPrefix(_ bytes: RawSpan, _ text: ByteSlice, with name: StaticString) -> Bool {
+    private static func hasPrefix(_ bytes: RawSpan, _ text: HeadByteRange, with name: StaticString) -> Bool {
         var matched = 0
         for index in text.range where matched < name.utf8CodeUnitCount {
             let byte = ByteScanner.byte(bytes, index)

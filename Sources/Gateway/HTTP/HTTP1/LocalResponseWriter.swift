@@ -2,7 +2,7 @@
 public enum LocalResponseWriter {
     /// Large enough for any local response head: a Location value can be as long as a request head, and a route may add
     /// field lines.
-    public static let headCapacity = HeadLimits.standardBytes + HeadEdits.maximumBytes + (8 << 10)
+    public static let headCapacity = HeadLimits.standardBytes + AddedHeaderLines.maximumBytes + (8 << 10)
     /// Large enough for any configured response body, with its variables expanded for an ordinary request.
     public static let bodyCapacity = 128 << 10
 
@@ -14,7 +14,7 @@ public enum LocalResponseWriter {
     ///   - isHead: True for a HEAD request, whose response omits the body.
     public static func write(
         status: UInt16, contentType: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, isHead: Bool,
-        settings: ResponseWriteSettings,
+        settings: ResponseHeadWriteOptions,
         retryAfterSeconds: Int? = nil, into buffer: UnsafeMutableRawBufferPointer
     ) -> UnsafeRawBufferPointer {
         var output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: buffer[..<headCapacity]))

@@ -24,7 +24,7 @@ public struct ForwardingContext: @unchecked Sendable {
     public var isFromCachePeer = false
     /// The networks of trusted proxies, set only if they use the Forwarded field. They determine which element of that
     /// field holds the client's scheme.
-    public var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
+    public var trustedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
 
     public init(
         client: IPAddress, peer: IPAddress? = nil, scheme: Scheme, backend: SocketAddress,
@@ -48,14 +48,14 @@ public enum RequestHeadWriter {
     /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
     /// parsed into `head` and `fields`, and must not overlap `buffer`.
     public static func write(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable,
-        context: ForwardingContext, trace: RequestTrace = .none, edits: RequestEdits = RequestEdits(),
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, fields: borrowing HeaderFieldTable,
+        context: ForwardingContext, trace: RequestTraceContext = .none, edits: RequestHeadEdits = RequestHeadEdits(),
         into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
         var output = HeadWriter(buffer)
         writeRequestLine(head, source, edits, &output)
         writeHost(head, source, context, edits, &output)
-        FieldForwarder.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) { field in
+        HeaderFieldCopier.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) { field in
             forwards(field, of: head, source, fields, context, trace)
         }
         ForwardingFieldsWriter.write(head, of: source, fields, context, to: &output)
@@ -74,8 +74,8 @@ public enum RequestHeadWriter {
     /// Returns whether a field of the client's request is copied to the backend unchanged.
     @inline(__always)
     public static func forwards(
-        _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ context: ForwardingContext, _ trace: RequestTrace
+        _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ context: ForwardingContext, _ trace: RequestTraceContext
     ) -> Bool {
         switch field.known {
         case .host: return !head.replacesHost
@@ -95,12 +95,12 @@ public enum RequestHeadWriter {
             if !isTrusted || trace.replaces(field, of: source) { return false }
         }
         return !head.connectionNamesFields
-            || !FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
+            || !HeaderFieldCopier.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
     }
 
     @inline(__always)
     private static func writeRequestLine(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ edits: RequestEdits, _ output: inout HeadWriter
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ edits: RequestHeadEdits, _ output: inout HeadWriter
     ) {
         output.write(head.methodName, of: source)
         output.write(.space)
@@ -122,7 +122,7 @@ public enum RequestHeadWriter {
     /// Writes a new Host field, unless the client's Host field is forwarded unchanged.
     @inline(__always)
     private static func writeHost(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ context: ForwardingContext, _ edits: RequestEdits,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ context: ForwardingContext, _ edits: RequestHeadEdits,
         _ output: inout HeadWriter
     ) {
         guard head.replacesHost || head.authority.isEmpty || !edits.host.isEmpty else { return }
@@ -140,7 +140,7 @@ public enum RequestHeadWriter {
     /// Writes Max-Forwards, the hop-by-hop and framing fields, and the empty line that ends the head. The backend
     /// connection is persistent by default.
     private static func writeHopFields(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ output: inout HeadWriter
     ) {
         if let hops = head.maxForwards {

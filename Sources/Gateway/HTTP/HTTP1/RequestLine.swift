@@ -1,7 +1,7 @@
 /// A parsed request line (RFC 9112 section 3). Exactly one space must separate its three parts.
 struct RequestLine {
     var method: HTTPMethod
-    var methodName: ByteSlice
+    var methodName: HeadByteRange
     var target: RequestTarget
     var version: HTTPVersion
 
@@ -12,7 +12,7 @@ struct RequestLine {
         guard try ByteScanner.requireByte(bytes, methodEnd) == .space, methodEnd > position else {
             throw .invalid(methodError(bytes, from: position, to: methodEnd))
         }
-        let methodName = ByteSlice(from: position, to: methodEnd)
+        let methodName = HeadByteRange(from: position, to: methodEnd)
         let method = classify(bytes, methodName)
         guard method == .other || isUppercase(bytes, methodName) else { throw .invalid(.methodCase) }
         guard method != .connect, method != .trace else { throw .invalid(.unsupportedMethod) }
@@ -37,7 +37,7 @@ struct RequestLine {
 
     /// Identifies a standard method, ignoring case.
     @inline(__always)
-    private static func classify(_ bytes: RawSpan, _ name: ByteSlice) -> HTTPMethod {
+    private static func classify(_ bytes: RawSpan, _ name: HeadByteRange) -> HTTPMethod {
         switch name.count {
         case 3:
             if ByteScanner.matches(bytes, name, "get") { return .get }
@@ -61,7 +61,7 @@ struct RequestLine {
     /// Returns whether a method name is all uppercase. Methods are case-sensitive (RFC 9110 section 9.1), but some
     /// backends treat `delete` as DELETE, so standard methods must be uppercase.
     @inline(__always)
-    private static func isUppercase(_ bytes: RawSpan, _ letters: ByteSlice) -> Bool {
+    private static func isUppercase(_ bytes: RawSpan, _ letters: HeadByteRange) -> Bool {
         for index in letters.range where ByteScanner.byte(bytes, index) & 0x20 != 0 { return false }
         return true
     }

@@ -6,14 +6,14 @@ public enum RequestParser {
     /// On `complete`, the first `fieldCount` entries of `fields` and all slices of the head refer to `message`, and the
     /// bytes after `byteCount` are the body or the next request. Use a fresh `progress` value for each head.
     public static func parse(
-        _ message: UnsafeMutableRawBufferPointer, fields: borrowing FieldTable, progress: inout ParseProgress,
+        _ message: UnsafeMutableRawBufferPointer, fields: borrowing HeaderFieldTable, progress: inout HeadParseProgress,
         limits: HeadLimits = .standard
     ) -> HeadParseResult<RequestHead> {
         let window = UnsafeMutableRawBufferPointer(rebasing: message.prefix(limits.bytes))
         let bytes = UnsafeRawBufferPointer(window).bytes
-        guard bytes.byteCount > 0, progress.shouldReparse(bytes, limits) else { return .incomplete }
+        guard bytes.byteCount > 0, progress.scanForReparse(bytes, limits) else { return .incomplete }
         let first = ByteScanner.byte(bytes, 0)
-        guard ByteSet.token.contains(first) || first == .carriageReturn else {
+        guard ASCIICharacterSet.token.contains(first) || first == .carriageReturn else {
             return .invalid(first == .lineFeed ? .bareLineFeed : .invalidMethod)
         }
         var state = RequestParserState()
@@ -32,8 +32,8 @@ private struct RequestParserState {
     private var hasStartLine = false
     private var head = RequestHead()
     private var target = RequestTarget()
-    private var framing = FramingFields()
-    private var connection = ConnectionOptions()
+    private var framing = BodyFramingFields()
+    private var connection = ConnectionHeaderOptions()
     private var host: URIAuthority?
     private var expectsContinue = false
     private var upgradeFieldCount = 0
@@ -58,7 +58,7 @@ private struct RequestParserState {
 
     @inline(__always)
     mutating func parseFields(
-        _ bytes: RawSpan, into fields: borrowing FieldTable, _ limits: HeadLimits
+        _ bytes: RawSpan, into fields: borrowing HeaderFieldTable, _ limits: HeadLimits
     ) throws(HeadParseError) {
         var count = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
@@ -109,7 +109,7 @@ private struct RequestParserState {
     }
 
     /// Parses the Max-Forwards value. A number that is too large saturates at the maximum.
-    private mutating func parseMaxForwards(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
+    private mutating func parseMaxForwards(_ bytes: RawSpan, _ value: HeadByteRange) throws(HeadParseError) {
         guard head.maxForwards == nil, !value.isEmpty else { throw .invalid(.invalidMaxForwards) }
         var number: UInt32 = 0
         for index in value.range {
@@ -120,7 +120,7 @@ private struct RequestParserState {
         head.maxForwards = number
     }
 
-    private func listsTrailers(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
+    private func listsTrailers(_ bytes: RawSpan, _ value: HeadByteRange) -> Bool {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             if CommaSeparatedList.isToken(bytes, element), ByteScanner.matches(bytes, element, "trailers") {
@@ -132,10 +132,10 @@ private struct RequestParserState {
 
     /// Returns whether an Upgrade value asks for HTTP/2. Such upgrades are not forwarded, because an h2c tunnel would
     /// carry requests past all rules of the gateway.
-    private func listsHTTP2(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
+    private func listsHTTP2(_ bytes: RawSpan, _ value: HeadByteRange) -> Bool {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
-            let name = ByteSlice(
+            let name = HeadByteRange(
                 from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
             if ByteScanner.matches(bytes, name, "h2c") || ByteScanner.matches(bytes, name, "h2") { return true }
         }
@@ -145,7 +145,7 @@ private struct RequestParserState {
     /// Runs the checks that need the complete head and assembles the result.
     @inline(__always)
     mutating func finish(
-        _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
+        _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing HeaderFieldTable
     ) throws(HeadParseError) -> RequestHead {
         guard host != nil || head.traits.version == .http10 else { throw .invalid(.missingHost) }
         if target.isAbsolute {
@@ -185,10 +185,10 @@ private struct RequestParserState {
     /// Sets the head's path and normalizes it if necessary. `OPTIONS *` gets the path `/`, as a slice that points at
     /// the slash in `HTTP/1.1`.
     private mutating func resolvePath(
-        _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
+        _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing HeaderFieldTable
     ) throws(HeadParseError) {
         if target.isAsterisk {
-            head.path = ByteSlice(offset: head.methodName.end + "* HTTP/".utf8.count, count: 1)
+            head.path = HeadByteRange(offset: head.methodName.end + "* HTTP/".utf8.count, count: 1)
         } else if target.needsNormalizing {
             // Invalid UTF-8, such as an overlong encoding, could hide a slash or a dot that only lenient decoders see.
             guard !target.hasNonASCIIBytes || ByteScanner.isUTF8(window, target.path) else {
@@ -204,7 +204,7 @@ private struct RequestParserState {
     /// Turns a parser error into a result. An error counts only once its line is complete or a size limit is exceeded;
     /// until then the head is incomplete.
     mutating func handleStop(
-        by stop: HeadParseError, _ bytes: RawSpan, _ progress: inout ParseProgress, _ limits: HeadLimits
+        by stop: HeadParseError, _ bytes: RawSpan, _ progress: inout HeadParseProgress, _ limits: HeadLimits
     ) -> HeadParseResult<RequestHead> {
         let lineFeed = ByteScanner.firstLineFeed(bytes, from: lineStart, to: bytes.byteCount)
         if !hasStartLine, (lineFeed ?? bytes.byteCount) - lineStart >= limits.requestLineBytes {

@@ -1,4 +1,4 @@
-public struct ResponseWriteSettings: @unchecked Sendable {
+public struct ResponseHeadWriteOptions: @unchecked Sendable {
     public var framing: BodyFraming
     public var announcesClose: Bool
     /// The HTTP version of the request. HTTP/1.0 clients need an explicit `Connection: keep-alive`.
@@ -6,11 +6,11 @@ public struct ResponseWriteSettings: @unchecked Sendable {
     /// The date to add to a response that has no Date field (RFC 9110 section 6.6.1).
     public var date: HTTPDate
     /// Header lines that the gateway adds to final responses, but not to interim (1xx) ones.
-    public var edits: HeadEdits
+    public var edits: AddedHeaderLines
 
     public init(
         framing: BodyFraming, announcesClose: Bool, clientVersion: HTTPVersion, date: HTTPDate,
-        edits: HeadEdits = HeadEdits()
+        edits: AddedHeaderLines = AddedHeaderLines()
     ) {
         self.framing = framing
         self.announcesClose = announcesClose
@@ -26,8 +26,8 @@ public enum ResponseHeadWriter {
     /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
     /// parsed into `head` and `fields`, and must not overlap `buffer`.
     public static func write(
-        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable,
-        settings: ResponseWriteSettings,
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing HeaderFieldTable,
+        settings: ResponseHeadWriteOptions,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
         var output = HeadWriter(buffer)
@@ -37,7 +37,7 @@ public enum ResponseHeadWriter {
                 writeSanitized(fields[index], source, &output)
             }
         } else {
-            FieldForwarder.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) {
+            HeaderFieldCopier.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) {
                 forwards($0, head, source, fields, settings)
             }
         }
@@ -56,15 +56,15 @@ public enum ResponseHeadWriter {
 
     @inline(__always)
     private static func forwards(
-        _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ settings: ResponseWriteSettings
+        _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ settings: ResponseHeadWriteOptions
     ) -> Bool {
         switch field.known {
         case .unknown, .date, .host, .expect, .http2Settings, .forwardedFor, .forwardedProto, .forwardedHost,
             .forwarded, .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyAsserted,
             .lookalike:
             !head.connectionNamesFields
-                || !FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
+                || !HeaderFieldCopier.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
         case .trailer: settings.framing == .chunked && TrailerSection.mayAnnounce(field.value, of: source)
         case .connection, .contentLength, .transferEncoding, .te, .upgrade, .keepAlive, .proxyConnection, .dropped:
             false
@@ -99,8 +99,8 @@ public enum ResponseHeadWriter {
     /// 7.8).
     @inline(__always)
     private static func writeConnection(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ settings: ResponseWriteSettings,
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ settings: ResponseHeadWriteOptions,
         _ output: inout HeadWriter
     ) {
         let upgrades = head.traits.status == 101 || head.traits.status == 426
@@ -119,7 +119,7 @@ public enum ResponseHeadWriter {
     /// response must not (RFC 9110 section 8.6).
     @inline(__always)
     private static func writeFraming(
-        _ head: ResponseHead, _ settings: ResponseWriteSettings, _ output: inout HeadWriter
+        _ head: ResponseHead, _ settings: ResponseHeadWriteOptions, _ output: inout HeadWriter
     ) {
         guard settings.framing == .none else { return HopFieldWriter.writeFraming(settings.framing, to: &output) }
         guard let length = head.contentLength, !head.traits.isInterim, head.traits.status != 204 else { return }

@@ -6,11 +6,11 @@ public enum ResponseParser {
     /// On `complete`, the first `fieldCount` entries of `fields` and all slices of the head refer to `message`. Use a
     /// fresh `progress` value for each head.
     public static func parse(
-        _ message: UnsafeRawBufferPointer, to method: HTTPMethod, fields: borrowing FieldTable,
-        progress: inout ParseProgress, limits: HeadLimits = .standard
+        _ message: UnsafeRawBufferPointer, to method: HTTPMethod, fields: borrowing HeaderFieldTable,
+        progress: inout HeadParseProgress, limits: HeadLimits = .standard
     ) -> HeadParseResult<ResponseHead> {
         let bytes = UnsafeRawBufferPointer(rebasing: message.prefix(limits.bytes)).bytes
-        guard bytes.byteCount > 0, progress.shouldReparse(bytes, limits) else { return .incomplete }
+        guard bytes.byteCount > 0, progress.scanForReparse(bytes, limits) else { return .incomplete }
         guard ByteScanner.byte(bytes, 0) == UInt8(ascii: "H") else { return .invalid(.invalidStatusLine) }
         var state = ResponseParserState()
         do throws(HeadParseError) {
@@ -52,8 +52,8 @@ extension ResponseTraits {
 private struct ResponseParserState {
     private var lineStart = 0
     private var head = ResponseHead()
-    private var framing = FramingFields()
-    private var connection = ConnectionOptions()
+    private var framing = BodyFramingFields()
+    private var connection = ConnectionHeaderOptions()
 
     /// Parses `HTTP/1.x code reason`. The space before an empty reason phrase is optional, because many servers omit
     /// it.
@@ -76,13 +76,13 @@ private struct ResponseParserState {
         if separator == .space { index &+= 1 }
         let reasonEnd = ByteScanner.valueEnd(bytes, from: index)
         guard separator == .space || reasonEnd == index else { throw .invalid(.invalidStatusLine) }
-        head.reason = ByteSlice(from: index, to: reasonEnd)
+        head.reason = HeadByteRange(from: index, to: reasonEnd)
         lineStart = try FieldLineParser.endOfLine(bytes, at: reasonEnd)
     }
 
     @inline(__always)
     mutating func parseFields(
-        _ bytes: RawSpan, into fields: borrowing FieldTable, _ limits: HeadLimits
+        _ bytes: RawSpan, into fields: borrowing HeaderFieldTable, _ limits: HeadLimits
     ) throws(HeadParseError) {
         var count = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
@@ -116,7 +116,7 @@ private struct ResponseParserState {
     /// Turns a parser error into a result. An error counts only once its line is complete or the size limit is
     /// exceeded; until then the head is incomplete.
     func handleStop(
-        by stop: HeadParseError, _ bytes: RawSpan, _ limits: HeadLimits, _ progress: inout ParseProgress
+        by stop: HeadParseError, _ bytes: RawSpan, _ limits: HeadLimits, _ progress: inout HeadParseProgress
     ) -> HeadParseResult<ResponseHead> {
         let hasCompleteHead = lineStart > 0 && lineStart == head.byteCount
         let hasLine = ByteScanner.firstLineFeed(bytes, from: lineStart, to: bytes.byteCount) != nil

@@ -15,7 +15,7 @@ public struct TrailerSection {
     /// Parses the trailer section at `start` and moves the lines to forward to its front. Returns nil while the section
     /// is incomplete.
     static func parse(
-        _ bytes: UnsafeMutableRawBufferPointer, from start: Int, of sender: BodySender
+        _ bytes: UnsafeMutableRawBufferPointer, from start: Int, of sender: BodyOrigin
     ) throws(HTTPError) -> TrailerSection? {
         let part = UnsafeMutableRawBufferPointer(rebasing: bytes[start...].prefix(maximumBytes))
         var section = TrailerSection(end: 0, forwardedLines: 0..<0)
@@ -73,7 +73,7 @@ public struct TrailerSection {
     }
 
     /// Returns whether a Trailer field announces only fields that would actually be forwarded in the trailer section.
-    static func mayAnnounce(_ list: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+    static func mayAnnounce(_ list: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
         var position = list.start
         while let name = CommaSeparatedList.next(source.bytes, at: &position, to: list.end) {
             if !isAllowedInTrailer(name, of: source) { return false }
@@ -83,7 +83,7 @@ public struct TrailerSection {
 
     /// Returns whether a field may be forwarded in a trailer section. All punctuation in the name counts as a hyphen,
     /// because some recipients treat `_` and other characters that way.
-    private static func isAllowedInTrailer(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+    private static func isAllowedInTrailer(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
         let known = KnownField.classifyToken(source.bytes, name)
         guard known == .unknown || known == .date else { return false }
         return !forbiddenNames.contains {
@@ -92,7 +92,7 @@ public struct TrailerSection {
             && !forbiddenPrefixes.contains { hasPrefix(name, with: $0, of: source) }
     }
 
-    private static func hasPrefix(_ name: ByteSlice, with text: StaticString, of source: UnsafeRawBufferPointer) -> Bool
+    private static func hasPrefix(_ name: HeadByteRange, with text: StaticString, of source: UnsafeRawBufferPointer) -> Bool
     {
         guard Int(name.count) >= text.utf8CodeUnitCount else { return false }
         for index in 0..<text.utf8CodeUnitCount {

@@ -2,7 +2,7 @@
 public enum ContentCoding: String, Hashable, Sendable, CaseIterable {
     case zstd, br, gzip
 
-    public func matches(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
+    public func matches(_ name: HeadByteRange, in source: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .zstd: source.equalsIgnoringCase(name, "zstd")
         case .br: source.equalsIgnoringCase(name, "br")

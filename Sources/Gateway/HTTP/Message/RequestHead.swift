@@ -4,15 +4,15 @@ public struct RequestHead: Sendable {
     /// routing and forwarding.
     public var traits = RequestTraits()
     /// The method token exactly as the client sent it.
-    public var methodName = ByteSlice.empty
+    public var methodName = HeadByteRange.empty
     /// The path that is forwarded to backends. It is never empty, and is `/` for the asterisk-form. Routing uses
     /// `normalizedPath` instead.
-    public var path = ByteSlice.empty
-    /// The length of the normalized path in the `FieldTable` that the head was parsed into, or 0 if `path` is already
-    /// normalized.
+    public var path = HeadByteRange.empty
+    /// The length of the normalized path in the `HeaderFieldTable` that the head was parsed into, or 0 if `path` is
+    /// already normalized.
     public var normalizedPathLength = 0
     /// The query as the client sent it, without the question mark.
-    public var query = ByteSlice.empty
+    public var query = HeadByteRange.empty
     public var hasQuery = false
     /// True for `OPTIONS *`, and for OPTIONS with an absolute-form target that has no path or query (RFC 9112 section
     /// 3.2.4).
@@ -21,9 +21,9 @@ public struct RequestHead: Sendable {
     /// 9112 section 3.2.2) or the host had to be normalized.
     public var replacesHost = false
     /// The requested host and optional port. It is empty only for an HTTP/1.0 request without a Host field.
-    public var authority = ByteSlice.empty
+    public var authority = HeadByteRange.empty
     /// The authority without its port. An IPv6 address keeps its brackets.
-    public var host = ByteSlice.empty
+    public var host = HeadByteRange.empty
     /// True if the Connection field names fields other than the hop-by-hop fields that are always removed.
     public var connectionNamesFields = false
     /// True if the TE field lists `trailers` (RFC 9110 section 10.1.4).
@@ -34,8 +34,8 @@ public struct RequestHead: Sendable {
     /// The Max-Forwards value of an OPTIONS request (RFC 9110 section 7.6.2). At 0 the gateway responds itself. It is
     /// nil for other methods, whose field is forwarded unchanged.
     public var maxForwards: UInt32?
-    /// The number of header fields of this request, which are the first entries of the `FieldTable` that it was parsed
-    /// into.
+    /// The number of header fields of this request, which are the first entries of the `HeaderFieldTable` that it was
+    /// parsed into.
     public var fieldCount = 0
     /// The length of the head, including the final empty line.
     public var byteCount = 0
@@ -48,7 +48,7 @@ public struct RequestHead: Sendable {
     /// The result is valid until another head is parsed into `fields`. `source` is the message that was parsed.
     @inline(__always)
     public func normalizedPath(
-        of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+        of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
     ) -> UnsafeRawBufferPointer {
         normalizedPathLength == 0
             ? UnsafeRawBufferPointer(rebasing: source[path.range])
@@ -59,7 +59,7 @@ public struct RequestHead: Sendable {
 extension RequestHead {
     /// Returns the value of the first field with the given case-insensitive name, or nil if there is none.
     public func value(
-        of name: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+        of name: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
     ) -> UnsafeRawBufferPointer? {
         for index in 0..<fieldCount where fields[index].name.count == name.count {
             guard source.equalsIgnoringCase(fields[index].name, name) else { continue }

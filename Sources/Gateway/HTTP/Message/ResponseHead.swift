@@ -4,7 +4,7 @@ public struct ResponseHead: Sendable {
     /// forwarding.
     public var traits = ResponseTraits()
     /// The reason phrase as the backend sent it, which may be empty.
-    public var reason = ByteSlice.empty
+    public var reason = HeadByteRange.empty
     /// The declared Content-Length, even if the response has no body (HEAD, 304).
     public var contentLength: UInt64?
     public var connectionNamesFields = false
@@ -12,8 +12,8 @@ public struct ResponseHead: Sendable {
     /// True if the head was malformed and parsed leniently, so that its field lines must be rewritten instead of
     /// copied.
     public var isRepaired = false
-    /// The number of header fields of this response, which are the first entries of the `FieldTable` that it was parsed
-    /// into.
+    /// The number of header fields of this response, which are the first entries of the `HeaderFieldTable` that it was
+    /// parsed into.
     public var fieldCount = 0
     /// The length of the head, including the final empty line.
     public var byteCount = 0

@@ -52,7 +52,7 @@ public enum ByteScanner {
     @inline(__always)
     static func tokenEnd(_ bytes: RawSpan, after plainTokenEnd: Int) -> Int {
         var index = plainTokenEnd
-        while index < bytes.byteCount, ByteSet.token.contains(byte(bytes, index)) {
+        while index < bytes.byteCount, ASCIICharacterSet.token.contains(byte(bytes, index)) {
             index = ByteScanner.plainTokenEnd(bytes, from: index &+ 1)
         }
         return index
@@ -131,7 +131,7 @@ public enum ByteScanner {
     /// hyphens. The slice must consist of token characters, because only then does setting bit 5 lowercase it without
     /// false matches.
     @inline(__always)
-    public static func matches(_ bytes: RawSpan, _ slice: ByteSlice, _ lowercased: StaticString) -> Bool {
+    public static func matches(_ bytes: RawSpan, _ slice: HeadByteRange, _ lowercased: StaticString) -> Bool {
         let count = lowercased.utf8CodeUnitCount
         guard Int(slice.count) == count else { return false }
         let expected = UnsafeRawPointer(lowercased.utf8Start)
@@ -149,7 +149,7 @@ public enum ByteScanner {
         return true
     }
 
-    static func isUTF8(_ bytes: UnsafeMutableRawBufferPointer, _ slice: ByteSlice) -> Bool {
+    static func isUTF8(_ bytes: UnsafeMutableRawBufferPointer, _ slice: HeadByteRange) -> Bool {
         let text = UnsafeRawBufferPointer(rebasing: bytes[slice.range]).assumingMemoryBound(to: UInt8.self)
         return (try? UTF8Span(validating: text.span)) != nil
     }

@@ -9,7 +9,7 @@ public enum ClientAddressResolver {
     /// `unknown`, counts as a hidden untrusted hop, and the trusted proxy after it is returned as the best known
     /// address.
     public static func find(
-        from peer: IPAddress, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int,
+        from peer: IPAddress, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int,
         in field: ClientAddressField, trusted: UnsafeBufferPointer<IPNetwork>
     ) -> IPAddress {
         parseChain(source, fields, count: count, in: field, trusted: trusted).client ?? peer
@@ -18,7 +18,7 @@ public enum ClientAddressResolver {
     /// Returns whether a trusted proxy reports that the client used HTTPS. In a Forwarded field, the element that
     /// describes the client decides.
     public static func isHTTPS(
-        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ClientAddressField,
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int, in field: ClientAddressField,
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> Bool {
         switch field {
@@ -32,7 +32,7 @@ public enum ClientAddressResolver {
     }
 
     /// Returns the address in X-Real-IP. This field is trusted only from other nodes of the cluster.
-    public static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int)
+    public static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int)
         -> IPAddress?
     {
         for index in 0..<count where fields[index].known == .realIP {
@@ -43,7 +43,7 @@ public enum ClientAddressResolver {
 
     @inline(__always)
     private static func parseChain(
-        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ClientAddressField,
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int, in field: ClientAddressField,
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> ForwardedHopChain {
         let bytes = source.bytes
@@ -81,7 +81,7 @@ private struct ForwardedHopChain {
         isEmpty = false
     }
 
-    mutating func addXForwardedFor(_ bytes: RawSpan, _ value: ByteSlice) {
+    mutating func addXForwardedFor(_ bytes: RawSpan, _ value: HeadByteRange) {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             if !element.isEmpty { add(HopAddressParser.parse(bytes, element)) }
@@ -93,7 +93,7 @@ private struct ForwardedHopChain {
     ///
     /// Quoting requires parsing from the left. A malformed element hides all hops up to the end of the value, because a
     /// client could have opened a quote that swallows what a proxy appended.
-    mutating func addForwarded(_ bytes: RawSpan, _ value: ByteSlice) {
+    mutating func addForwarded(_ bytes: RawSpan, _ value: HeadByteRange) {
         var parser = ForwardedFieldParser(position: value.start, end: value.end)
         while parser.position < parser.end {
             switch parser.nextElement(bytes) {
@@ -110,7 +110,7 @@ private struct ForwardedHopChain {
 /// and `[2001:db8::1]:80`.
 private enum HopAddressParser {
     /// Parses an address from a quoted string that contains backslash escapes (RFC 9110 section 5.6.4).
-    static func parse(escaped bytes: RawSpan, _ slice: ByteSlice) -> IPAddress? {
+    static func parse(escaped bytes: RawSpan, _ slice: HeadByteRange) -> IPAddress? {
         // 64 bytes are enough for an IPv6 address with brackets and a port.
         var text = InlineArray<64, UInt8>(repeating: 0)
         var count = 0
@@ -122,10 +122,10 @@ private enum HopAddressParser {
             count += 1
             index += 1
         }
-        return parse(text.span.bytes, ByteSlice(offset: 0, count: count))
+        return parse(text.span.bytes, HeadByteRange(offset: 0, count: count))
     }
 
-    static func parse(_ bytes: RawSpan, _ slice: ByteSlice) -> IPAddress? {
+    static func parse(_ bytes: RawSpan, _ slice: HeadByteRange) -> IPAddress? {
         guard !slice.isEmpty else { return nil }
         if ByteScanner.byte(bytes, slice.start) == UInt8(ascii: "[") {
             guard let close = index(of: UInt8(ascii: "]"), bytes, slice.start + 1, slice.end),
@@ -164,6 +164,6 @@ private enum HopAddressParser {
     }
 
     private static func parseIP(_ bytes: RawSpan, _ start: Int, _ end: Int, _ family: Int32) -> IPAddress? {
-        IPAddressParser.parse(bytes, ByteSlice(from: start, to: end), family)
+        IPAddressParser.parse(bytes, HeadByteRange(from: start, to: end), family)
     }
 }

@@ -3,9 +3,9 @@ struct ForwardedFieldParser {
     enum Element {
         /// An element of a Forwarded field, with the unquoted value of its `for` parameter, or nil if it has no such
         /// parameter.
-        case hop(ByteSlice?)
+        case hop(HeadByteRange?)
         /// An element of a Forwarded field whose `for` value still contains backslash escapes.
-        case escapedHop(ByteSlice)
+        case escapedHop(HeadByteRange)
         /// An empty list element between two commas (RFC 9110 section 5.6.1.2).
         case empty
         case malformed
@@ -51,7 +51,7 @@ struct ForwardedFieldParser {
     /// if the parameter is malformed.
     private mutating func parseParameter(_ bytes: RawSpan) -> Element? {
         let nameEnd = min(ByteScanner.tokenEnd(bytes, from: position), end)
-        let name = ByteSlice(from: position, to: nameEnd)
+        let name = HeadByteRange(from: position, to: nameEnd)
         guard !name.isEmpty, nameEnd < end, ByteScanner.byte(bytes, nameEnd) == UInt8(ascii: "=") else { return nil }
         position = nameEnd + 1
         var isEscaped = false
@@ -62,11 +62,11 @@ struct ForwardedFieldParser {
     }
 
     /// Parses a token or a quoted string (RFC 9110 section 5.6.4).
-    private mutating func parseValue(_ bytes: RawSpan, _ isEscaped: inout Bool) -> ByteSlice? {
+    private mutating func parseValue(_ bytes: RawSpan, _ isEscaped: inout Bool) -> HeadByteRange? {
         guard position < end, ByteScanner.byte(bytes, position) == .doubleQuote else {
             let start = position
             position = min(ByteScanner.tokenEnd(bytes, from: position), end)
-            return position > start ? ByteSlice(from: start, to: position) : nil
+            return position > start ? HeadByteRange(from: start, to: position) : nil
         }
         let start = position + 1
         var index = start
@@ -79,6 +79,6 @@ struct ForwardedFieldParser {
         }
         guard index < end else { return nil }
         position = index + 1
-        return ByteSlice(from: start, to: index)
+        return HeadByteRange(from: start, to: index)
     }
 }

@@ -7,7 +7,7 @@ enum IPAddressParser {
     private static let maxLength = 45
 
     /// Returns nil if the slice is not a valid address of the given family.
-    static func parse(_ bytes: RawSpan, _ slice: ByteSlice, _ family: Int32) -> IPAddress? {
+    static func parse(_ bytes: RawSpan, _ slice: HeadByteRange, _ family: Int32) -> IPAddress? {
         guard 1...maxLength ~= Int(slice.count) else { return nil }
         var text = InlineArray<46, CChar>(repeating: 0)
         for index in slice.range {

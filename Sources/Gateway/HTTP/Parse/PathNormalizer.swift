@@ -17,8 +17,8 @@ public enum PathNormalizer {
     /// Removes the dot segments from `buffer[slice]`, which must start with a slash, and writes the normalized path to
     /// the start of `normalized`. Returns the shortened path and the length of the normalized path.
     static func normalize(
-        _ buffer: UnsafeMutableRawBufferPointer, _ slice: ByteSlice, into normalized: UnsafeMutableRawBufferPointer
-    ) throws(HeadParseError) -> (path: ByteSlice, normalizedLength: Int) {
+        _ buffer: UnsafeMutableRawBufferPointer, _ slice: HeadByteRange, into normalized: UnsafeMutableRawBufferPointer
+    ) throws(HeadParseError) -> (path: HeadByteRange, normalizedLength: Int) {
         var output = NormalizedPathWriter(path: buffer, start: slice.start, normalized: normalized)
         var read = slice.start + 1
         while read < slice.end {
@@ -44,7 +44,7 @@ public enum PathNormalizer {
         }
         try output.endSubsegment(encodedSeparator: false)
         output.endSegment(withSlash: false)
-        return (ByteSlice(from: slice.start, to: output.end), output.normalizedEnd)
+        return (HeadByteRange(from: slice.start, to: output.end), output.normalizedEnd)
     }
 
     /// Normalizes a configured path, so that it can be compared with normalized request paths.
@@ -53,7 +53,7 @@ public enum PathNormalizer {
         var normalized = [UInt8](repeating: 0, count: maxExpansion * bytes.count)
         let count = bytes.withUnsafeMutableBytes { bytes in
             normalized.withUnsafeMutableBytes { normalized in
-                try? normalize(bytes, ByteSlice(offset: 0, count: bytes.count), into: normalized).normalizedLength
+                try? normalize(bytes, HeadByteRange(offset: 0, count: bytes.count), into: normalized).normalizedLength
             }
         }
         return count.map { Array(normalized[..<$0]) } ?? bytes
@@ -91,7 +91,7 @@ public enum PathNormalizer {
 
         /// Appends a byte to the normalized path, percent-encoding it if necessary.
         mutating func append(_ byte: UInt8) throws(HeadParseError) {
-            guard ByteSet.normalizedPath.contains(byte) else {
+            guard ASCIICharacterSet.normalizedPath.contains(byte) else {
                 appendNormalized(.percent)
                 appendNormalized((byte >> 4).hexadecimalDigit)
                 return appendNormalized((byte & 15).hexadecimalDigit)

@@ -14,7 +14,7 @@ public enum ProxyAssertedField {
 
     /// Categorizes a header that proxies set, such as X-Forwarded-Port, by what it reports: the URL, a hop or the
     /// client's identity. `matches` must be true for `name`.
-    public init(_ name: ByteSlice, of source: UnsafeRawBufferPointer) {
+    public init(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) {
         if Self.urlNames.contains(where: { source.equalsIgnoringCase(name, $0) }) {
             self = .url
         } else {
@@ -33,7 +33,7 @@ public enum ProxyAssertedField {
     ]
 
     @inline(__always)
-    static func matches(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
+    static func matches(_ bytes: RawSpan, _ name: HeadByteRange) -> Bool {
         switch name.count {
         case 0..<5: false
         // CGI exposes a Proxy field as HTTP_PROXY, which programs then use as the proxy for their own requests
@@ -48,14 +48,14 @@ public enum ProxyAssertedField {
     }
 
     @inline(__always)
-    private static func elevenLetters(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
+    private static func elevenLetters(_ bytes: RawSpan, _ name: HeadByteRange) -> Bool {
         ByteScanner.matches(bytes, name, "x-client-ip") || ByteScanner.matches(bytes, name, "script-name")
             || ByteScanner.matches(bytes, name, "remote-user")
     }
 
     @inline(__always)
-    private static func matchesLongName(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
-        if ByteScanner.matches(bytes, ByteSlice(offset: name.start, count: 12), "x-forwarded-") { return true }
+    private static func matchesLongName(_ bytes: RawSpan, _ name: HeadByteRange) -> Bool {
+        if ByteScanner.matches(bytes, HeadByteRange(offset: name.start, count: 12), "x-forwarded-") { return true }
         switch name.count {
         case 13: return ByteScanner.matches(bytes, name, "x-rewrite-url")
         case 14:

@@ -1,9 +1,9 @@
 /// A parsed request target (RFC 9112 section 3.2) in origin-form, absolute-form or asterisk-form.
 struct RequestTarget {
-    var path = ByteSlice.empty
-    var query = ByteSlice.empty
+    var path = HeadByteRange.empty
+    var query = HeadByteRange.empty
     var hasQuery = false
-    var authority = ByteSlice.empty
+    var authority = HeadByteRange.empty
     var isAbsolute = false
     var isAsterisk = false
     /// True if the path has an empty segment, a segment that starts with a dot, or a character that the normalized path
@@ -44,18 +44,18 @@ struct RequestTarget {
             case .percent:
                 needsNormalizing = true
             case .questionMark, .space:
-                path = ByteSlice(from: start, to: index)
+                path = HeadByteRange(from: start, to: index)
                 position = index
                 return byte == .space ? () : try parseQuery(bytes, at: &position)
             default:
-                if !ByteSet.normalizedPath.contains(byte) { try handleUnusualByte(byte) }
+                if !ASCIICharacterSet.normalizedPath.contains(byte) { try handleUnusualByte(byte) }
             }
             index &+= 1
         }
     }
 
     private mutating func handleUnusualByte(_ byte: UInt8) throws(HeadParseError) {
-        guard ByteSet.path.contains(byte) || byte >= 0x80 else { throw .invalid(Self.httpError(of: byte)) }
+        guard ASCIICharacterSet.path.contains(byte) || byte >= 0x80 else { throw .invalid(Self.httpError(of: byte)) }
         needsNormalizing = true
         hasNonASCIIBytes = hasNonASCIIBytes || byte >= 0x80
     }
@@ -67,11 +67,11 @@ struct RequestTarget {
         var index = ByteScanner.plainTokenEnd(bytes, from: start)
         while true {
             let byte = try ByteScanner.requireByte(bytes, index)
-            guard ByteSet.query.contains(byte) || byte >= 0x80 else { break }
+            guard ASCIICharacterSet.query.contains(byte) || byte >= 0x80 else { break }
             index = ByteScanner.plainTokenEnd(bytes, from: index &+ 1)
         }
         hasQuery = true
-        query = ByteSlice(from: start, to: index)
+        query = HeadByteRange(from: start, to: index)
         position = index
     }
 
@@ -80,7 +80,7 @@ struct RequestTarget {
     private mutating func parseAbsolute(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) {
         let schemeEnd = ByteScanner.plainTokenEnd(bytes, from: position)
         let byte = try ByteScanner.requireByte(bytes, schemeEnd)
-        let scheme = ByteSlice(from: position, to: schemeEnd)
+        let scheme = HeadByteRange(from: position, to: schemeEnd)
         guard ByteScanner.matches(bytes, scheme, "http") || ByteScanner.matches(bytes, scheme, "https") else {
             throw .invalid(Self.httpError(of: byte))
         }
@@ -96,7 +96,7 @@ struct RequestTarget {
             next = try ByteScanner.requireByte(bytes, end)
         }
         isAbsolute = true
-        authority = ByteSlice(from: start, to: end)
+        authority = HeadByteRange(from: start, to: end)
         position = end
         switch next {
         case .slash:
@@ -106,7 +106,7 @@ struct RequestTarget {
         default:
             break
         }
-        path = ByteSlice(offset: start - 1, count: 1)
+        path = HeadByteRange(offset: start - 1, count: 1)
     }
 
     private static func expectSlash(_ bytes: RawSpan, at index: Int) throws(HeadParseError) {

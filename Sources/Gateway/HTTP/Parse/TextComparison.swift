@@ -18,11 +18,11 @@ extension UnsafeRawBufferPointer {
         return true
     }
 
-    public func equalsIgnoringCase(_ slice: ByteSlice, _ text: UnsafeRawBufferPointer) -> Bool {
+    public func equalsIgnoringCase(_ slice: HeadByteRange, _ text: UnsafeRawBufferPointer) -> Bool {
         equalsIgnoringCase(slice.range, text)
     }
 
-    public func equalsIgnoringCase(_ slice: ByteSlice, _ text: StaticString) -> Bool {
+    public func equalsIgnoringCase(_ slice: HeadByteRange, _ text: StaticString) -> Bool {
         slice.count == text.utf8CodeUnitCount
             && equalsIgnoringCase(slice, UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }

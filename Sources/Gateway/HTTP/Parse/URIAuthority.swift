@@ -7,13 +7,13 @@ struct URIAuthority {
     /// The length limit for a host name that RFC 3986 section 3.2.2 recommends.
     private static let maxHostBytes = 255
 
-    private(set) var text: ByteSlice
+    private(set) var text: HeadByteRange
     /// The host without the port. An IPv6 address keeps its brackets.
-    private(set) var host: ByteSlice
+    private(set) var host: HeadByteRange
     private(set) var isNormalized: Bool
 
     /// Parses an authority, which must span all of `slice`.
-    static func parse(_ bytes: RawSpan, _ slice: ByteSlice) throws(HeadParseError) -> URIAuthority {
+    static func parse(_ bytes: RawSpan, _ slice: HeadByteRange) throws(HeadParseError) -> URIAuthority {
         guard !slice.isEmpty else { throw .invalid(.invalidHost) }
         var isNormalized = true
         let hostEnd =
@@ -24,14 +24,14 @@ struct URIAuthority {
             return try firstAddress(bytes, of: slice)
         }
         return URIAuthority(
-            text: slice, host: ByteSlice(from: slice.start, to: hostEnd),
+            text: slice, host: HeadByteRange(from: slice.start, to: hostEnd),
             isNormalized: isNormalized && ByteScanner.byte(bytes, hostEnd &- 1) != .period)
     }
 
     /// Parses an authority that is a comma-separated list of IPv4 addresses and returns the first, so that no backend
     /// sees the list. A gRPC client with the target `ipv4:A,B` sends such an authority.
     @inline(never)
-    private static func firstAddress(_ bytes: RawSpan, of list: ByteSlice) throws(HeadParseError) -> URIAuthority {
+    private static func firstAddress(_ bytes: RawSpan, of list: HeadByteRange) throws(HeadParseError) -> URIAuthority {
         var firstComma: Int?
         for index in list.range {
             let byte = ByteScanner.byte(bytes, index)
@@ -42,18 +42,18 @@ struct URIAuthority {
             }
         }
         guard let firstComma else { throw .invalid(.invalidHost) }
-        var first = try parse(bytes, ByteSlice(from: list.start, to: firstComma))
+        var first = try parse(bytes, HeadByteRange(from: list.start, to: firstComma))
         first.isNormalized = false
         return first
     }
 
-    private static func nameEnd(_ bytes: RawSpan, _ slice: ByteSlice, _ isNormalized: inout Bool) -> Int {
+    private static func nameEnd(_ bytes: RawSpan, _ slice: HeadByteRange, _ isNormalized: inout Bool) -> Int {
         var index = ByteScanner.plainTokenEnd(bytes, from: slice.start)
         while index < slice.end {
             let byte = ByteScanner.byte(bytes, index)
             if byte == .percent {
                 isNormalized = false
-            } else if !ByteSet.registeredName.contains(byte) {
+            } else if !ASCIICharacterSet.registeredName.contains(byte) {
                 break
             }
             index = ByteScanner.plainTokenEnd(bytes, from: index + 1)
@@ -63,9 +63,9 @@ struct URIAuthority {
 
     /// Returns the index after the closing bracket of an IPv6 literal. The address is not validated fully, because it
     /// is only ever compared as text.
-    private static func ipv6LiteralEnd(_ bytes: RawSpan, _ slice: ByteSlice) throws(HeadParseError) -> Int {
+    private static func ipv6LiteralEnd(_ bytes: RawSpan, _ slice: HeadByteRange) throws(HeadParseError) -> Int {
         var index = slice.start + 1
-        while index < slice.end, ByteSet.ipv6.contains(ByteScanner.byte(bytes, index)) { index += 1 }
+        while index < slice.end, ASCIICharacterSet.ipv6.contains(ByteScanner.byte(bytes, index)) { index += 1 }
         guard index < slice.end, ByteScanner.byte(bytes, index) == 0x5d, index > slice.start + 2 else {
             throw .invalid(.invalidHost)
         }
@@ -98,7 +98,7 @@ struct URIAuthority {
                 else { throw .invalid(.invalidHost) }
                 let value = high << 4 | low
                 if value < 0x80 {
-                    guard ByteSet.registeredName.contains(value) else { throw .invalid(.invalidHost) }
+                    guard ASCIICharacterSet.registeredName.contains(value) else { throw .invalid(.invalidHost) }
                     byte = value
                     read += 2
                 }
@@ -109,11 +109,11 @@ struct URIAuthority {
         // Strip a single trailing dot, which denotes the DNS root. Several trailing dots do not, so they are left
         // alone.
         if end > host.start + 1, buffer[end - 1] == .period, buffer[end - 2] != .period { end -= 1 }
-        let name = ByteSlice(from: host.start, to: end)
+        let name = HeadByteRange(from: host.start, to: end)
         for index in host.end..<text.end {
             buffer[end] = buffer[index]
             end += 1
         }
-        return URIAuthority(text: ByteSlice(from: text.start, to: end), host: name, isNormalized: true)
+        return URIAuthority(text: HeadByteRange(from: text.start, to: end), host: name, isNormalized: true)
     }
 }

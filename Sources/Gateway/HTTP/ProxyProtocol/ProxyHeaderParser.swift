@@ -60,13 +60,13 @@ public enum ProxyHeaderParser {
         return .complete(ProxyHeader(byteCount: end + 2, client: SocketAddress(ip: client, port: port)))
     }
 
-    private static func isEqual(_ bytes: RawSpan, _ slice: ByteSlice, _ text: StaticString) -> Bool {
+    private static func isEqual(_ bytes: RawSpan, _ slice: HeadByteRange, _ text: StaticString) -> Bool {
         guard slice.range.count == text.utf8CodeUnitCount else { return false }
         return slice.range.allSatisfy { ByteScanner.byte(bytes, $0) == text.utf8Start[$0 - slice.start] }
     }
 
     /// Parses a decimal port number. Leading zeros are invalid.
-    private static func parsePort(_ bytes: RawSpan, _ slice: ByteSlice) -> UInt16? {
+    private static func parsePort(_ bytes: RawSpan, _ slice: HeadByteRange) -> UInt16? {
         guard slice.count <= 5, slice.count == 1 || ByteScanner.byte(bytes, slice.start) != UInt8(ascii: "0") else {
             return nil
         }
@@ -132,10 +132,10 @@ private struct SpaceSeparatedTokenizer {
     let end: Int
 
     /// Returns the next token, or nil if that token is empty or none is left.
-    mutating func next(_ bytes: RawSpan) -> ByteSlice? {
+    mutating func next(_ bytes: RawSpan) -> HeadByteRange? {
         let start = position
         while position < end, ByteScanner.byte(bytes, position) != .space { position += 1 }
-        let token = ByteSlice(from: min(start, end), to: min(position, end))
+        let token = HeadByteRange(from: min(start, end), to: min(position, end))
         // Advance even past the last token, so that `isAtEnd` is false if the line has a trailing space.
         position += 1
         return token.isEmpty ? nil : token

@@ -6,7 +6,7 @@ public struct LinearRegex: Sendable {
     static let maxPositions = 128
 
     struct Position: Sendable {
-        var bytes: ByteClass
+        var bytes: RegexByteClass
         /// The positions in the regular expression (NFA states) that may match the byte after this position's.
         var follow = RegexPositionSet()
     }
@@ -199,7 +199,7 @@ struct RegexPositionSet: Sendable {
 }
 
 /// A set of byte values, used as a character class in regular expressions.
-struct ByteClass: Sendable {
+struct RegexByteClass: Sendable {
     private var words: InlineArray<4, UInt64> = [0, 0, 0, 0]
 
     init() {}
@@ -211,11 +211,11 @@ struct ByteClass: Sendable {
     @inline(__always)
     func contains(_ byte: UInt8) -> Bool { words[Int(byte >> 6)] >> UInt64(byte & 63) & 1 == 1 }
 
-    mutating func formUnion(_ other: ByteClass) {
+    mutating func formUnion(_ other: RegexByteClass) {
         for index in words.indices { words[index] |= other.words[index] }
     }
 
-    var inverted: ByteClass {
+    var inverted: RegexByteClass {
         var inverted = self
         for index in words.indices { inverted.words[index] = ~words[index] }
         return inverted

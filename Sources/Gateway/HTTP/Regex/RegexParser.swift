@@ -20,7 +20,7 @@ public enum RegexSyntaxError: Error {
 }
 
 indirect enum RegexNode {
-    case byte(ByteClass)
+    case byte(RegexByteClass)
     case sequence([RegexNode])
     case alternation([RegexNode])
     /// Repeats a node between `from` and `to` times. If `to` is nil, there is no upper bound.
@@ -111,12 +111,12 @@ struct RegexParser {
         switch byte {
         case UInt8(ascii: "("): return try parseGroup()
         case UInt8(ascii: "["): return .byte(try parseCharacterClass())
-        case UInt8(ascii: "."): return .byte(ByteClass().inverted)
+        case UInt8(ascii: "."): return .byte(RegexByteClass().inverted)
         case .backslash: return .byte(try parseEscape())
         case UInt8(ascii: "*"), UInt8(ascii: "+"), UInt8(ascii: "?"), UInt8(ascii: "{"), UInt8(ascii: "}"),
             UInt8(ascii: "]"), UInt8(ascii: "^"), UInt8(ascii: "$"):
             throw .unexpected(RegexParser.character(byte))
-        default: return .byte(ByteClass(CollectionOfOne(byte)))
+        default: return .byte(RegexByteClass(CollectionOfOne(byte)))
         }
     }
 
@@ -136,8 +136,8 @@ struct RegexParser {
     }
 
     /// Parses a character class whose opening bracket has been consumed.
-    private mutating func parseCharacterClass() throws(RegexSyntaxError) -> ByteClass {
-        var set = ByteClass()
+    private mutating func parseCharacterClass() throws(RegexSyntaxError) -> RegexByteClass {
+        var set = RegexByteClass()
         let isInverted = remaining.first == UInt8(ascii: "^")
         if isInverted { remaining.removeFirst() }
         while let byte = remaining.popFirst(), byte != UInt8(ascii: "]") {
@@ -152,9 +152,9 @@ struct RegexParser {
                     throw .unsupported("[\(RegexParser.character(byte))-")
                 }
                 remaining.removeFirst(2)
-                set.formUnion(ByteClass(byte...end))
+                set.formUnion(RegexByteClass(byte...end))
             } else {
-                set.formUnion(ByteClass(CollectionOfOne(byte)))
+                set.formUnion(RegexByteClass(CollectionOfOne(byte)))
             }
             if remaining.isEmpty { throw .unterminated }
         }
@@ -162,15 +162,15 @@ struct RegexParser {
     }
 
     /// Parses an escape sequence whose backslash has been consumed.
-    private mutating func parseEscape() throws(RegexSyntaxError) -> ByteClass {
+    private mutating func parseEscape() throws(RegexSyntaxError) -> RegexByteClass {
         guard let byte = remaining.popFirst() else { throw .unterminated }
-        let digits = ByteClass(UInt8(ascii: "0")...UInt8(ascii: "9"))
-        let spaces = ByteClass("\t\n\u{b}\u{c}\r ".utf8)
+        let digits = RegexByteClass(UInt8(ascii: "0")...UInt8(ascii: "9"))
+        let spaces = RegexByteClass("\t\n\u{b}\u{c}\r ".utf8)
         var word = digits
         for range in [UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z")] {
-            word.formUnion(ByteClass(range))
+            word.formUnion(RegexByteClass(range))
         }
-        word.formUnion(ByteClass("_".utf8))
+        word.formUnion(RegexByteClass("_".utf8))
         switch byte {
         case UInt8(ascii: "d"): return digits
         case UInt8(ascii: "D"): return digits.inverted
@@ -182,7 +182,7 @@ struct RegexParser {
             guard !byte.isASCIILetterOrDigit, byte < 0x80 else {
                 throw .unsupported("\\" + RegexParser.character(byte))
             }
-            return ByteClass(CollectionOfOne(byte))
+            return RegexByteClass(CollectionOfOne(byte))
         }
     }
 }

@@ -7,14 +7,14 @@ enum TraceparentParser {
 
     /// Returns the request's trace ID, or nil unless the request has exactly one valid `traceparent` field.
     static func findTraceID(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
-    ) -> ByteSlice? {
-        var found: ByteSlice?
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
+    ) -> HeadByteRange? {
+        var found: HeadByteRange?
         for index in 0..<head.fieldCount where fields[index].known == .traceparent {
             if found != nil { return nil }
             let field = fields[index]
             if head.connectionNamesFields,
-                FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
+                HeaderFieldCopier.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
             {
                 return nil
             }
@@ -25,7 +25,7 @@ enum TraceparentParser {
     }
 
     /// Returns the trace ID within a `traceparent` value, or nil if the value is invalid.
-    static func traceID(_ bytes: RawSpan, _ value: ByteSlice) -> ByteSlice? {
+    static func traceID(_ bytes: RawSpan, _ value: HeadByteRange) -> HeadByteRange? {
         guard length...maxLength ~= Int(value.count) else { return nil }
         let start = value.start
         for index in 0..<length {
@@ -44,12 +44,12 @@ enum TraceparentParser {
                 return nil
             }
         }
-        let trace = ByteSlice(from: start + hyphens.0 + 1, to: start + hyphens.1)
-        let span = ByteSlice(from: start + hyphens.1 + 1, to: start + hyphens.2)
+        let trace = HeadByteRange(from: start + hyphens.0 + 1, to: start + hyphens.1)
+        let span = HeadByteRange(from: start + hyphens.1 + 1, to: start + hyphens.2)
         return isZero(bytes, trace) || isZero(bytes, span) ? nil : trace
     }
 
-    private static func isZero(_ bytes: RawSpan, _ digits: ByteSlice) -> Bool {
+    private static func isZero(_ bytes: RawSpan, _ digits: HeadByteRange) -> Bool {
         digits.range.allSatisfy { ByteScanner.byte(bytes, $0) == UInt8(ascii: "0") }
     }
 

@@ -9,7 +9,7 @@ import Posix
 public enum ForwardingFieldsWriter {
     @inline(__always)
     public static func write(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ context: ForwardingContext, to output: inout HeadWriter
     ) {
         if context.isFromCachePeer { return copyAll(head, source, fields, &output) }
@@ -25,7 +25,7 @@ public enum ForwardingFieldsWriter {
         let isHTTPSAtProxy =
             context.trustedField == .forwarded
             && ClientAddressResolver.isHTTPS(
-                source, fields, count: head.fieldCount, in: .forwarded, trusted: context.forwardedProxies)
+                source, fields, count: head.fieldCount, in: .forwarded, trusted: context.trustedProxies)
         writeProto(isHTTPSAtProxy ? .https : context.scheme, &output)
         writeHost(head, source, &output)
         if head.hasForwardedField { writeForwarded(head, source, fields, context, &output) }
@@ -33,7 +33,7 @@ public enum ForwardingFieldsWriter {
 
     @inline(never)
     private static func copyAll(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ output: inout HeadWriter
     ) {
         let all: InlineArray<5, KnownField> = [.realIP, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded]
@@ -43,7 +43,7 @@ public enum ForwardingFieldsWriter {
     /// Writes X-Forwarded-For for a request from a trusted proxy, with that proxy's address appended. The scheme and
     /// host that the proxy reported are preserved.
     private static func appendToXForwardedFor(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ context: ForwardingContext, _ output: inout HeadWriter
     ) {
         output.write("X-Forwarded-For: ")
@@ -74,7 +74,7 @@ public enum ForwardingFieldsWriter {
     /// Writes a Forwarded field with an element for this hop. Earlier elements are preserved if the request came from a
     /// proxy that is trusted for this field.
     private static func writeForwarded(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ context: ForwardingContext, _ output: inout HeadWriter
     ) {
         let isTrusted = context.trustedField == .forwarded
@@ -98,7 +98,7 @@ public enum ForwardingFieldsWriter {
 
     /// Writes the values of all lines of a field as one list, with a comma after each value.
     private static func copyValues(
-        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ output: inout HeadWriter
     ) {
         for index in 0..<head.fieldCount where shouldCopy(fields[index], known, head, source, fields) {
@@ -109,7 +109,7 @@ public enum ForwardingFieldsWriter {
 
     /// Copies all lines of a field. Returns false if there are none.
     private static func copyLines(
-        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ output: inout HeadWriter
     ) -> Bool {
         var isPresent = false
@@ -126,10 +126,10 @@ public enum ForwardingFieldsWriter {
     /// Returns whether `field` is of the kind `known`, has a value, and is not named in Connection.
     private static func shouldCopy(
         _ field: HeaderField, _ known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
-        _ fields: borrowing FieldTable
+        _ fields: borrowing HeaderFieldTable
     ) -> Bool {
         guard field.known == known, !field.value.isEmpty else { return false }
         return !head.connectionNamesFields
-            || !FieldForwarder.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
+            || !HeaderFieldCopier.isNamedInConnection(field.name, source, fields, count: head.fieldCount)
     }
 }

@@ -52,7 +52,7 @@ public struct HeadWriter {
     }
 
     @inline(__always)
-    public mutating func write(_ slice: ByteSlice, of source: UnsafeRawBufferPointer) {
+    public mutating func write(_ slice: HeadByteRange, of source: UnsafeRawBufferPointer) {
         write(slice.start..<slice.end, of: source)
     }
 

@@ -36,7 +36,7 @@ package struct ACMEChallenge: Equatable, Sendable {
     fileprivate var route: Route {
         var route = Route(
             name: "acme-challenge", paths: ["/.well-known/acme-challenge/\(token)"], pathType: .exact, everyHost: true,
-            action: .respond(RouteResponse(body: Template(keyAuthorization), type: "application/octet-stream")))
+            action: .respond(FixedRouteResponse(body: Template(keyAuthorization), type: "application/octet-stream")))
         route.precedesRedirects = true
         return route
     }

@@ -1,13 +1,13 @@
 import Posix
 
 /// The sequence number of a configuration that the cluster has agreed on. The first is 1.
-package struct Revision: Comparable, Sendable, CustomStringConvertible {
+package struct ConfigurationRevision: Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
     /// The revision before any configuration has been applied.
-    package static let none = Revision(0)
-    package var next: Revision { Revision(number + 1) }
-    package static func < (left: Revision, right: Revision) -> Bool { left.number < right.number }
+    package static let none = ConfigurationRevision(0)
+    package var next: ConfigurationRevision { ConfigurationRevision(number + 1) }
+    package static func < (left: ConfigurationRevision, right: ConfigurationRevision) -> Bool { left.number < right.number }
     package var description: String { String(number) }
 }
 
@@ -35,7 +35,7 @@ package struct BackendKey: Hashable, Comparable, Sendable, CustomStringConvertib
 }
 
 /// The administrative mode that an operator has set for a backend. The raw value is the name in the API.
-package enum BackendMode: String, Codable, Hashable, Sendable, CaseIterable {
+package enum BackendAdminMode: String, Codable, Hashable, Sendable, CaseIterable {
     case enabled
     /// The backend gets no new requests, and in-flight requests are allowed to finish.
     case draining

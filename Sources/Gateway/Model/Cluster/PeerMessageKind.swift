@@ -1,6 +1,6 @@
 /// The first byte of a message that one node sends to another outside the Raft log.
 ///
-/// A `MigrationMessage` has no kind byte. It starts with its format version, which is lower than all of these values.
+/// A `ConnectionMigrationMessage` has no kind byte. It starts with its format version, which is lower than all of these values.
 package enum PeerMessageKind: UInt8 {
     case reportExtension = 0xF0
     case rateLimits = 0xF1

@@ -22,17 +22,17 @@ package struct ACMESettings: Equatable, Sendable {
     /// The host names to certify. If the list is empty, the hosts of the listener's routes are used.
     package var names: [String]
     /// The path of a file with the CA certificates that verify the ACME server, or nil for the system's trust store.
-    package var authority: String?
+    package var caFile: String?
     package var externalAccount: ExternalAccount?
 
     package init(
-        email: String? = nil, directory: String? = nil, names: [String] = [], authority: String? = nil,
+        email: String? = nil, directory: String? = nil, names: [String] = [], caFile: String? = nil,
         externalAccount: ExternalAccount? = nil
     ) {
         self.email = email
         self.directory = directory
         self.names = names
-        self.authority = authority
+        self.caFile = caFile
         self.externalAccount = externalAccount
     }
 
@@ -95,8 +95,8 @@ extension GatewayConfiguration {
     /// The ACME challenge types that the configured listeners can respond to, in order of preference.
     package var supportedChallenges: [ACMEChallenge.Kind] {
         var kinds: [ACMEChallenge.Kind] = []
-        if listeners.contains(where: { $0.tls == nil && $0.proxies.isEmpty }) { kinds.append(.http) }
-        if listeners.contains(where: { $0.tls?.acme != nil && $0.proxies.isEmpty }) { kinds.append(.tls) }
+        if listeners.contains(where: { $0.tls == nil && $0.proxyProtocolSources.isEmpty }) { kinds.append(.http) }
+        if listeners.contains(where: { $0.tls?.acme != nil && $0.proxyProtocolSources.isEmpty }) { kinds.append(.tls) }
         return kinds
     }
 }

@@ -10,11 +10,11 @@ package struct ClientPolicy: Equatable, Sendable {
     package var trustedProxies: [IPNetwork]
     /// The header in which trusted proxies pass the client's address.
     package var forwardedField: ClientAddressField
-    package var halfClose: HalfClose
+    package var halfClose: ClientHalfClosePolicy
 
     package init(
         limits: ClientLimits = .standard, timeouts: ClientTimeouts = .standard, trustedProxies: [IPNetwork] = [],
-        forwardedField: ClientAddressField = .xForwardedFor, halfClose: HalfClose = .abort
+        forwardedField: ClientAddressField = .xForwardedFor, halfClose: ClientHalfClosePolicy = .abort
     ) {
         self.limits = limits
         self.timeouts = timeouts
@@ -29,7 +29,7 @@ package struct ClientPolicy: Equatable, Sendable {
 
 /// The policy for a client that half-closes its connection before it has a response. The raw value is the keyword in
 /// the gateway file.
-package enum HalfClose: String, Hashable, Sendable, CaseIterable {
+package enum ClientHalfClosePolicy: String, Hashable, Sendable, CaseIterable {
     /// Treats the client as gone and cancels its request, at the backend too.
     case abort
     /// Assumes that the client is still reading and completes the response.

@@ -47,7 +47,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
 
     /// The maximum number of each kind of item in one gateway file.
     package enum Limit {
-        package static let virtualAddresses = VirtualIPClaimState.maxAddresses
+        package static let virtualAddresses = VirtualIPClaimStateMachine.maxAddresses
         package static let listeners = 16
         package static let routes = 10_000
         package static let policies = 100
@@ -70,19 +70,19 @@ package struct Listener: Equatable, Sendable {
     package var redirectTo: String?
     /// The networks of the load balancers that may connect, each of which must send a PROXY header. If the list is
     /// empty, anyone may connect and the PROXY protocol is off.
-    package var proxies: [IPNetwork]
+    package var proxyProtocolSources: [IPNetwork]
     /// Whether the listener serves HTTP/2. If nil, it does so only with TLS.
     package var http2: Bool?
 
     package init(
-        name: String, port: UInt16, tls: ListenerTLS? = nil, redirectTo: String? = nil, proxies: [IPNetwork] = [],
+        name: String, port: UInt16, tls: ListenerTLS? = nil, redirectTo: String? = nil, proxyProtocolSources: [IPNetwork] = [],
         http2: Bool? = nil
     ) {
         self.name = name
         self.port = port
         self.tls = tls
         self.redirectTo = redirectTo
-        self.proxies = proxies
+        self.proxyProtocolSources = proxyProtocolSources
         self.http2 = http2
     }
 

@@ -4,7 +4,7 @@ import Posix
 /// node that read them.
 package struct JWKS: Equatable, Sendable {
     package enum Limit {
-        package static let keys = VerificationKeySet.maxKeys
+        package static let keys = JWTVerificationKeySet.maxKeys
         package static let nameBytes = 1024
         package static let keyBytes = 8192
         package static let bytes = 64 << 10
@@ -33,7 +33,7 @@ package struct JWKS: Equatable, Sendable {
     package init(_ keys: [Key]) { self.keys = keys }
 
     /// Returns nil if the keys exceed the size limits or include a symmetric secret.
-    package init?(_ keys: VerificationKeySet) {
+    package init?(_ keys: JWTVerificationKeySet) {
         var publicKeys: [Key] = []
         for key in keys.all {
             guard let publicKey = key.publicKey else { return nil }
@@ -47,16 +47,16 @@ package struct JWKS: Equatable, Sendable {
     }
 }
 
-extension VerificationKeySet {
+extension JWTVerificationKeySet {
     /// Parses keys from another node, skipping those whose algorithm this version of gwnode does not support.
-    package init(_ publicKeys: JWKS) throws(VerificationKeyError) {
-        var keys: [VerificationKey] = []
+    package init(_ publicKeys: JWKS) throws(JWTVerificationKeyError) {
+        var keys: [JWTVerificationKey] = []
         for key in publicKeys.keys {
             let algorithm = key.algorithm.flatMap { JWTAlgorithm(rawValue: $0) }
             if algorithm == nil, key.algorithm != nil { continue }
-            keys.append(try VerificationKey(publicKey: key.publicKey, id: key.id, algorithm: algorithm))
+            keys.append(try JWTVerificationKey(publicKey: key.publicKey, id: key.id, algorithm: algorithm))
         }
-        guard !keys.isEmpty else { throw VerificationKeyError("there is no key that can verify signatures") }
+        guard !keys.isEmpty else { throw JWTVerificationKeyError("there is no key that can verify signatures") }
         self.init(keys)
     }
 }

@@ -61,6 +61,6 @@ enum PublicKeyParameters {
         guard EVP_PKEY_fromdata_init(context) == 1,
             EVP_PKEY_fromdata(context, &key, gw_public_key_selection(), parameters) == 1
         else { return nil }
-        return key.map(VerificationKey.derEncoding)
+        return key.map(JWTVerificationKey.derEncoding)
     }
 }

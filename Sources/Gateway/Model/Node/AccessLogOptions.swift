@@ -8,12 +8,12 @@ package struct AccessLogOptions: Equatable, Sendable {
     }
 
     package var destination: Destination
-    package var content: AccessLogContent
+    package var content: AccessLogContentSettings
     /// The capacity of each worker's log queue, which must be a power of two. A line that does not fit is dropped and
     /// counted.
     package var queueBytes: Int
 
-    package init(destination: Destination, content: AccessLogContent, queueBytes: Int = 1 << 20) {
+    package init(destination: Destination, content: AccessLogContentSettings, queueBytes: Int = 1 << 20) {
         precondition(queueBytes >= AccessLogOptions.maxLineBytes && queueBytes & (queueBytes - 1) == 0)
         self.destination = destination
         self.content = content
@@ -22,7 +22,7 @@ package struct AccessLogOptions: Equatable, Sendable {
 }
 
 /// Selects which requests appear in the access log and what is logged about them.
-package struct AccessLogContent: Equatable, Sendable {
+package struct AccessLogContentSettings: Equatable, Sendable {
     package var format: AccessLogFormat
     /// The fields of a JSON log line, in order. The other formats have fixed fields.
     package var fields: [AccessLogField]
@@ -38,7 +38,7 @@ package struct AccessLogContent: Equatable, Sendable {
         self.successPercent = successPercent
     }
 
-    package static let standard = AccessLogContent(format: .combined)
+    package static let standard = AccessLogContentSettings(format: .combined)
 }
 
 /// A field of a JSON access log line. The raw value is its name in the line and in the node configuration file.
@@ -57,7 +57,7 @@ package struct AccessLogCaptureSet: OptionSet {
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    package init(_ content: AccessLogContent) {
+    package init(_ content: AccessLogContentSettings) {
         switch content.format {
         case .common: self = .consumer
         case .combined: self = [.refererAndUserAgent, .consumer]

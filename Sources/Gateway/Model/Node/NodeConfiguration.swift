@@ -35,8 +35,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// The path of the file with the key that encrypts secrets in the replicated state, resolved like `dataDirectory`.
     /// If nil, a file in the data directory is used.
     package var encryptionKey: String?
-    package var virtualAddress: VirtualAddressProvider
-    package var timing: TimingProfile
+    package var virtualAddress: VirtualIPProviderSettings
+    package var timing: FailoverTimingProfile
     /// The time that requests in flight get to finish before a planned move of the virtual addresses.
     package var moveTimeout: Nanoseconds
     /// The time that the old process gets after an in-place upgrade to finish work that the new process cannot take
@@ -52,7 +52,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var gatewayFile: String?
     /// The number of worker threads, 1…256, or nil for one per processor.
     package var workers: Int?
-    package var engine: EngineKind
+    package var engine: IOEngineKind
     package var limits: NodeLimits
     /// The access log settings, or nil if requests are not logged. A file path is resolved like `dataDirectory`.
     package var accessLog: AccessLogOptions?
@@ -94,11 +94,11 @@ package struct NodeConfiguration: Equatable, Sendable {
         admin: AdminAddress, adminSocket: AdminSocketPermissions = .standard, adminToken: String? = nil,
         adminTLS: Bool = false, peers: [Peer],
         join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
-        virtualAddress: VirtualAddressProvider = .none, timing: TimingProfile = .lan,
+        virtualAddress: VirtualIPProviderSettings = .none, timing: FailoverTimingProfile = .lan,
         moveTimeout: Nanoseconds = Self.defaultMoveTimeout,
         upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
-        workers: Int? = nil, engine: EngineKind = .auto, limits: NodeLimits = .standard,
+        workers: Int? = nil, engine: IOEngineKind = .auto, limits: NodeLimits = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
         logLevel: Log.Level = .info,
         logFormat: LogFormat = .text
@@ -156,20 +156,20 @@ package struct NodeConfiguration: Equatable, Sendable {
 }
 
 /// The mechanism by which a node claims and releases virtual addresses.
-package enum VirtualAddressProvider: Equatable, Sendable {
+package enum VirtualIPProviderSettings: Equatable, Sendable {
     /// Uses virtual addresses in 127.0.0.0/8, on which only the node that currently owns them listens. This needs no
     /// privileges and suits a cluster on one machine.
     case loopback
     /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN.
     case netlink(interface: String)
     /// Runs a command of the operator to claim and release the virtual addresses.
-    case exec(AddressHookSettings)
+    case exec(VirtualIPHookSettings)
     /// This node never serves the virtual addresses.
     case none
 }
 
 /// A preset of failure detection timings for a kind of network. The raw value is the keyword in the node file.
-package enum TimingProfile: String, Hashable, Sendable, CaseIterable {
+package enum FailoverTimingProfile: String, Hashable, Sendable, CaseIterable {
     /// The failure detection timing for nodes on one switch whose hosts allow real-time scheduling.
     case fast
     /// The failure detection timing for nodes on one switch or in one rack.

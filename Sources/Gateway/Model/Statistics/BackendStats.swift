@@ -4,11 +4,11 @@ package struct BackendStats: Sendable {
     package var activeRequests: Int
     package var isAvoided: Bool
     package var ejections: Int
-    package var failureKinds: [PassiveFailure.Kind: UInt64]
+    package var failureKinds: [PassiveHealthFailure.Kind: UInt64]
 
     package init(
         requests: Int, failures: Int, activeRequests: Int, isAvoided: Bool, ejections: Int = 0,
-        failureKinds: [PassiveFailure.Kind: UInt64] = [:]
+        failureKinds: [PassiveHealthFailure.Kind: UInt64] = [:]
     ) {
         self.requests = requests
         self.failures = failures

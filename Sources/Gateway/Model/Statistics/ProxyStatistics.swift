@@ -39,7 +39,7 @@ package struct ProxyStatistics: Sendable {
     package var http2Requests: UInt64 = 0
     package var http2Connections: Int = 0
     /// The number of HTTP/2 connections that were closed by flood protection, by kind of flood.
-    package var floods: [FloodKind: UInt64] = [:]
+    package var floods: [HTTP2FloodKind: UInt64] = [:]
     package var compressionInputBytes: UInt64 = 0
     package var compressionOutputBytes: UInt64 = 0
     /// The number of responses that were sent uncompressed because all compressors were in use.
@@ -53,7 +53,7 @@ package struct ProxyStatistics: Sendable {
     package var peerFetchesFailed: UInt64 = 0
     package var cachedResponses: Int = 0
     package var cachedBytes: Int = 0
-    package var moved = MovedConnectionCounts()
+    package var moved = MigratedConnectionCounts()
     package var rebuilt = RebuiltConnectionCounts()
 
     /// The number of access log lines that were dropped, across all workers, because the log could not keep up.

@@ -3,7 +3,7 @@ package struct UpstreamQueueStatus: Equatable, Sendable {
     package var upstream: String
     /// The number of queued requests, which is at least one.
     package var waiting: Int
-    /// Whether the upstream has reached `LoadLimits.requests`. If not, each backend is at its own limit or unreachable.
+    /// Whether the upstream has reached `UpstreamConcurrencyLimits.requests`. If not, each backend is at its own limit or unreachable.
     package var isUpstreamFull: Bool
 
     package init(upstream: String, waiting: Int, isUpstreamFull: Bool) {
@@ -14,7 +14,7 @@ package struct UpstreamQueueStatus: Equatable, Sendable {
 
     /// Describes why the requests are queued: the limit that was reached and its value, or that no backend is
     /// reachable.
-    package func reason(of limits: LoadLimits) -> String {
+    package func reason(of limits: UpstreamConcurrencyLimits) -> String {
         if isUpstreamFull, let limit = limits.requests { return "limits.requests (\(limit)) is reached" }
         if let limit = limits.requestsPerBackend {
             return "each backend has reached limits.requestsPerBackend (\(limit)) or is unreachable"

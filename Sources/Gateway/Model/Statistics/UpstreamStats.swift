@@ -28,8 +28,8 @@ package struct UpstreamStats: Equatable, Sendable {
     /// are excluded, as are immediate local responses, which say nothing about the backends.
     package var durations = LatencyHistogram()
     /// The number of requests that got no complete response from a backend, indexed by the raw value of the
-    /// `FailureReason`.
-    package var failures = [UInt64](repeating: 0, count: FailureReason.allCases.count)
+    /// `RequestFailureReason`.
+    package var failures = [UInt64](repeating: 0, count: RequestFailureReason.allCases.count)
 
     package init() {}
 

@@ -59,8 +59,8 @@ struct AccessLogEntry {
     /// Copies the logged parts of a parsed request head into the access log entry. The logged path is the one that
     /// backends receive.
     mutating func capture(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ trace: RequestTrace, _ format: AccessLogFormat, _ captures: AccessLogCaptureSet
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ trace: RequestTraceContext, _ format: AccessLogFormat, _ captures: AccessLogCaptureSet
     ) {
         // Rebuild the request line from its parsed parts, starting with the end offset of the request target.
         let target = head.hasQuery ? head.query.end : head.isAsterisk ? head.methodName.end + 2 : head.path.end
@@ -95,7 +95,7 @@ struct AccessLogEntry {
     }
 
     private mutating func captureIDs(
-        _ trace: RequestTrace, _ source: UnsafeRawBufferPointer, _ format: AccessLogFormat
+        _ trace: RequestTraceContext, _ source: UnsafeRawBufferPointer, _ format: AccessLogFormat
     ) {
         switch trace.requestID {
         case .untouched: break
@@ -128,7 +128,7 @@ struct AccessLogEntry {
     }
 
     private mutating func captureRefererAndUserAgent(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ format: AccessLogFormat
     ) {
         let bytes = source.bytes

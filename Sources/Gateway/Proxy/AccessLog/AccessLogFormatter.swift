@@ -8,7 +8,7 @@ enum AccessLogFormatter {
     /// Formats one log line into `buffer`, which must hold `maxLineBytes`, and returns the bytes of the line.
     static func write(
         _ entry: AccessLogEntry, client: IPAddress, duration: Nanoseconds, _ timestamp: AccessLogTimestamp,
-        _ content: AccessLogContent, into buffer: UnsafeMutableRawBufferPointer
+        _ content: AccessLogContentSettings, into buffer: UnsafeMutableRawBufferPointer
     ) -> UnsafeRawBufferPointer {
         var output = HeadWriter(buffer)
         switch content.format {

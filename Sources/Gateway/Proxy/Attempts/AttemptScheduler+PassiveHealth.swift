@@ -22,7 +22,7 @@ extension AttemptScheduler {
     }
 
     /// Records a failure of the backend of `attempt`, and avoids or ejects that backend if warranted.
-    func recordFailure(_ failure: PassiveFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant) {
+    func recordFailure(_ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant) {
         guard attempt.backendIndex >= 0, let upstream = attempts.upstream, let table = attempts.routingTable else {
             return
         }
@@ -49,7 +49,7 @@ extension AttemptScheduler {
         }
         // Count only reachable backends, so that the last reachable one is never ejected.
         let otherReachable = upstream.pointee.usableCount - (backend.pointee.counters.pointee.isReachable() ? 1 : 0)
-        let ejections = table.runtime(upstream: upstreamIndex).ejections(
+        let ejections = table.runtime(upstream: upstreamIndex).recordFailure(
             after: failure, of: backend.pointee.runtimeID, consecutiveFailures: count,
             among: max(0, otherReachable) + 1,
             upstream.pointee.ejection, at: now
@@ -68,7 +68,7 @@ extension AttemptScheduler {
 
     /// Logs a backend failure that may cause a 502, at a limited rate. Error statuses are skipped because they are the
     /// backend's own responses, and TLS handshake failures are logged elsewhere.
-    func logFailure(_ failure: PassiveFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant) {
+    func logFailure(_ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant) {
         guard attempt.backendIndex >= 0, failure.kind != .status, failure.kind != .tlsFailed,
             let upstream = attempts.upstream,
             let runtime = attempts.routingTable?.runtime(

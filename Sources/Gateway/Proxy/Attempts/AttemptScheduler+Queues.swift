@@ -7,7 +7,7 @@ import Synchronization
 extension AttemptScheduler {
     /// Counts the request against the upstream's concurrency limit. Returns false if it has to be queued.
     @inline(__always)
-    func acquirePermit(_ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>) -> Bool {
+    func acquirePermit(_ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>) -> Bool {
         if !upstream.pointee.limits.isSet { return true }
         // A request that was woken from the queue goes first. Any other request must line up behind the queued ones.
         guard attempts.wait.isWoken || upstream.pointee.gate.pointee.queueLength == 0,
@@ -29,8 +29,8 @@ extension AttemptScheduler {
 
     @inline(never)
     func queueForCapacity(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, for owner: AttemptOwner, at now: Instant
-    ) -> AttemptDecision {
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+    ) -> BackendAttemptDecision {
         if !attempts.wait.isForCapacity {
             attempts.wait.isForCapacity = true
             attempts.wait.deadline = now + upstream.pointee.limits.queueTimeout
@@ -49,8 +49,8 @@ extension AttemptScheduler {
     /// Adds the request to the upstream's queue, unless that is full. A request that was queued before regains its
     /// position and keeps its deadline.
     func enqueue(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, for owner: AttemptOwner, at now: Instant
-    ) -> AttemptDecision {
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+    ) -> BackendAttemptDecision {
         let (gate, ticket) = (upstream.pointee.gate, attempts.wait.ticket)
         if attempts.current.holdsPermit {
             attempts.current.holdsPermit = false
@@ -67,19 +67,19 @@ extension AttemptScheduler {
             }
             attempts.wait.ticket = waiter.ticket
         } else {
-            gate.pointee.requeue(RequestQueue.Waiter(worker: worker, request: owner.slot, ticket: ticket))
+            gate.pointee.requeue(UpstreamRequestQueue.Waiter(worker: worker, request: owner.slot, ticket: ticket))
         }
         return continueWaiting(attempts, at: now)
     }
 
-    private func continueWaiting(_ attempts: Attempts, at now: Instant) -> AttemptDecision {
+    private func continueWaiting(_ attempts: Attempts, at now: Instant) -> BackendAttemptDecision {
         let remaining = attempts.wait.deadline - now
-        return .wait(attempts.wait.isForBackend ? min(remaining, OutageProber.probeInterval) : remaining)
+        return .wait(attempts.wait.isForBackend ? min(remaining, UpstreamOutageProber.probeInterval) : remaining)
     }
 
     /// Handles the timer of a queued request: wakes requests that may probe a backend, and fails this one if its
     /// deadline has passed.
-    func checkQueued(_ attempts: Attempts, at now: Instant) -> AttemptDecision {
+    func checkQueued(_ attempts: Attempts, at now: Instant) -> BackendAttemptDecision {
         guard let upstream = attempts.upstream else { return .unavailable }
         let isForBackend = attempts.wait.isForBackend
         if isForBackend {
@@ -100,7 +100,7 @@ extension AttemptScheduler {
         postWakeup(waiter, table.runtime(upstream: upstream.pointee.index))
     }
 
-    private func postWakeup(_ waiter: RequestQueue.Waiter, _ upstream: UpstreamRuntime) {
+    private func postWakeup(_ waiter: UpstreamRequestQueue.Waiter, _ upstream: SharedUpstreamState) {
         if !allWorkers[waiter.worker].mailbox.post(.wakeQueued(waiter, upstream)) {
             Log.error("proxy: cannot wake a queued request: a worker is stuck and its mailbox is full")
         }
@@ -108,7 +108,7 @@ extension AttemptScheduler {
 
     /// Marks a request in the upstream's queue as woken. If the request has ended since the wakeup was posted, wakes
     /// the next queued request instead and returns false.
-    func acceptWakeup(_ attempts: inout Attempts, as waiter: RequestQueue.Waiter, at upstream: UpstreamRuntime) -> Bool
+    func acceptWakeup(_ attempts: inout Attempts, as waiter: UpstreamRequestQueue.Waiter, at upstream: SharedUpstreamState) -> Bool
     {
         // The wakeup may be stale: the request slot may now hold another request, which could even have the same queue
         // ticket at a different upstream.

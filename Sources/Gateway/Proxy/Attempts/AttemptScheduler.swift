@@ -4,7 +4,7 @@ import Posix
 import Synchronization
 
 /// Decides which backend gets a request's next attempt and when: load balancing, retries, concurrency limits and
-/// outages. It does no I/O; the worker carries out each `AttemptDecision`.
+/// outages. It does no I/O; the worker carries out each `BackendAttemptDecision`.
 struct AttemptScheduler {
     /// The index of the worker that owns this scheduler.
     let worker: Int
@@ -16,7 +16,7 @@ struct AttemptScheduler {
     var random: RandomSource
 
     /// Picks a backend and starts an attempt there, or else queues, delays or fails the request.
-    mutating func selectBackend(_ attempts: inout Attempts, for owner: AttemptOwner, at now: Instant) -> AttemptDecision
+    mutating func selectBackend(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant) -> BackendAttemptDecision
     {
         guard let upstream = attempts.upstream else { return .unavailable }
         guard acquirePermit(&attempts, upstream) else {
@@ -51,7 +51,7 @@ struct AttemptScheduler {
 
     @inline(__always)
     private func startAttempt(
-        _ attempts: inout Attempts, at backendIndex: Int32, _ upstream: UnsafePointer<UpstreamTable>, isRetried: Bool,
+        _ attempts: inout Attempts, at backendIndex: Int32, _ upstream: UnsafePointer<CompiledUpstream>, isRetried: Bool,
         _ now: Instant
     ) {
         if attempts.wait.ticket != 0 {
@@ -87,7 +87,7 @@ struct AttemptScheduler {
     // MARK: - Retries
 
     /// Retries immediately or after a backoff, or fails the request if its attempts or the retry budget are used up.
-    mutating func retry(_ attempts: inout Attempts, for owner: AttemptOwner, at now: Instant) -> AttemptDecision {
+    mutating func retry(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant) -> BackendAttemptDecision {
         guard let upstream = attempts.upstream else { return .unavailable }
         if attempts.count > upstream.pointee.retries {
             return attempts.retryCost == .none ? retryUnseen(&attempts, upstream, for: owner, at: now) : .unavailable
@@ -102,8 +102,8 @@ struct AttemptScheduler {
     /// Continues retrying a request that has used all its attempts without reaching any backend. Such attempts put no
     /// load on backends, so they are limited only by `waitForBackend`.
     private mutating func retryUnseen(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, for owner: AttemptOwner, at now: Instant
-    ) -> AttemptDecision {
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+    ) -> BackendAttemptDecision {
         let wait = upstream.pointee.retry.waitForBackend
         let isOutage = upstream.pointee.outageStart != nil
         if isOutage { setOutageDeadline(&attempts, upstream, at: now) }
@@ -119,8 +119,8 @@ struct AttemptScheduler {
 
     /// Delays the next attempt of a request that has already tried every reachable backend, since the cause of its
     /// failures may be transient.
-    mutating func backOffBeforeSameBackend(_ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>)
-        -> AttemptDecision
+    mutating func backOffBeforeSameBackend(_ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>)
+        -> BackendAttemptDecision
     {
         releasePermit(&attempts)
         attempts.tried = TriedBackends()
@@ -136,7 +136,7 @@ struct AttemptScheduler {
         return chargeRetryBudget(attempts, upstream, at: now)
     }
 
-    private func chargeRetryBudget(_ attempts: Attempts, _ upstream: UnsafePointer<UpstreamTable>, at now: Instant)
+    private func chargeRetryBudget(_ attempts: Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant)
         -> Bool
     {
         attempts.routingTable?.runtime(upstream: upstream.pointee.index)
@@ -147,7 +147,7 @@ struct AttemptScheduler {
 
     /// Picks another backend for a hedged attempt and reserves capacity there. Returns nil if none is available or the
     /// retry budget is exhausted.
-    mutating func reserveHedgeBackend(_ attempts: inout Attempts, for owner: AttemptOwner, at now: Instant) -> Int32? {
+    mutating func reserveHedgeBackend(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant) -> Int32? {
         guard let upstream = attempts.upstream,
             upstream.pointee.hasAlternative(to: attempts.current.backendIndex, attempts.tried, now)
         else { return nil }
@@ -165,7 +165,7 @@ struct AttemptScheduler {
     /// Counts the hedged attempt against the concurrency limits of the backend and the upstream. Returns false if
     /// either is reached.
     private func acquireHedgeCapacity(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<UpstreamTable>, backend: Int32
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, backend: Int32
     ) -> Bool {
         let counters = upstream.pointee.backends[Int(backend)].counters
         let active = counters.pointee.activeRequests.add(1, ordering: .relaxed).newValue

@@ -17,7 +17,7 @@ struct Attempts {
         /// without having been in the upstream's queue.
         static let notQueued = UInt64.max
 
-        /// The request's ticket in the upstream's `RequestQueue`. It is 0 if the request is neither waiting nor probing
+        /// The request's ticket in the upstream's `UpstreamRequestQueue`. It is 0 if the request is neither waiting nor probing
         /// a backend on behalf of queued requests.
         var ticket: UInt64 = 0
         /// Whether the request was woken from the queue, and may therefore go ahead of those still queued.
@@ -50,14 +50,14 @@ struct Attempts {
     var wait = WaitState()
 
     @inline(__always)
-    var upstream: UnsafePointer<UpstreamTable>? {
+    var upstream: UnsafePointer<CompiledUpstream>? {
         guard let table, upstreamIndex >= 0 else { return nil }
         return table.pointee.targets.baseAddress! + Int(upstreamIndex)
     }
 
     /// The backend of the current attempt, or nil if no attempt is in progress.
     @inline(__always)
-    var backend: UnsafePointer<BackendSlot>? {
+    var backend: UnsafePointer<CompiledBackend>? {
         guard let upstream, current.backendIndex >= 0 else { return nil }
         return upstream.pointee.backends.baseAddress! + Int(current.backendIndex)
     }
@@ -105,7 +105,7 @@ struct Attempts {
 }
 
 /// The facts that `AttemptScheduler` needs about the request that makes the attempts.
-struct AttemptOwner {
+struct AttemptRequestInfo {
     /// Identifies the request in the upstream's queue.
     var slot: RequestSlot
     var clientAddress: IPAddress
@@ -120,7 +120,7 @@ struct AttemptOwner {
 }
 
 /// The next thing that a request has to do to reach a backend, as decided by `AttemptScheduler`.
-enum AttemptDecision {
+enum BackendAttemptDecision {
     /// Connect to the backend at this index of the upstream.
     case connect(Int32)
     /// The request backs off for this delay, and then selects a backend again.

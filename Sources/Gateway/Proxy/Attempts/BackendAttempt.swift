@@ -8,6 +8,6 @@ struct BackendAttempt {
     var backendIndex: Int32 = -1
     /// The start time of the attempt. The value remains valid after the attempt has ended.
     var startedAt = Instant.zero
-    /// Whether the attempt counts against its upstream's concurrency limit in `UpstreamGate`.
+    /// Whether the attempt counts against its upstream's concurrency limit in `UpstreamConcurrencyGate`.
     var holdsPermit = false
 }

@@ -89,17 +89,17 @@ struct ClientConnection {
     /// The start time of the most recent request whose head could be parsed.
     var lastRequestAt = Instant.zero
     var session = HTTP1Session()
-    var parseProgress = ParseProgress()
+    var parseProgress = HeadParseProgress()
     /// The part received so far of a request head that is too long for the I/O engine to buffer.
     var longHead = PooledBuffer.none
     /// Whether the connection was accepted while its virtual address was moving to another node. Over HTTP/1.1, it
     /// serves only one request.
     var isLateArrival = false
     /// Whether the migration of connections to another node or process is waiting for this connection's request to end.
-    var isAwaitedByDeparture = false
+    var isAwaitedByMigration = false
     /// The number of unsent bytes when the write timer was armed, used to measure the client's progress.
     var unsentAtCheck = 0
-    var sharedState = SharedConnectionState()
+    var sharedState = PublishedConnectionState()
     /// The number of bytes received from the client that have not been added to a request's traffic statistics yet.
     var receivedBytes: UInt64 = 0
     var guardState = GuardState()

@@ -5,11 +5,11 @@ import Synchronization
 final class ClientConnectionLimiter: Sendable {
     private let limit: Int
     private let total = Atomic<Int>(0)
-    private let addresses: ClientAddressCounts
+    private let addresses: ConnectionsPerClientIPSketch
 
     init(limit: Int, seed: UInt64) {
         self.limit = limit
-        addresses = ClientAddressCounts(seed: seed)
+        addresses = ConnectionsPerClientIPSketch(seed: seed)
     }
 
     /// Counts a new connection against the total limit. Returns false if the limit is reached.

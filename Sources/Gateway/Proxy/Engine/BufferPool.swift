@@ -81,7 +81,7 @@ struct BufferPool: ~Copyable {
     static let tinyCapacity = 2 << 10
     /// The size of a small pooled buffer: enough for the longest HTTP head that the I/O engine buffers, plus the header
     /// fields that the gateway adds.
-    static let smallCapacity = ScratchBuffer.unreadCapacity + 4096
+    static let smallCapacity = ReceiveBufferLayout.unreadCapacity + 4096
     /// The size of the largest buffer. It exceeds both what the I/O engine can receive for one connection before it
     /// stops receiving, and two HTTP heads of the maximum length.
     static let hugeCapacity = 4 << 20
@@ -92,7 +92,7 @@ struct BufferPool: ~Copyable {
     private let softLimitBytes: Int
     private(set) var bytesInUse = 0
 
-    init(_ limits: MemoryLimits) {
+    init(_ limits: WorkerMemoryLimits) {
         tiny = FreeList(limit: limits.spareTiny)
         small = FreeList(limit: limits.spareSmall)
         large = FreeList(limit: limits.spareLarge)
@@ -121,7 +121,7 @@ struct BufferPool: ~Copyable {
         PooledBuffer(base: acquire(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
     }
 
-    /// Returns a pooled buffer that is as large as the I/O engine's receive buffer (`ScratchBuffer.total` bytes).
+    /// Returns a pooled buffer that is as large as the I/O engine's receive buffer (`ReceiveBufferLayout.total` bytes).
     mutating func acquireLarge() -> UnsafeMutableRawPointer { acquire(.large) }
 
     @inline(__always)
@@ -142,7 +142,7 @@ struct BufferPool: ~Copyable {
         switch size {
         case .tiny: tinyCapacity
         case .small: smallCapacity
-        case .large: ScratchBuffer.total
+        case .large: ReceiveBufferLayout.total
         case .huge: hugeCapacity
         }
     }
@@ -165,7 +165,7 @@ struct BufferPool: ~Copyable {
         precondition(count <= BufferPool.hugeCapacity, "more bytes than any buffer holds")
         if count <= BufferPool.tinyCapacity { return .tiny }
         if count <= BufferPool.smallCapacity { return .small }
-        return count <= ScratchBuffer.total ? .large : .huge
+        return count <= ReceiveBufferLayout.total ? .large : .huge
     }
 
     /// Copies `bytes` into a buffer of the smallest size class that fits.

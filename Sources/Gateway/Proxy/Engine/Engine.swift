@@ -3,7 +3,7 @@ import Posix
 import VirtualIP
 
 /// A finished I/O operation or another event that an I/O engine (epoll or io_uring) reports to its worker.
-package enum EngineCompletion {
+package enum IOCompletion {
     /// A connection was accepted. The receiver of this completion owns the descriptor and must adopt or close it.
     case accepted(ListenerID, descriptor: Int32, peer: SocketAddress)
     /// Accepting a connection failed with the given errno. The listener has stopped accepting.
@@ -13,7 +13,7 @@ package enum EngineCompletion {
     case connected(ConnectionSlot)
     case connectFailed(ConnectionSlot, code: Int32)
     /// Data was received. The bytes stay valid until the next call of `next()`. The receiver may overwrite
-    /// `ScratchBuffer.headroom` bytes before them and `ScratchBuffer.tailroom` bytes after them.
+    /// `ReceiveBufferLayout.headroom` bytes before them and `ReceiveBufferLayout.tailroom` bytes after them.
     case received(ConnectionSlot, UnsafeMutableRawBufferPointer)
     case receivedEOF(ConnectionSlot)
     case receiveFailed(ConnectionSlot, code: Int32)
@@ -64,14 +64,14 @@ package protocol Engine: ~Copyable {
     ///   - capacity: The number of connection slots. Every slot index is less than this.
     ///   - clients: The number of client slots, which come first. The remaining slots are for backends.
     ///   - wake: A descriptor whose readability is reported as `woken`.
-    init(capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits) throws(SystemError)
+    init(capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits) throws(SystemError)
 
     /// Blocks until a completion is available or `deadline` has passed.
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError)
 
     /// Returns the next I/O completion, or nil if there is none or the work budget of this event loop iteration is used
     /// up.
-    mutating func next() -> EngineCompletion?
+    mutating func next() -> IOCompletion?
 
     /// Starts accepting connections on a listening socket. The caller keeps ownership of the descriptor.
     mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError)
@@ -90,11 +90,11 @@ package protocol Engine: ~Copyable {
     /// Requests one `received`, `receivedEOF` or `receiveFailed` completion. Bytes put back with `unread` are delivered
     /// first, without waiting.
     ///
-    /// - Parameter limit: The maximum number of bytes to deliver, at most `ScratchBuffer.capacity`. The engine delivers
+    /// - Parameter limit: The maximum number of bytes to deliver, at most `ReceiveBufferLayout.capacity`. The engine delivers
     ///   less under memory pressure.
     mutating func receive(_ slot: ConnectionSlot, limit: Int)
     /// Like `receive`, but completes only when new bytes have arrived. They are delivered after the bytes that were put
-    /// back with `unread`, of which there must be fewer than `ScratchBuffer.unreadCapacity`.
+    /// back with `unread`, of which there must be fewer than `ReceiveBufferLayout.unreadCapacity`.
     mutating func receiveMore(_ slot: ConnectionSlot)
     /// Makes the engine report `peerClosed` and `reset` even while no receive is pending.
     mutating func watchForPeerClose(_ slot: ConnectionSlot)

@@ -6,7 +6,7 @@ struct EngineBuffers: ~Copyable {
     var pool: BufferPool
     private(set) var scratch: UnsafeMutableRawPointer
 
-    init(_ memory: MemoryLimits) {
+    init(_ memory: WorkerMemoryLimits) {
         pool = BufferPool(memory)
         scratch = pool.acquireLarge()
     }
@@ -15,11 +15,11 @@ struct EngineBuffers: ~Copyable {
 
     /// The position in the scratch buffer, just after the headroom, at which received bytes are stored.
     @inline(__always)
-    var data: UnsafeMutableRawPointer { scratch + ScratchBuffer.headroom }
+    var data: UnsafeMutableRawPointer { scratch + ReceiveBufferLayout.headroom }
 
     /// Moves all input that is buffered for a socket to `target`, and returns the number of bytes.
     @inline(__always)
-    mutating func moveUnread(_ channel: UnsafeMutablePointer<SocketChannel>, to target: UnsafeMutableRawPointer) -> Int
+    mutating func moveUnread(_ channel: UnsafeMutablePointer<EngineSocketState>, to target: UnsafeMutableRawPointer) -> Int
     {
         let count = Int(channel.pointee.unread.count)
         if count == 0 { return 0 }
@@ -33,7 +33,7 @@ struct EngineBuffers: ~Copyable {
     /// Otherwise they are copied.
     mutating func retain(_ bytes: UnsafeRawBufferPointer) -> PooledBuffer {
         let offset = bytes.baseAddress! - UnsafeRawPointer(scratch)
-        if bytes.count <= BufferPool.smallCapacity || offset < 0 || offset >= ScratchBuffer.total {
+        if bytes.count <= BufferPool.smallCapacity || offset < 0 || offset >= ReceiveBufferLayout.total {
             return pool.acquire(copying: bytes)
         }
         let buffer = PooledBuffer(base: scratch, start: offset, count: bytes.count, size: .large)

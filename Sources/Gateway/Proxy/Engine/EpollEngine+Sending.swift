@@ -78,7 +78,7 @@ extension EpollEngine {
     @inline(__always)
     private mutating func handleBatchedSendResult(
         _ bytes: UnsafeRawBufferPointer, _ sent: Int, _ slot: ConnectionSlot,
-        _ channel: UnsafeMutablePointer<SocketChannel>
+        _ channel: UnsafeMutablePointer<EngineSocketState>
     ) {
         let closes = channel.pointee.flags.contains(.closesWhenSent)
         if sent == bytes.count {
@@ -106,8 +106,8 @@ extension EpollEngine {
     }
 
     /// Sends the output that was waiting for the socket to become writable.
-    mutating func flushOutbox(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    mutating func flushOutbox(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
         let bytes = channel.pointee.outbox.bytes
         let sent = write(bytes, to: channel.pointee.descriptor, finFollows: false)
@@ -125,8 +125,8 @@ extension EpollEngine {
     }
 
     private mutating func handleFlushFailure(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>, code: Int32
-    ) -> EngineCompletion? {
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>, code: Int32
+    ) -> IOCompletion? {
         if channel.pointee.flags.contains(.closesWhenSent) {
             release(slot, channel)
             return nil
@@ -173,7 +173,7 @@ extension EpollEngine {
         }
     }
 
-    private mutating func release(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    private mutating func release(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.spliceID != 0 { splices.end(Int(channel.pointee.spliceID), channels) }
         channel.pointee.prepareToClose(.graceful)
         _ = Glibc.close(channel.pointee.descriptor)

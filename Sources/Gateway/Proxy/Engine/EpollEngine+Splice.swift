@@ -18,7 +18,7 @@ extension EpollEngine {
         splices.isBlockedOnTarget(channels[Int(source.index)])
     }
 
-    mutating func advanceSplice(_ id: Int) -> EngineCompletion? {
+    mutating func advanceSplice(_ id: Int) -> IOCompletion? {
         let source = splices[id].source
         switch splices.advance(id, channels) {
         case .ended(let completion): return completion

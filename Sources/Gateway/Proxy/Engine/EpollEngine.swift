@@ -13,10 +13,10 @@ package struct EpollEngine: ~Copyable, Engine {
     private static let firstListenerIndex = wakeIndex - UInt32(ListenerID.maximum)
 
     private let poller: Poller
-    let channels: UnsafeMutablePointer<SocketChannel>
+    let channels: UnsafeMutablePointer<EngineSocketState>
     private let capacity: Int
     private var listeners: ListenerTable
-    private var ready = ReadyList()
+    private var ready = ReadySocketQueue()
     var splices = SpliceTable()
     var buffers: EngineBuffers
     var batch: SendBatch
@@ -24,9 +24,9 @@ package struct EpollEngine: ~Copyable, Engine {
     let aioContext: OpaquePointer?
     private let wake: Int32
     private var isWoken = false
-    private var budget = TurnBudget()
+    private var budget = EventLoopTurnBudget()
 
-    package init(capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits) throws(SystemError) {
+    package init(capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits) throws(SystemError) {
         precondition(capacity > 0 && capacity < Int(EpollEngine.firstListenerIndex), "engine capacity out of range")
         let poller = try Poller(capacity: 512)
         try poller.add(wake, .read, token: UInt64(EpollEngine.wakeIndex))
@@ -34,8 +34,8 @@ package struct EpollEngine: ~Copyable, Engine {
         self.wake = wake
         self.capacity = capacity
         // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
-        channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(
-            to: SocketChannel.self, capacity: capacity)
+        channels = calloc(capacity, MemoryLayout<EngineSocketState>.stride)!.bindMemory(
+            to: EngineSocketState.self, capacity: capacity)
         aioContext = memory.usesAIO ? clinux_send_batch_open() : nil
         listeners = ListenerTable()
         buffers = EngineBuffers(memory)
@@ -65,7 +65,7 @@ package struct EpollEngine: ~Copyable, Engine {
         }
     }
 
-    private mutating func handleEvent(_ token: EpollToken, _ readiness: Readiness) {
+    private mutating func handleEvent(_ token: EpollToken, _ readiness: EpollEvents) {
         let index = token.slot.index
         if index == EpollEngine.wakeIndex {
             isWoken = true
@@ -79,7 +79,7 @@ package struct EpollEngine: ~Copyable, Engine {
         }
     }
 
-    package mutating func next() -> EngineCompletion? {
+    package mutating func next() -> IOCompletion? {
         if isWoken {
             isWoken = false
             return .woken
@@ -93,7 +93,7 @@ package struct EpollEngine: ~Copyable, Engine {
 
     /// Performs the most urgent work for a connection that can make progress without a new I/O event, and returns the
     /// completion to report, if any.
-    private mutating func processReadySlot(_ index: UInt32) -> EngineCompletion? {
+    private mutating func processReadySlot(_ index: UInt32) -> IOCompletion? {
         let channel = channels + Int(index)
         let slot = ConnectionSlot(index)
         if channel.pointee.flags.contains(.closing) {
@@ -134,7 +134,7 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.queued) { return }
         channel.pointee.flags.insert(.queued)
         ready.append(index, channels)
@@ -186,7 +186,7 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     private mutating func register(
-        _ socket: consuming FileDescriptor, as slot: ConnectionSlot, flags: SocketChannel.Flags
+        _ socket: consuming FileDescriptor, as slot: ConnectionSlot, flags: EngineSocketState.Flags
     ) throws(SystemError) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags == [], "the slot is still in use")
@@ -196,8 +196,8 @@ package struct EpollEngine: ~Copyable, Engine {
         channel.pointee.flags = flags
     }
 
-    private mutating func finishConnecting(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    private mutating func finishConnecting(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
         channel.pointee.flags.contains(.writable) ? channel.pointee.finishConnecting(slot) : nil
     }
@@ -209,7 +209,7 @@ package struct EpollEngine: ~Copyable, Engine {
         wantReceive(slot, channels[Int(slot.index)].receiveMoreLimit, .wantsMore)
     }
 
-    private mutating func wantReceive(_ slot: ConnectionSlot, _ limit: Int, _ more: SocketChannel.Flags) {
+    private mutating func wantReceive(_ slot: ConnectionSlot, _ limit: Int, _ more: EngineSocketState.Flags) {
         let channel = channels + Int(slot.index)
         channel.pointee.wantReceive(limit: limit, more)
         if channel.pointee.canReceive { enqueue(slot.index, channel) }
@@ -224,8 +224,8 @@ package struct EpollEngine: ~Copyable, Engine {
 
     /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
     /// is input, since the readiness event may be stale.
-    private mutating func checkUnsolicitedInput(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    private mutating func checkUnsolicitedInput(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
         guard channel.pointee.hasInput() else {
             channel.pointee.flags.remove(.readable)
@@ -237,17 +237,17 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     /// Completes a pending receive from the connection's buffered input, the socket, or both.
-    private mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    private mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
-        let data = buffers.scratch + ScratchBuffer.headroom
+        let data = buffers.scratch + ReceiveBufferLayout.headroom
         if !channel.pointee.unread.isEmpty && !channel.pointee.flags.contains(.wantsMore) {
             let count = buffers.moveUnread(channel, to: data)
             return completeReceive(slot, channel, UnsafeMutableRawBufferPointer(start: data, count: count))
         }
         let unreadCount = Int(channel.pointee.unread.count)
         var limit = Int(channel.pointee.receiveLimit)
-        if buffers.pool.isUnderPressure { limit = min(limit, ScratchBuffer.headCapacity) }
+        if buffers.pool.isUnderPressure { limit = min(limit, ReceiveBufferLayout.headCapacity) }
         let count = clinux_receive(channel.pointee.descriptor, data, limit)
         if count > 0 {
             budget.spend(bytes: count)
@@ -274,8 +274,8 @@ package struct EpollEngine: ~Copyable, Engine {
 
     @inline(__always)
     private mutating func completeReceive(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>, _ bytes: UnsafeMutableRawBufferPointer
-    ) -> EngineCompletion {
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>, _ bytes: UnsafeMutableRawBufferPointer
+    ) -> IOCompletion {
         channel.pointee.flags.remove(.wantsReceive)
         // The FIN arrived with these bytes, and edge-triggered epoll will not report it again.
         if channel.pointee.hasUnreportedPeerClose { enqueue(slot.index, channel) }

@@ -14,7 +14,7 @@ extension IOUringEngine {
         pollOutput(slot.index, channels + Int(slot.index))
     }
 
-    private func register(_ descriptor: Int32, as slot: ConnectionSlot, flags: SocketChannel.Flags) {
+    private func register(_ descriptor: Int32, as slot: ConnectionSlot, flags: EngineSocketState.Flags) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags == [], "the slot is still in use")
         channel.pointee.descriptor = descriptor
@@ -62,7 +62,7 @@ extension IOUringEngine {
     /// Cancels all in-flight operations of a socket that is about to be closed. Each one is canceled by its tag, which
     /// the kernel finds directly; canceling by descriptor would scan all operations of the ring.
     @inline(__always)
-    func cancelAll(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    func cancelAll(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         let flags = channel.pointee.flags
         if flags.contains(.armed) && !flags.contains(.disarming) { cancel(.receive, index, channel) }
         if flags.contains(.pollsInput) { cancel(.pollInput, index, channel) }
@@ -72,14 +72,14 @@ extension IOUringEngine {
     }
 
     @inline(__always)
-    func cancel(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    func cancel(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         clinux_ring_cancel(ring, tag(operation, index, channel), IOUringTag.none.raw)
     }
 
     /// Frees the slot and reports `closed`, once no send is in flight and the kernel no longer reads the slot's
     /// buffers.
-    mutating func finishClosing(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    mutating func finishClosing(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
         if channel.pointee.flags.contains(.sending) { return nil }
         flushSends(slot)
@@ -145,7 +145,7 @@ extension IOUringEngine {
         splices.isBlockedOnTarget(channels[Int(source.index)])
     }
 
-    mutating func advanceSplice(_ id: Int) -> EngineCompletion? {
+    mutating func advanceSplice(_ id: Int) -> IOCompletion? {
         let (source, target) = (splices[id].source, splices[id].target)
         switch splices.advance(id, channels) {
         case .ended(let completion): return completion
@@ -158,7 +158,7 @@ extension IOUringEngine {
         return nil
     }
 
-    mutating func pollInput(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func pollInput(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.pollsInput) { return }
         channel.pointee.flags.insert(.pollsInput)
         reserveEntries(1)
@@ -167,7 +167,7 @@ extension IOUringEngine {
     }
 
     /// Polls for the peer's FIN (EPOLLRDHUP), regardless of any unread data that precedes it.
-    mutating func pollPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func pollPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.pollsPeerClose) { return }
         channel.pointee.flags.insert(.pollsPeerClose)
         reserveEntries(1)
@@ -177,8 +177,8 @@ extension IOUringEngine {
     /// Handles the completion of `pollPeerClose`. If a receive is pending by now, that receive reports the EOF or the
     /// error instead.
     mutating func handlePeerClosePoll(
-        _ events: Int32, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>
-    ) -> EngineCompletion? {
+        _ events: Int32, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>
+    ) -> IOCompletion? {
         channel.pointee.flags.remove(.pollsPeerClose)
         if channel.pointee.flags.contains(.detaching) { enqueue(slot.index, channel) }
         guard events > 0 else { return nil }
@@ -187,7 +187,7 @@ extension IOUringEngine {
     }
 
     /// Records that the peer has closed its side, and reports it immediately unless a receive is pending.
-    func handlePeerClose(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+    func handlePeerClose(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>) -> IOCompletion? {
         channel.pointee.flags.insert(.peerClosed)
         if channel.pointee.hasUnreportedReset {
             channel.pointee.flags.formUnion([.errorReported, .peerCloseReported])
@@ -198,7 +198,7 @@ extension IOUringEngine {
         return .peerClosed(slot)
     }
 
-    mutating func pollOutput(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func pollOutput(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.pollsOutput) { return }
         channel.pointee.flags.insert(.pollsOutput)
         reserveEntries(1)

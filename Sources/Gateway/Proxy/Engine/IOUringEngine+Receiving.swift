@@ -8,7 +8,7 @@ extension IOUringEngine {
     private static var maxReadAheadBytes: Int { 16 << 10 }
     /// A socket that delivers this many bytes at once switches from io_uring's provided buffers to direct reads into
     /// one large buffer.
-    private static var bulkThreshold: Int { ScratchBuffer.unreadCapacity }
+    private static var bulkThreshold: Int { ReceiveBufferLayout.unreadCapacity }
 
     @inline(__always)
     package mutating func receive(_ slot: ConnectionSlot, limit: Int) { wantReceive(slot, limit, []) }
@@ -17,7 +17,7 @@ extension IOUringEngine {
         wantReceive(slot, channels[Int(slot.index)].receiveMoreLimit, .wantsMore)
     }
 
-    private mutating func wantReceive(_ slot: ConnectionSlot, _ limit: Int, _ more: SocketChannel.Flags) {
+    private mutating func wantReceive(_ slot: ConnectionSlot, _ limit: Int, _ more: EngineSocketState.Flags) {
         let channel = channels + Int(slot.index)
         channel.pointee.wantReceive(limit: limit, more)
         let hasBytes = !channel.pointee.unread.isEmpty && more.isEmpty
@@ -46,7 +46,7 @@ extension IOUringEngine {
 
     /// Asks io_uring for a socket's input: starts a multishot receive, or polls for readability if the socket is read
     /// with direct system calls.
-    private mutating func arm(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    private mutating func arm(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         let flags = channel.pointee.flags
         if !flags.isDisjoint(with: [.armed, .disarming, .pollsInput]) { return }
         let isSmallReceive = channel.pointee.receiveLimit <= IOUringEngine.bulkThreshold
@@ -59,7 +59,7 @@ extension IOUringEngine {
     }
 
     /// Cancels the multishot receive and switches the socket to direct reads.
-    mutating func disarm(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func disarm(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         channel.pointee.flags.insert(.bulkMode)
         if channel.pointee.flags.contains(.disarming) { return }
         channel.pointee.flags.insert(.disarming)
@@ -71,8 +71,8 @@ extension IOUringEngine {
     /// operation.
     @inline(__always)
     mutating func handleReceiveCompletion(
-        _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>
-    ) -> EngineCompletion? {
+        _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>
+    ) -> IOCompletion? {
         var entry = entry
         let hasBuffer = clinux_completion_has_buffer(&entry)
         guard isCurrent(tag, channel) else {
@@ -100,11 +100,11 @@ extension IOUringEngine {
         }
         let unreadCount = Int(channel.pointee.unread.count)
         precondition(
-            unreadCount <= ScratchBuffer.unreadCapacity, "unread bytes are delivered before new ones are taken")
+            unreadCount <= ReceiveBufferLayout.unreadCapacity, "unread bytes are delivered before new ones are taken")
         let start = buffers.data - unreadCount
         _ = buffers.moveUnread(channel, to: start)
         var total = unreadCount + copyProvidedBuffer(entry, into: start + unreadCount)
-        let limit = min(Int(channel.pointee.receiveLimit), ScratchBuffer.capacity - Int(ring.pointee.buffer_size))
+        let limit = min(Int(channel.pointee.receiveLimit), ReceiveBufferLayout.capacity - Int(ring.pointee.buffer_size))
         while total - unreadCount < limit, let following = takeNextReceiveCompletion(tag, channel) {
             total += copyProvidedBuffer(following, into: start + total)
         }
@@ -123,7 +123,7 @@ extension IOUringEngine {
         return Int(entry.result)
     }
 
-    private mutating func appendToUnread(_ entry: clinux_completion, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    private mutating func appendToUnread(_ entry: clinux_completion, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         var entry = entry
         let bytes = UnsafeRawBufferPointer(start: clinux_ring_received(ring, &entry), count: Int(entry.result))
         buffers.pool.append(bytes, to: &channel.pointee.unread)
@@ -133,8 +133,8 @@ extension IOUringEngine {
     /// Handles a receive that yielded no data because of EOF (`code` 0), an error, or merely the end of the multishot
     /// operation.
     private mutating func handleReceiveWithoutData(
-        _ code: Int32, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>
-    ) -> EngineCompletion? {
+        _ code: Int32, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>
+    ) -> IOCompletion? {
         let slot = ConnectionSlot(index)
         if code == 0, channel.pointee.flags.contains(.reused) {
             channel.pointee.markTainted()
@@ -168,7 +168,7 @@ extension IOUringEngine {
 
     /// Starts polling for the peer's FIN if the worker has called `watchForPeerClose`, because the multishot receive
     /// that would have reported the FIN has ended.
-    private mutating func continueWatchingPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    private mutating func continueWatchingPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.watchesPeerClose), !channel.pointee.flags.isBeingReleased {
             pollPeerClose(index, channel)
         }
@@ -176,8 +176,8 @@ extension IOUringEngine {
 
     /// Completes a pending receive from the connection's buffered input or the socket. If neither has input, asks the
     /// kernel for a notification.
-    mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
         if channel.pointee.flags.contains(.reused) {
             let hasNewInput = channel.pointee.flags.contains(.readable) || channel.pointee.receiveError != 0
@@ -200,8 +200,8 @@ extension IOUringEngine {
 
     /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
     /// is input, since the readiness event may be stale.
-    private mutating func checkUnsolicitedInput(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    private mutating func checkUnsolicitedInput(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
         guard channel.pointee.receiveError != 0 || channel.pointee.hasInput() else {
             channel.pointee.flags.remove(.readable)
@@ -215,10 +215,10 @@ extension IOUringEngine {
 
     /// Delivers as much of the connection's buffered input as fits into the scratch buffer. The next receive delivers
     /// the remainder.
-    private mutating func deliverUnread(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion
+    private mutating func deliverUnread(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion
     {
-        let bytes = UnsafeRawBufferPointer(rebasing: channel.pointee.unread.bytes.prefix(ScratchBuffer.capacity))
+        let bytes = UnsafeRawBufferPointer(rebasing: channel.pointee.unread.bytes.prefix(ReceiveBufferLayout.capacity))
         buffers.data.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         if bytes.count == channel.pointee.unread.count {
             buffers.pool.release(&channel.pointee.unread)
@@ -229,11 +229,11 @@ extension IOUringEngine {
         return .received(slot, UnsafeMutableRawBufferPointer(start: buffers.data, count: bytes.count))
     }
 
-    private mutating func receiveDirectly(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
-        -> EngineCompletion?
+    private mutating func receiveDirectly(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
     {
         var limit = Int(channel.pointee.receiveLimit)
-        if buffers.pool.isUnderPressure { limit = min(limit, ScratchBuffer.headCapacity) }
+        if buffers.pool.isUnderPressure { limit = min(limit, ReceiveBufferLayout.headCapacity) }
         let count = clinux_receive(channel.pointee.descriptor, buffers.data, limit)
         if count > 0 {
             budget.spend(bytes: count)
@@ -261,7 +261,7 @@ extension IOUringEngine {
     /// Puts `bytes` back in front of other unread input. This only happens after a burst that exceeded the scratch
     /// buffer.
     private mutating func prependToUnread(
-        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>
+        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<EngineSocketState>
     ) {
         var combined = buffers.pool.acquire(copying: bytes)
         buffers.pool.append(channel.pointee.unread.bytes, to: &combined)

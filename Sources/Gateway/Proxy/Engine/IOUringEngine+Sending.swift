@@ -55,7 +55,7 @@ extension IOUringEngine {
 
     /// Checks a reused backend connection for unsolicited input before a first send that is too long to be batched.
     /// Returns true if there is such input, in which case the send must be dropped.
-    private mutating func rejectIfTainted(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>)
+    private mutating func rejectIfTainted(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> Bool
     {
         taintReusedWithPendingInput()
@@ -69,7 +69,7 @@ extension IOUringEngine {
     }
 
     private mutating func sendDirectly(
-        _ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>
+        _ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<EngineSocketState>
     ) -> SendOutcome {
         var sent: Int
         repeat {
@@ -106,7 +106,7 @@ extension IOUringEngine {
 
     /// Submits an io_uring send of the connection's buffered output, unless there is none or a send is already in
     /// flight.
-    mutating func startSending(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func startSending(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.outbox.isEmpty || channel.pointee.flags.contains(.sending) { return }
         channel.pointee.flags.insert(.sending)
         reserveEntries(1)
@@ -118,8 +118,8 @@ extension IOUringEngine {
     /// Handles the completion of an io_uring send, after which the kernel no longer reads the connection's output
     /// buffer.
     mutating func handleSendCompletion(
-        _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>
-    ) -> EngineCompletion? {
+        _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>
+    ) -> IOCompletion? {
         channel.pointee.flags.remove(.sending)
         guard channel.pointee.flags.contains(.open) else {
             buffers.pool.release(&channel.pointee.outbox)

@@ -13,8 +13,8 @@ import Synchronization
 package struct IOUringEngine: ~Copyable, Engine {
     private static let submissionQueueSize: UInt32 = 1024
     private static let completionQueueSize: UInt32 = 4096
-    /// After at most this many io_uring completions, one connection from the `ReadyList` is served, so that completions
-    /// cannot starve those connections.
+    /// After at most this many io_uring completions, one connection from the `ReadySocketQueue` is served, so that
+    /// completions cannot starve those connections.
     private static let completionsPerReadySlot = 8
     /// Provided buffers that the kernel fills incrementally (Linux 6.12 and later), so that a few suffice and stay in
     /// the L2 cache. A receive exceeds its limit by less than one such buffer.
@@ -24,12 +24,12 @@ package struct IOUringEngine: ~Copyable, Engine {
     private static let forcesWholeBuffers = getenv("GWNODE_WHOLE_BUFFERS") != nil
 
     let ring: UnsafeMutablePointer<clinux_ring>
-    let channels: UnsafeMutablePointer<SocketChannel>
+    let channels: UnsafeMutablePointer<EngineSocketState>
     private let capacity: Int
     private var listeners = ListenerTable()
     /// Incremented each time a listener starts being polled, so that completions of older polls can be ignored.
     private var listenerGenerations = [UInt32](repeating: 0, count: ListenerID.maximum)
-    private var ready = ReadyList()
+    private var ready = ReadySocketQueue()
     var splices = SpliceTable()
     var buffers: EngineBuffers
     var batch: SendBatch
@@ -39,13 +39,13 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// batched sends that the kernel accepted only in part.
     private var completionHead: UInt32 = 0
     private var scannedTail: UInt32 = 0
-    var budget = TurnBudget()
+    var budget = EventLoopTurnBudget()
 
     /// Probes for io_uring support. Returns the error that prevents this process from using it, or nil if it is
     /// available.
     package static func setupError() -> SystemError? {
         // Tearing down a ring interrupts the thread that created it, so probe on a throwaway thread.
-        let probe = IOUringProbe()
+        let probe = IOUringAvailabilityProbe()
         do throws(SystemError) {
             try Thread(name: "ring-probe") { probe.run() }.join()
             return probe.setupError
@@ -54,7 +54,7 @@ package struct IOUringEngine: ~Copyable, Engine {
         }
     }
 
-    package init(capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits) throws(SystemError) {
+    package init(capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits) throws(SystemError) {
         precondition(capacity > 0 && capacity < Int(UInt32.max), "engine capacity out of range")
         let ring = UnsafeMutablePointer<clinux_ring>.allocate(capacity: 1)
         ring.initialize(to: clinux_ring())
@@ -69,8 +69,8 @@ package struct IOUringEngine: ~Copyable, Engine {
         self.wake = wake
         self.capacity = capacity
         // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
-        channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(
-            to: SocketChannel.self, capacity: capacity)
+        channels = calloc(capacity, MemoryLayout<EngineSocketState>.stride)!.bindMemory(
+            to: EngineSocketState.self, capacity: capacity)
         buffers = EngineBuffers(memory)
         batch = SendBatch(firstBackendSlot: UInt32(clients))
     }
@@ -124,11 +124,11 @@ package struct IOUringEngine: ~Copyable, Engine {
         clinux_ring_poll(ring, wake, EPOLLIN.rawValue, IOUringTag(.wake, 0, 0).raw)
     }
 
-    package mutating func next() -> EngineCompletion? {
+    package mutating func next() -> IOCompletion? {
         while budget.hasRemaining {
             budget.spend()
-            // Prefer io_uring completions, which are mostly short messages, over the connections on the `ReadyList`,
-            // which include transfers of large bodies.
+            // Prefer io_uring completions, which are mostly short messages, over the connections on the
+            // `ReadySocketQueue`, which include transfers of large bodies.
             if completionHead != scannedTail,
                 ready.isEmpty || !budget.completed.isMultiple(of: IOUringEngine.completionsPerReadySlot)
             {
@@ -146,12 +146,12 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// Performs the most urgent work for a connection that can make progress without a new I/O event, and returns the
     /// completion to report, if any.
-    private mutating func processReadySlot(_ index: UInt32) -> EngineCompletion? {
+    private mutating func processReadySlot(_ index: UInt32) -> IOCompletion? {
         let channel = channels + Int(index)
         let slot = ConnectionSlot(index)
         if channel.pointee.flags.contains(.closing) { return finishClosing(slot, channel) }
         if channel.pointee.flags.contains(.detaching) {
-            return channel.pointee.flags.isDisjoint(with: SocketChannel.Flags.operationsInFlight)
+            return channel.pointee.flags.isDisjoint(with: EngineSocketState.Flags.operationsInFlight)
                 ? .detached(slot) : nil
         }
         if channel.pointee.flags.contains(.taintUnreported) {
@@ -178,7 +178,7 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// Handles one completion queue entry, and returns the event to report to the worker, if any.
     @inline(__always)
-    private mutating func handleCompletion(_ entry: clinux_completion) -> EngineCompletion? {
+    private mutating func handleCompletion(_ entry: clinux_completion) -> IOCompletion? {
         let tag = IOUringTag(raw: entry.data)
         let channel = channels + Int(tag.index)
         switch tag.operation {
@@ -221,7 +221,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Consumes the next completion queue entry if it carries more data of the same multishot receive. The kernel often
     /// fills several buffers in a row.
     @inline(__always)
-    mutating func takeNextReceiveCompletion(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>)
+    mutating func takeNextReceiveCompletion(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> clinux_completion?
     {
         guard completionHead != scannedTail else { return nil }
@@ -248,20 +248,20 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    func isCurrent(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<SocketChannel>) -> Bool {
+    func isCurrent(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>) -> Bool {
         channel.pointee.generation & IOUringTag.generationMask == tag.generation
             && channel.pointee.flags.contains(.open)
     }
 
     @inline(__always)
-    func tag(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>)
+    func tag(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> UInt64
     {
         IOUringTag(operation, index, channel.pointee.generation).raw
     }
 
     @inline(__always)
-    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.queued) { return }
         channel.pointee.flags.insert(.queued)
         ready.append(index, channels)
@@ -340,7 +340,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 }
 
-private final class IOUringProbe: Sendable {
+private final class IOUringAvailabilityProbe: Sendable {
     private let result = Lock<SystemError?>(nil)
 
     var setupError: SystemError? { result.withLock { $0 } }

@@ -98,7 +98,7 @@ struct ListenerTable {
         }
     }
 
-    mutating func next() -> EngineCompletion? {
+    mutating func next() -> IOCompletion? {
         while position < listeners.count {
             if let completion = acceptOne(position) { return completion }
             position += 1
@@ -106,7 +106,7 @@ struct ListenerTable {
         return nil
     }
 
-    private mutating func acceptOne(_ index: Int) -> EngineCompletion? {
+    private mutating func acceptOne(_ index: Int) -> IOCompletion? {
         guard listeners[index].acceptsLeft > 0 else { return nil }
         listeners[index].acceptsLeft -= 1
         var peer = SocketAddress(ip: IPAddress(v4: 0), port: 0)

@@ -18,8 +18,8 @@ struct SendBatch: ~Copyable {
         let bytes: UnsafeRawBufferPointer
     }
 
-    /// The sequence number of the current batch of sends. It starts at 1, so that a zero-initialized `SocketChannel`
-    /// belongs to no batch.
+    /// The sequence number of the current batch of sends. It starts at 1, so that a zero-initialized
+    /// `EngineSocketState` belongs to no batch.
     private(set) var number: UInt32 = 1
     /// Whether the sends have already been written to an io_uring submission queue.
     private(set) var isWritten = false
@@ -60,7 +60,7 @@ struct SendBatch: ~Copyable {
 
     /// Adds a send on a socket to the batch, copying its bytes. `hasRoom` must be true.
     @inline(__always)
-    mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>)
+    mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>)
     {
         let start = storage + used
         start.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
@@ -83,7 +83,7 @@ struct SendBatch: ~Copyable {
     /// Appends `bytes` to the send that this batch already holds for the socket. Returns false if another send was
     /// added after it, the result would be too long, or the batch is already in the io_uring submission queue.
     @inline(__always)
-    mutating func extend(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>) -> Bool {
+    mutating func extend(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<EngineSocketState>) -> Bool {
         let entryIndex = Int(channel.pointee.batchIndex)
         let entry = entries[entryIndex]
         let end = entry.bytes.baseAddress! + entry.bytes.count
@@ -98,7 +98,7 @@ struct SendBatch: ~Copyable {
     }
 
     @inline(__always)
-    func bytes(of channel: UnsafeMutablePointer<SocketChannel>) -> UnsafeRawBufferPointer {
+    func bytes(of channel: UnsafeMutablePointer<EngineSocketState>) -> UnsafeRawBufferPointer {
         entries[Int(channel.pointee.batchIndex)].bytes
     }
 
@@ -106,7 +106,7 @@ struct SendBatch: ~Copyable {
     /// as tainted, so that their requests are not sent.
     ///
     /// - Parameter taintAll: True if input may have gone unnoticed on any of the connections.
-    mutating func taintReusedWithInput(_ channels: UnsafeMutablePointer<SocketChannel>, taintAll: Bool = false) {
+    mutating func taintReusedWithInput(_ channels: UnsafeMutablePointer<EngineSocketState>, taintAll: Bool = false) {
         var count = 0
         for position in 0..<backendSends {
             let channel = channels + Int(entries[position].index)
@@ -147,7 +147,7 @@ extension EngineBuffers {
     /// applies and the caller can send now.
     @inline(__always)
     mutating func queueBehindOutbox(
-        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>
+        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<EngineSocketState>
     ) -> SendOutcome? {
         if !channel.pointee.outbox.isEmpty {
             precondition(channel.pointee.backlog.isEmpty, "one send at a time")
@@ -163,7 +163,7 @@ extension EngineBuffers {
     }
 
     /// Removes `sent` bytes from the front of the socket's pending output. Returns false if no output remains.
-    mutating func consumeOutbox(_ channel: UnsafeMutablePointer<SocketChannel>, by sent: Int) -> Bool {
+    mutating func consumeOutbox(_ channel: UnsafeMutablePointer<EngineSocketState>, by sent: Int) -> Bool {
         channel.pointee.outbox.removeFirst(sent)
         if channel.pointee.outbox.isEmpty {
             pool.release(&channel.pointee.outbox)
@@ -172,7 +172,7 @@ extension EngineBuffers {
         return !channel.pointee.outbox.isEmpty
     }
 
-    mutating func releaseAll(_ channel: UnsafeMutablePointer<SocketChannel>) {
+    mutating func releaseAll(_ channel: UnsafeMutablePointer<EngineSocketState>) {
         pool.release(&channel.pointee.outbox)
         pool.release(&channel.pointee.backlog)
         pool.release(&channel.pointee.unread)

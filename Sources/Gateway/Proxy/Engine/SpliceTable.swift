@@ -16,7 +16,7 @@ struct Splice {
     var awaitsTarget: Bool { bytesInPipe > 0 }
 
     /// Moves bytes from the source socket into the pipe. Returns a completion on EOF or error.
-    fileprivate mutating func fill(_ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+    fileprivate mutating func fill(_ channel: UnsafeMutablePointer<EngineSocketState>) -> IOCompletion? {
         guard awaitsSource, channel.pointee.flags.contains(.readable) else { return nil }
         let wanted = Int(min(bytesToRead, UInt64(pipe.capacity - bytesInPipe)))
         let count = clinux_splice(channel.pointee.descriptor, pipe.writeEnd, wanted)
@@ -40,7 +40,7 @@ struct Splice {
     }
 
     /// Moves bytes from the pipe into the target socket. Returns a completion on error.
-    fileprivate mutating func drain(_ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+    fileprivate mutating func drain(_ channel: UnsafeMutablePointer<EngineSocketState>) -> IOCompletion? {
         guard awaitsTarget, channel.pointee.flags.contains(.writable) else { return nil }
         let count = clinux_splice(pipe.readEnd, channel.pointee.descriptor, bytesInPipe)
         if count > 0 {
@@ -59,7 +59,7 @@ struct Splice {
 
 enum SpliceProgress {
     /// The splice has completed or failed. A completed splice has already been removed from the table.
-    case ended(EngineCompletion)
+    case ended(IOCompletion)
     /// The splice could continue, but has moved as many bytes as it may in this event loop iteration.
     case yielded
     /// The splice is waiting for its source to become readable or its target to become writable.
@@ -93,7 +93,7 @@ struct SpliceTable: ~Copyable {
 
     /// Starts a splice of `count` bytes. Returns false if too many are active or no pipe can be created.
     mutating func start(
-        from source: UInt32, to target: UInt32, count: UInt64, _ channels: UnsafeMutablePointer<SocketChannel>
+        from source: UInt32, to target: UInt32, count: UInt64, _ channels: UnsafeMutablePointer<EngineSocketState>
     ) -> Bool {
         guard !freeIDs.isEmpty, let pipe = sparePipes.popLast() ?? SpliceTable.open() else { return false }
         let id = freeIDs.removeLast()
@@ -104,20 +104,20 @@ struct SpliceTable: ~Copyable {
     }
 
     /// The number of bytes that the splice from `source` has yet to move, or 0 if there is no splice.
-    func remaining(from source: SocketChannel) -> UInt64 {
+    func remaining(from source: EngineSocketState) -> UInt64 {
         source.spliceID == 0 ? 0 : splices[Int(source.spliceID) - 1]!.remaining
     }
 
-    func isBlockedOnTarget(_ source: SocketChannel) -> Bool {
+    func isBlockedOnTarget(_ source: EngineSocketState) -> Bool {
         source.spliceID != 0 && splices[Int(source.spliceID) - 1]!.awaitsTarget
     }
 
     /// Moves as many bytes of the splice as possible without blocking.
-    mutating func advance(_ id: Int, _ channels: UnsafeMutablePointer<SocketChannel>) -> SpliceProgress {
+    mutating func advance(_ id: Int, _ channels: UnsafeMutablePointer<EngineSocketState>) -> SpliceProgress {
         var splice = self[id]
         let (source, target) = (channels + Int(splice.source), channels + Int(splice.target))
         var budget = SpliceTable.bytesPerTurn
-        var completion: EngineCompletion?
+        var completion: IOCompletion?
         var madeProgress = true
         while completion == nil, budget > 0, madeProgress {
             let (before, bytesInPipeBefore) = (splice.remaining, splice.bytesInPipe)
@@ -144,7 +144,7 @@ struct SpliceTable: ~Copyable {
     }
 
     /// Removes a splice from the table. Its pipe is reused only if it is empty.
-    mutating func end(_ id: Int, _ channels: UnsafeMutablePointer<SocketChannel>) {
+    mutating func end(_ id: Int, _ channels: UnsafeMutablePointer<EngineSocketState>) {
         let splice = self[id]
         channels[Int(splice.source)].spliceID = 0
         channels[Int(splice.target)].spliceID = 0

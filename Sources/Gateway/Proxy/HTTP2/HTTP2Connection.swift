@@ -42,7 +42,7 @@ struct HTTP2Connection {
         var continuations = 0
     }
 
-    let store: UnsafeMutablePointer<HTTP2StreamStore>
+    let store: UnsafeMutablePointer<HTTP2WorkerState>
     let slot: ConnectionSlot
     /// True if the peer is a client, and false if it is a backend.
     let isFrontend: Bool
@@ -57,9 +57,9 @@ struct HTTP2Connection {
     var phase = Phase.open
     /// True once either side has sent its final GOAWAY. The connection ends when its last stream does.
     var isGoingAway = false
-    var floodGuard = FloodGuard()
+    var floodGuard = HTTP2FloodDetector()
     /// The kind of HTTP/2 flood attack for which the connection is being closed, if any.
-    var floodKind: FloodKind?
+    var floodKind: HTTP2FloodKind?
     /// True if the peer's flow-control window limited the previous DATA frame to a tiny size. Consecutive tiny frames
     /// count towards flood detection.
     var wasLastFrameTiny = false
@@ -124,7 +124,7 @@ struct HTTP2Connection {
     /// A connection error that was detected where it could not be thrown, such as while writing a frame.
     var pendingError: HTTP2ErrorCode?
 
-    init(_ slot: ConnectionSlot, isFrontend: Bool, maxHeadBytes: Int, store: UnsafeMutablePointer<HTTP2StreamStore>) {
+    init(_ slot: ConnectionSlot, isFrontend: Bool, maxHeadBytes: Int, store: UnsafeMutablePointer<HTTP2WorkerState>) {
         self.slot = slot
         self.isFrontend = isFrontend
         self.maxHeadBytes = maxHeadBytes

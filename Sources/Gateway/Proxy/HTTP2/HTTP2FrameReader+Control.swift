@@ -21,7 +21,7 @@ extension HTTP2FrameReader {
         connection.pointee.pendingAcks += 1
         guard connection.pointee.phase == .awaitingSettings else { return }
         connection.pointee.phase = .settingsReceived
-        connection.pointee.store.pointee.reportSettings(of: connection)
+        connection.pointee.store.pointee.didReceiveFirstSettings(of: connection)
     }
 
     private static func applySetting(

@@ -68,7 +68,7 @@ enum HTTP2FrameWriter {
 
     // MARK: HEADERS frames
 
-    /// HPACK-encodes the fields that were collected in `HTTP2StreamStore.fields` and queues them as a HEADERS frame,
+    /// HPACK-encodes the fields that were collected in `HTTP2WorkerState.fields` and queues them as a HEADERS frame,
     /// with CONTINUATION frames if necessary. Header blocks are never deferred, because they must be sent in the order
     /// in which they update the HPACK dynamic table.
     static func sendHeaders(on stream: UnsafeMutablePointer<HTTP2Stream>, endsStream: Bool) {
@@ -167,7 +167,7 @@ enum HTTP2FrameWriter {
         let pending = stream.pointee.outputCount
         let window = Int(max(0, min(connection.pointee.sendWindow, stream.pointee.sendWindow)))
         let count = min(pending, window, HTTP2FrameHeader.maxPayloadSize)
-        guard count > 0 || pending == 0, checkTinyWindows(count, of: pending, connection) else { return false }
+        guard count > 0 || pending == 0, recordFrameSize(count, of: pending, connection) else { return false }
         let isLast = count == pending && stream.pointee.flags.contains(.outputEnded)
         let hasTrailer = isLast && !stream.pointee.outputTrailer.isEmpty
         if count > 0 || !hasTrailer {
@@ -195,7 +195,7 @@ enum HTTP2FrameWriter {
     /// Records, for flood detection, that flow control allows a DATA frame of `count` of the `pending` bytes. Returns
     /// false, and fails the connection, if a client keeps opening its windows by only a few bytes. A single tiny frame
     /// is not counted, because it may just be the remainder of a window.
-    private static func checkTinyWindows(
+    private static func recordFrameSize(
         _ count: Int, of pending: Int, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) -> Bool {
         let (isTiny, wasTiny) = (count < pending && count < tinyFrameThreshold, connection.pointee.wasLastFrameTiny)

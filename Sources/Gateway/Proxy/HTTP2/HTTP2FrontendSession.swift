@@ -63,7 +63,7 @@ enum HTTP2FrontendSession {
     /// HTTP/1.1 allows trailers only after a chunked body.
     private static func endTrailer(
         _ translator: UnsafeMutablePointer<HTTP2ToHTTP1Request>, _ stream: UnsafeMutablePointer<HTTP2Stream>,
-        _ store: UnsafeMutablePointer<HTTP2StreamStore>
+        _ store: UnsafeMutablePointer<HTTP2WorkerState>
     ) {
         translator.pointee.finishTrailer()
         let section = translator.pointee.bytes

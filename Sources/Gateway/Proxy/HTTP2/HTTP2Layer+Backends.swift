@@ -24,14 +24,14 @@ extension HTTP2Layer where Base: ~Copyable {
     /// Sends the HTTP/2 connection preface to a backend once TCP and any TLS handshake are complete, and returns nil.
     /// If ALPN did not select HTTP/2 and HTTP/1.1 is allowed, it frees the HTTP/2 state and returns a `connected` event
     /// instead.
-    mutating func sendPreface(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> EngineCompletion? {
+    mutating func sendPreface(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> IOCompletion? {
         let slot = connection.pointee.slot
         if connection.pointee.allowsHTTP1, base.applicationProtocol(slot) != .http2 {
             remove(connection)
             return .connected(slot)
         }
         HTTP2BackendSession.start(connection)
-        base.receive(slot, limit: ScratchBuffer.headCapacity)
+        base.receive(slot, limit: ReceiveBufferLayout.headCapacity)
         flushConnection(connection)
         return nil
     }
@@ -77,7 +77,7 @@ extension HTTP2Layer where Base: ~Copyable {
         return true
     }
 
-    func hasReceivedSinceLastCheck(_ slot: ConnectionSlot) -> Bool {
+    func takeHasReceivedFrame(_ slot: ConnectionSlot) -> Bool {
         guard let connection = findConnection(slot) else { return false }
         defer { connection.pointee.hasReceivedFrame = false }
         return connection.pointee.hasReceivedFrame
@@ -85,7 +85,7 @@ extension HTTP2Layer where Base: ~Copyable {
 
     /// Returns the next I/O event to report to the worker for a backend stream, or nil if there is none yet. Data that
     /// arrived before a failure is delivered first.
-    mutating func nextCompletion(backend stream: UnsafeMutablePointer<HTTP2Stream>) -> EngineCompletion? {
+    mutating func nextCompletion(backend stream: UnsafeMutablePointer<HTTP2Stream>) -> IOCompletion? {
         let slot = stream.pointee.slot
         if stream.pointee.flags.contains(.closedPending) {
             release(stream)

@@ -12,13 +12,13 @@ extension HTTP2Layer where Base: ~Copyable {
         // Read less while the HTTP/2 streams' buffer pool is low on memory, to bound the data that is buffered for slow
         // clients.
         let isLowOnMemory = connectionCount > 0 && store.pointee.pool.isUnderPressure
-        base.receive(slot, limit: isLowOnMemory ? min(limit, ScratchBuffer.headCapacity) : limit)
+        base.receive(slot, limit: isLowOnMemory ? min(limit, ReceiveBufferLayout.headCapacity) : limit)
     }
 
     @inline(__always)
     mutating func receiveMore(_ slot: ConnectionSlot) {
         guard let stream = findStream(slot) else { return base.receiveMore(slot) }
-        requestReceive(stream, limit: ScratchBuffer.headCapacity, more: true)
+        requestReceive(stream, limit: ReceiveBufferLayout.headCapacity, more: true)
     }
 
     @inline(__always)
@@ -153,7 +153,7 @@ extension HTTP2Layer where Base: ~Copyable {
     func wasTruncated(_ slot: ConnectionSlot) -> Bool { base.wasTruncated(slot) }
     func takeSession(_ slot: ConnectionSlot) -> TLSClientSession? { base.takeSession(slot) }
 
-    var handshakes: HandshakeReporter {
+    var handshakes: TLSHandshakeReporter {
         get { base.handshakes }
         set { base.handshakes = newValue }
     }

@@ -7,7 +7,7 @@ import Model
 extension HTTP2Layer where Base: ~Copyable {
     /// Returns the next I/O event to report to the worker for an HTTP/2 stream, such as received data or a reset, or
     /// nil if there is none.
-    mutating func nextCompletion(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> EngineCompletion? {
+    mutating func nextCompletion(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> IOCompletion? {
         if !stream.pointee.connection.pointee.isFrontend { return nextCompletion(backend: stream) }
         let slot = stream.pointee.slot
         if slot == .none {
@@ -110,10 +110,10 @@ extension HTTP2Layer where Base: ~Copyable {
             increment: stream.pointee.receiveWindow.grow(to: size), stream.pointee.id, connection)
     }
 
-    mutating func deliver(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> EngineCompletion? {
+    mutating func deliver(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> IOCompletion? {
         stream.pointee.flags.remove(.wantsReceive)
-        let start = store.pointee.receiveBuffer + ScratchBuffer.headroom
-        let limit = min(stream.pointee.receiveLimit, ScratchBuffer.capacity)
+        let start = store.pointee.receiveBuffer + ReceiveBufferLayout.headroom
+        let limit = min(stream.pointee.receiveLimit, ReceiveBufferLayout.capacity)
         var end = start
         if !stream.pointee.unread.isEmpty {
             let buffered = Int(stream.pointee.unread.count)
@@ -157,7 +157,7 @@ extension HTTP2Layer where Base: ~Copyable {
     ) {
         guard stream.pointee.flags.contains(.inputEnded), !stream.pointee.flags.contains(.endReported),
             stream.pointee.traits.isChunked
-                || stream.pointee.traits.isTunnel && end == store.pointee.receiveBuffer + ScratchBuffer.headroom
+                || stream.pointee.traits.isTunnel && end == store.pointee.receiveBuffer + ReceiveBufferLayout.headroom
         else { return }
         stream.pointee.flags.insert(.endReported)
         guard stream.pointee.traits.isChunked else { return }

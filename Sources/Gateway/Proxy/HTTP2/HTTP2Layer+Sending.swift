@@ -48,7 +48,7 @@ extension HTTP2Layer where Base: ~Copyable {
                 if remaining == UInt64(count) { endOutput(stream) }
                 position += count
             case .chunked:
-                guard let chunk = GeneratedChunk(rest) else { return false }
+                guard let chunk = TrustedBodyChunk(rest) else { return false }
                 if chunk.isLast {
                     let trailer = UnsafeRawBufferPointer(rebasing: rest[chunk.content])
                     if !trailer.isEmpty { stream.pointee.outputTrailer = store.pointee.pool.acquire(copying: trailer) }
@@ -102,7 +102,7 @@ extension HTTP2Layer where Base: ~Copyable {
         return head.byteCount
     }
 
-    /// Sends the fields that were collected in `HTTP2StreamStore.fields` as a request head or final response head, with
+    /// Sends the fields that were collected in `HTTP2WorkerState.fields` as a request head or final response head, with
     /// END_STREAM if no body follows.
     func sendFinalHead(on stream: UnsafeMutablePointer<HTTP2Stream>) {
         if case .complete = stream.pointee.outputState {
@@ -132,7 +132,7 @@ extension HTTP2Layer where Base: ~Copyable {
     // MARK: Connections
 
     /// Flushes the HTTP/2 connections that are marked as having output to send. Returns false if there were none.
-    mutating func flush() -> Bool {
+    mutating func flushDirtyConnections() -> Bool {
         var hasSent = false
         while let connection = store.pointee.popDirty() {
             hasSent = true
@@ -162,7 +162,7 @@ extension HTTP2Layer where Base: ~Copyable {
         guard connection.pointee.output.isEmpty else { return }
         if connection.pointee.isReadPaused {
             connection.pointee.isReadPaused = false
-            base.receive(slot, limit: ScratchBuffer.capacity)
+            base.receive(slot, limit: ReceiveBufferLayout.capacity)
         }
         if connection.pointee.isGoingAway, connection.pointee.openStreams == 0 { store.pointee.finish(connection) }
     }

@@ -10,7 +10,7 @@ import Posix
 /// HTTP/2 connections, the layer costs one branch per call.
 struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     var base: TLSLayer<Base>
-    let store: UnsafeMutablePointer<HTTP2StreamStore>
+    let store: UnsafeMutablePointer<HTTP2WorkerState>
     private let capacity: Int
     private let counters: UnsafeMutablePointer<WorkerCounters>
     private var logThrottle = LogThrottle()
@@ -22,14 +22,14 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     private static var maxPendingAcks: Int { 1000 }
 
     init(
-        capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
+        capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
     ) throws(SystemError) {
         base = try TLSLayer(
             capacity: capacity, clients: clients, wake: wake, memory: memory, counters: counters)
         self.capacity = capacity
         self.counters = counters
         store = .allocate(capacity: 1)
-        store.initialize(to: HTTP2StreamStore(capacity: capacity, memory: memory))
+        store.initialize(to: HTTP2WorkerState(capacity: capacity, memory: memory))
     }
 
     deinit {
@@ -58,7 +58,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         guard connectionCount > 0 else { return try base.wait(until: deadline, now: now) }
         // Timers run after the I/O events of an event loop iteration and may have queued HTTP/2 frames, so flush before
         // blocking.
-        _ = flush()
+        _ = flushDirtyConnections()
         let deadline = store.pointee.hasWork ? Instant.zero : deadline
         try base.wait(until: deadline, now: now)
         store.pointee.now = .now()
@@ -71,9 +71,9 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     @inline(__always)
-    mutating func next() -> EngineCompletion? { connectionCount == 0 ? base.next() : nextWithStreams() }
+    mutating func next() -> IOCompletion? { connectionCount == 0 ? base.next() : nextWithStreams() }
 
-    private mutating func nextWithStreams() -> EngineCompletion? {
+    private mutating func nextWithStreams() -> IOCompletion? {
         while true {
             while let stream = store.pointee.popReady() {
                 if let completion = nextCompletion(stream) { return completion }
@@ -91,7 +91,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
             }
             if let completion = base.next() {
                 if let translated = translate(completion) { return translated }
-            } else if !flush() {
+            } else if !flushDirtyConnections() {
                 return nil
             }
         }
@@ -99,7 +99,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Processes an I/O event from the TLS layer below if it concerns an HTTP/2 connection. Returns the event to pass
     /// on to the worker, or nil if it was consumed.
-    private mutating func translate(_ completion: EngineCompletion) -> EngineCompletion? {
+    private mutating func translate(_ completion: IOCompletion) -> IOCompletion? {
         switch completion {
         case .received(let slot, let bytes):
             guard let connection = findConnection(slot), connection.pointee.isActive else { return completion }
@@ -160,7 +160,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
             connection.pointee.output.count > Self.maxBacklog && base.unsentBytes(connection.pointee.slot) > 0
         // After a small read, ask for a small one again, because the I/O engine can serve all small reads with one
         // receive operation that stays armed.
-        let limit = bytes.count < ScratchBuffer.headCapacity / 2 ? ScratchBuffer.headCapacity : ScratchBuffer.capacity
+        let limit = bytes.count < ReceiveBufferLayout.headCapacity / 2 ? ReceiveBufferLayout.headCapacity : ReceiveBufferLayout.capacity
         if !connection.pointee.isReadPaused { base.receive(connection.pointee.slot, limit: limit) }
     }
 
@@ -177,7 +177,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         store.pointee.finish(connection)
     }
 
-    private mutating func reportFlood(_ floodKind: FloodKind, _ slot: ConnectionSlot) {
+    private mutating func reportFlood(_ floodKind: HTTP2FloodKind, _ slot: ConnectionSlot) {
         counters.pointee.floods[floodKind].pointee.increase()
         guard let suppressed = logThrottle.next(at: store.pointee.now) else { return }
         let peer = Socket.peerAddress(of: base.descriptor(slot)).map { " from \($0)" } ?? ""

@@ -75,7 +75,7 @@ struct HTTP2Stream {
 
     // MARK: Output for the peer
 
-    var outputState = OutboundBodyState.awaitingHead
+    var outputState = HTTP2StreamWritePhase.awaitingHead
     var output = PooledBuffer.none
     /// The tail of the pending output, which still points into the worker's buffer. It must be framed or copied before
     /// the send call returns.

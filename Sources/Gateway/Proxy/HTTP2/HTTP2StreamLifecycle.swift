@@ -79,7 +79,7 @@ enum HTTP2StreamLifecycle {
     /// Counts one event towards the client's flood limit. Returns false, and fails the connection, if the limit is
     /// exceeded.
     @discardableResult
-    static func checkFlood(_ kind: FloodKind, _ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+    static func checkFlood(_ kind: HTTP2FloodKind, _ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
         // Backends belong to the operator, so flood limits do not apply to them.
         guard connection.pointee.isFrontend else { return true }
         if connection.pointee.floodGuard.record(kind, at: connection.pointee.store.pointee.now) { return true }

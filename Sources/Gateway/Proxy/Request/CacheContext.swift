@@ -17,7 +17,7 @@ enum CacheLookupStatus: UInt8 {
 struct CacheContext {
     var response: Unmanaged<CachedResponse>?
     var fill: Unmanaged<CacheFill>?
-    var part = CachedResponsePart.full
+    var part = CachedResponseSelection.full
     /// The range of the cached body that has yet to be sent to the client.
     var unsentRange = 0..<0
     /// Whether the backend connection that revalidated the response can be reused afterwards.

@@ -46,7 +46,7 @@ struct Request {
         /// Whether the end of the response has been handed to the I/O engine for sending. This is never true before
         /// `status` is set.
         var isEnded = false
-        var compression = CompressionEffect.none
+        var compression = ResponseCompressionDecision.none
         /// The filter that compresses or caches the body. Most responses have none.
         var filter: UnsafeMutablePointer<BodyFilter>?
     }
@@ -149,17 +149,17 @@ struct Request {
     var table: UnsafeMutablePointer<WorkerRoutingTable>? { attempts.table }
 
     @inline(__always)
-    var upstream: UnsafePointer<UpstreamTable>? { attempts.upstream }
+    var upstream: UnsafePointer<CompiledUpstream>? { attempts.upstream }
 
     @inline(__always)
-    var backend: UnsafePointer<BackendSlot>? { attempts.backend }
+    var backend: UnsafePointer<CompiledBackend>? { attempts.backend }
 
     @inline(__always)
     var backendConnection: ConnectionSlot { attempts.current.connection }
 
     @inline(__always)
-    var attemptOwner: AttemptOwner {
-        AttemptOwner(
+    var attemptOwner: AttemptRequestInfo {
+        AttemptRequestInfo(
             slot: slot, clientAddress: clientAddress, startedAt: startedAt, isReplayable: replayBuffer.base != nil,
             isRetried: exchange.isRetried, mayQueue: !isMirror)
     }

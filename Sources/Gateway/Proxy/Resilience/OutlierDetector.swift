@@ -43,7 +43,7 @@ package struct OutlierDetector: Sendable {
     ///
     /// - Parameter backends: The number of backends to which the limit on ejections applies.
     package mutating func recordFailure(
-        _ backend: UInt32, inARow count: Int, last: PassiveFailure, among backends: Int, _ policy: EjectionPolicy,
+        _ backend: UInt32, inARow count: Int, last: PassiveHealthFailure, among backends: Int, _ policy: EjectionPolicy,
         at now: Instant
     ) -> Ejection? {
         guard policy.consecutiveFailures > 0, count >= policy.consecutiveFailures else { return nil }

@@ -13,7 +13,7 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// failure.
     package let failures = Atomic<Int>(0)
     package let consecutiveFailures = Atomic<Int>(0)
-    private let failuresByKind = EnumCounters<PassiveFailure.Kind>()
+    private let failuresByKind = EnumCounters<PassiveHealthFailure.Kind>()
     package let ejections = Atomic<Int>(0)
     private let avoidedUntil = Atomic<UInt64>(0)
     private let ejectedUntil = Atomic<UInt64>(0)
@@ -54,13 +54,13 @@ package struct BackendCounters: ~Copyable, Sendable {
     }
 
     /// Counts a failed request and returns the new number of consecutive failures.
-    package borrowing func countFailure(_ failure: PassiveFailure) -> Int {
+    package borrowing func countFailure(_ failure: PassiveHealthFailure) -> Int {
         failures.add(1, ordering: .relaxed)
         failuresByKind[failure.kind].pointee.add(1, ordering: .relaxed)
         return consecutiveFailures.add(1, ordering: .relaxed).newValue
     }
 
-    package borrowing func count(of kind: PassiveFailure.Kind) -> UInt64 {
+    package borrowing func count(of kind: PassiveHealthFailure.Kind) -> UInt64 {
         failuresByKind[kind].pointee.load(ordering: .relaxed)
     }
 

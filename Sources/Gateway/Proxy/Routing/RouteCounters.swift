@@ -13,7 +13,7 @@ struct RouteCounters {
 
     /// Selects one worker's counters for a route.
     ///
-    /// - Parameter base: The start of all workers' counters, which the route's `RouteRuntime` owns.
+    /// - Parameter base: The start of all workers' counters, which the route's `RouteCountersOwner` owns.
     @inline(__always)
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) { counters = base + worker * RouteCounters.count }
 
@@ -21,7 +21,7 @@ struct RouteCounters {
 
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
-    func count(status: UInt16, duration: Nanoseconds) {
+    func recordRequest(status: UInt16, duration: Nanoseconds) {
         switch status / 100 {
         case 0: return counters[RouteCounters.offsetOfAbandoned].increase()
         case 1: return counters[0].increase()
@@ -40,7 +40,7 @@ struct RouteCounters {
 }
 
 /// Owns the per-worker counters of a route, which survive configuration changes.
-final class RouteRuntime: @unchecked Sendable {
+final class RouteCountersOwner: @unchecked Sendable {
     /// The start of the counters of all workers, which `RouteCounters` indexes by worker.
     let counters: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int

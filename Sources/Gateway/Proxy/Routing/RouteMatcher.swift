@@ -21,7 +21,7 @@ struct RouteMatcher {
         var isExact: Bool
         /// Whether the next candidate route for this host and path is equally specific.
         var tiesWithNext = false
-        var conditions: UnsafePointer<RouteConditions>?
+        var conditions: UnsafePointer<CompiledRouteConditions>?
     }
 
     private struct Match {
@@ -34,7 +34,7 @@ struct RouteMatcher {
 
     /// Maps host and path to a route plan index or, for values from -2 downward, to the candidate list at index `-2 -
     /// value`.
-    private let paths: PathTable
+    private let paths: PathPrefixTable
     private let candidateLists: UnsafeBufferPointer<CandidateList>
     private let hasHosts: Bool
     private let hasRoutesForEveryHost: Bool
@@ -45,13 +45,13 @@ struct RouteMatcher {
     /// Builds the matcher. Plan indices number all pairs of route and path, in the order of the routes and then of
     /// their paths.
     init(_ routes: [Route], in arena: MemoryArena) {
-        var found: [PathTable.Key: [(rank: Int, choice: Candidate)]] = [:]
+        var found: [PathPrefixTable.Key: [(rank: Int, choice: Candidate)]] = [:]
         found.reserveCapacity(routes.count)
         var planIndex: Int32 = 0
-        var compiledConditions: [RouteConditions.Settings: UnsafePointer<RouteConditions>] = [:]
+        var compiledConditions: [CompiledRouteConditions.Settings: UnsafePointer<CompiledRouteConditions>] = [:]
         for route in routes {
-            let conditions = RouteConditions.Settings(route).map { source in
-                let conditions = compiledConditions[source] ?? arena.copy(RouteConditions(source, in: arena))
+            let conditions = CompiledRouteConditions.Settings(route).map { source in
+                let conditions = compiledConditions[source] ?? arena.copy(CompiledRouteConditions(source, in: arena))
                 compiledConditions[source] = conditions
                 return conditions
             }
@@ -60,14 +60,14 @@ struct RouteMatcher {
             }
             for path in route.paths {
                 for (scope, host) in route.hosts.flatMap({ $0.scopes(ofEvery: route.everyHost) }) {
-                    found[PathTable.Key(scope, host: host, path: path), default: []].append((route.rank, candidate()))
+                    found[PathPrefixTable.Key(scope, host: host, path: path), default: []].append((route.rank, candidate()))
                 }
                 planIndex += 1
             }
         }
-        var values: [PathTable.Key: Int32] = [:]
+        var values: [PathPrefixTable.Key: Int32] = [:]
         values.reserveCapacity(found.count)
-        var keysWithLists: [PathTable.Key] = []
+        var keysWithLists: [PathPrefixTable.Key] = []
         for (key, candidates) in found {
             if candidates.count == 1, !candidates[0].choice.isExact, candidates[0].choice.conditions == nil {
                 values[key] = candidates[0].choice.planIndex
@@ -91,7 +91,7 @@ struct RouteMatcher {
                     candidates: arena.copy(sorted.map(\.choice)), parent: parent.flatMap { values[$0] } ?? Self.noMatch,
                     parentLength: Int32(parent?.pathLength ?? 0))
             })
-        paths = PathTable(values.map { (key: $0.key, value: $0.value) }, in: arena)
+        paths = PathPrefixTable(values.map { (key: $0.key, value: $0.value) }, in: arena)
         hasHosts = routes.contains { $0.hosts != [.any] }
         hasRoutesForEveryHost = routes.contains(where: \.everyHost)
         maxWildcardLength = routes.lazy.flatMap(\.hosts).map(\.wildcardLength).max() ?? 0
@@ -100,9 +100,9 @@ struct RouteMatcher {
     /// Returns the plan index of the best matching route, or nil if no route matches.
     ///
     /// - Parameter isPreferred: Breaks ties between equally specific routes. In a valid configuration, routes tie only
-    ///   under a `PathInterpretation` that makes their paths equal.
+    ///   under a `BackendPathInterpretation` that makes their paths equal.
     func planIndex(
-        of request: RouteMatchInput, _ fields: borrowing FieldTable,
+        of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable,
         preferring isPreferred: (Int32) -> Bool = { _ in true }
     ) -> Int32? {
         let name = UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range])
@@ -138,8 +138,8 @@ struct RouteMatcher {
 
     @inline(__always)
     private func bestMatch(
-        _ scope: PathTable.HostScope, _ host: RawSpan, from start: Int, _ request: RouteMatchInput,
-        _ fields: borrowing FieldTable, _ isPreferred: (Int32) -> Bool
+        _ scope: PathPrefixTable.HostScope, _ host: RawSpan, from start: Int, _ request: RouteMatchInput,
+        _ fields: borrowing HeaderFieldTable, _ isPreferred: (Int32) -> Bool
     ) -> Match? {
         let path = request.path
         guard let found = paths.longestPrefix(scope, host: host, from: start, path: path.bytes) else { return nil }
@@ -148,7 +148,7 @@ struct RouteMatcher {
     }
 
     private func choose(
-        _ found: PathTable.Match, _ request: RouteMatchInput, _ fields: borrowing FieldTable,
+        _ found: PathPrefixTable.Match, _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable,
         _ isPreferred: (Int32) -> Bool
     ) -> Match? {
         var (value, length) = (found.value, found.length)
@@ -179,7 +179,7 @@ extension HostPattern {
         }
     }
 
-    fileprivate func scopes(ofEvery everyHost: Bool) -> [(PathTable.HostScope, String)] {
+    fileprivate func scopes(ofEvery everyHost: Bool) -> [(PathPrefixTable.HostScope, String)] {
         switch self {
         case .exact(let name): [(.exact, name)]
         case .wildcard(let name): [(.wildcard, name)]

@@ -52,20 +52,20 @@ struct RoutePlan {
     /// The number of segments in the route's path.
     let segmentCount: Int
 
-    private(set) var addresses: UnsafePointer<ClientAddressRules>?
-    private(set) var cors: UnsafePointer<CORSRules>?
+    private(set) var addresses: UnsafePointer<ClientIPAccessList>?
+    private(set) var cors: UnsafePointer<CompiledCORSPolicy>?
     private(set) var responseSource: UnsafePointer<ResponseSource>?
     let split: UnsafePointer<WeightedSplit>?
     let rewrite: UnsafePointer<PathRewrite>?
-    let requestHeaders: UnsafePointer<HeaderRules>?
-    private(set) var responseHeaders: UnsafePointer<HeaderRules>?
+    let requestHeaders: UnsafePointer<CompiledHeaderEdits>?
+    private(set) var responseHeaders: UnsafePointer<CompiledHeaderEdits>?
     private(set) var securityHeaders: UnsafePointer<SecurityHeaders>?
     private(set) var errorPages: UnsafePointer<ErrorPages>?
-    private(set) var mirror: UnsafePointer<MirrorRules>?
-    private(set) var limits: UnsafePointer<RateLimitRules>?
-    let access: UnsafePointer<AccessRules>?
-    let compression: UnsafePointer<CompressionRules>?
-    let cache: UnsafePointer<CacheRules>?
+    private(set) var mirror: UnsafePointer<CompiledRouteMirror>?
+    private(set) var limits: UnsafePointer<CompiledRateLimits>?
+    let access: UnsafePointer<RouteAuthRules>?
+    let compression: UnsafePointer<CompiledCompressionPolicy>?
+    let cache: UnsafePointer<CompiledCachePolicy>?
 
     /// Compiles the policies of one path of a route.
     ///
@@ -76,7 +76,7 @@ struct RoutePlan {
     ///   - providers: All configured auth providers.
     ///   - issuers: The JWT issuers, by auth provider name.
     init(
-        _ route: Route, path: String, targets: RouteTargetMap.RouteTargets, clients: ClientRules, runtime: RouteRuntime,
+        _ route: Route, path: String, targets: RouteUpstreamIndexMap.RouteTargets, clients: CompiledClientPolicy, runtime: RouteCountersOwner,
         limits: [String: RateLimitWithStats], providers: [AuthProvider], issuers: [String: JWTIssuer],
         in arena: MemoryArena
     ) {
@@ -95,10 +95,10 @@ struct RoutePlan {
             return arena.copy(policy)
         }
         addresses = compile(.addresses, if: !behavior.allow.isEmpty || !behavior.deny.isEmpty) {
-            ClientAddressRules(allow: behavior.allow, deny: behavior.deny, in: arena)
+            ClientIPAccessList(allow: behavior.allow, deny: behavior.deny, in: arena)
         }
         cors = behavior.cors.flatMap { cors in
-            compile(.cors, if: true, needsVariables: { _ in true }) { CORSRules(cors, in: arena) }
+            compile(.cors, if: true, needsVariables: { _ in true }) { CompiledCORSPolicy(cors, in: arena) }
         }
         responseSource = ResponseSource(route.action, in: arena).map { arena.copy($0) }
         if responseSource != nil { features.formUnion([.responseSource, .variables]) }
@@ -110,15 +110,15 @@ struct RoutePlan {
         }
         var requestEdits = behavior.requestHeaders
         // Strip the identity headers of auth providers even on a route without `auth`, so that clients cannot forge
-        // them. On a route with `auth`, `AccessRules` strips them instead.
+        // them. On a route with `auth`, `RouteAuthRules` strips them instead.
         if behavior.auth.isEmpty { requestEdits.remove += behavior.foreignIdentityHeaders(of: providers) }
         requestHeaders = compile(.requestHeaders, if: requestEdits != .none, needsVariables: \.needsVariables) {
-            HeaderRules(requestEdits, in: arena)
+            CompiledHeaderEdits(requestEdits, in: arena)
         }
         responseHeaders = compile(
             .responseHeaders, if: behavior.responseHeaders != .none, needsVariables: \.needsVariables
         ) {
-            HeaderRules(behavior.responseHeaders, in: arena)
+            CompiledHeaderEdits(behavior.responseHeaders, in: arena)
         }
         securityHeaders = compile(.securityHeaders, if: behavior.securityHeaders) {
             SecurityHeaders(excluding: behavior.responseHeaders, in: arena)
@@ -127,28 +127,28 @@ struct RoutePlan {
             ErrorPages(behavior.errors, in: arena)
         }
         mirror = behavior.mirror.flatMap { mirror in
-            compile(.mirror, if: true) { MirrorRules(target: targets.mirror, percent: UInt32(mirror.percent)) }
+            compile(.mirror, if: true) { CompiledRouteMirror(target: targets.mirror, percent: UInt32(mirror.percent)) }
         }
         access = compile(.access, if: !behavior.auth.isEmpty, needsVariables: { $0.forwardAuth != nil }) {
-            AccessRules(behavior, providers, issuers, forwardTarget: targets.forwardAuth, in: arena)
+            RouteAuthRules(behavior, providers, issuers, forwardTarget: targets.forwardAuth, in: arena)
         }
         compression = behavior.compression.flatMap { compression in
-            compile(.compression, if: true) { CompressionRules(compression, in: arena) }
+            compile(.compression, if: true) { CompiledCompressionPolicy(compression, in: arena) }
         }
         cache = behavior.cache.flatMap { cache in
             compile(.cache, if: !route.upstreams.isEmpty, needsVariables: { _ in true }) {
-                CacheRules(cache, of: route, targets: targets.upstreams, in: arena)
+                CompiledCachePolicy(cache, of: route, targets: targets.upstreams, in: arena)
             }
         }
         let routeLimits = behavior.rateLimits.compactMap { limits[$0] }
         self.limits = compile(.rateLimits, if: !routeLimits.isEmpty) {
-            RateLimitRules(routeLimits, route: route.label, in: arena)
+            CompiledRateLimits(routeLimits, route: route.label, in: arena)
         }
         self.features = features
         target = targets.upstreams.first ?? -1
         maxBodyBytes = behavior.bodyBytes ?? clients.maxBodyBytes
         counters = runtime.counters
-        segmentCount = PathSegments.count(of: path)
+        segmentCount = RawPathPrefixLocator.count(of: path)
     }
 
     static let peerRefusalStatus: UInt16 = 421

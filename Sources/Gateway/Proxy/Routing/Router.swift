@@ -29,7 +29,7 @@ struct Router {
     ///   - source: The message that was parsed into `head` and `fields`.
     ///   - listener: The hash of the listener's name.
     func route(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64
     ) -> Decision? {
         let request = RouteMatchInput(
             head: head, source: source, listener: listener, path: head.normalizedPath(of: source, fields))
@@ -49,7 +49,7 @@ struct Router {
     /// preflights on that route. Any client can send a preflight, so it must not reach a backend without meeting the
     /// route's conditions itself.
     @inline(never)
-    private func preflightPlanIndex(of request: RouteMatchInput, _ fields: borrowing FieldTable) -> Int32? {
+    private func preflightPlanIndex(of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Int32? {
         var actualRequest = request
         actualRequest.preflightMethod = CORSRequestFields.preflightMethod(request.head, of: request.source, fields)
         guard actualRequest.preflightMethod != nil, let planIndex = matcher.planIndex(of: actualRequest, fields) else {

@@ -12,26 +12,26 @@ import TLS
 package final class RoutingTable: @unchecked Sendable {
     /// A number that increases with each routing table that this process builds.
     package let generation: UInt64
-    package let upstreams: UnsafeBufferPointer<UpstreamTable>
+    package let upstreams: UnsafeBufferPointer<CompiledUpstream>
     /// The destinations of routes: all upstreams, followed by copies for routes that override timeouts or retries.
-    let targets: UnsafeBufferPointer<UpstreamTable>
+    let targets: UnsafeBufferPointer<CompiledUpstream>
     /// The compiled policies for each path of each route, in configuration order.
     let plans: UnsafeBufferPointer<RoutePlan>
     package let upstreamNames: [String]
-    let clients: ClientRules
-    let tracing: TracingRules
-    let consumers: ConsumerDirectory
-    let cacheOwners: CacheOwners
-    /// One past the highest backend ID (`BackendSlot.runtimeID`) in use. A worker sizes its array of connection pools
-    /// by this.
+    let clients: CompiledClientPolicy
+    let tracing: CompiledTracingPolicy
+    let consumers: APIConsumerDirectory
+    let cacheOwners: CacheOwnerMap
+    /// One past the highest backend ID (`CompiledBackend.runtimeID`) in use. A worker sizes its array of connection
+    /// pools by this.
     package let runtimeIDBound: Int
     private let router: Router
-    /// Keeps the backends' counters and health state alive, because each `BackendSlot` points to them without a
+    /// Keeps the backends' counters and health state alive, because each `CompiledBackend` points to them without a
     /// reference count.
-    private let runtimes: [BackendRuntime]
-    private let upstreamRuntimes: [UpstreamRuntime]
+    private let runtimes: [BackendCountersOwner]
+    private let upstreamRuntimes: [SharedUpstreamState]
     private let tlsClients: [TLSClientContext]
-    private let routeRuntimes: [RouteRuntime]
+    private let routeRuntimes: [RouteCountersOwner]
     private let limits: [String: RateLimitWithStats]
     let issuers: [String: JWTIssuer]
     private let arena = MemoryArena()
@@ -47,24 +47,24 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - cachePeers: The nodes that fetch cached responses from each other.
     ///   - isUsable: Whether a backend accepts requests, given its administrative mode and health verdict.
     package init(
-        _ configuration: GatewayConfiguration, generation: UInt64, registry: inout RuntimeRegistry,
-        oldestAdopted: UInt64, now: Instant = .now(), securityTable: BackendSecurityTable = .none,
-        lastResortBackends: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, cachePeers: CachePeers = .none,
+        _ configuration: GatewayConfiguration, generation: UInt64, registry: inout CrossReloadStateRegistry,
+        oldestAdopted: UInt64, now: Instant = .now(), securityTable: UpstreamTLSClientTable = .none,
+        lastResortBackends: Set<BackendKey> = [], consumers: APIConsumerDirectory = .none, cachePeers: CachePeers = .none,
         isUsable: (BackendKey) -> Bool
     ) {
-        var runtimes: [BackendRuntime] = []
-        var upstreamRuntimes: [UpstreamRuntime] = []
+        var runtimes: [BackendCountersOwner] = []
+        var upstreamRuntimes: [SharedUpstreamState] = []
         var tlsClients: [TLSClientContext] = []
         var bound = 0
         let tables = configuration.upstreams.enumerated().map { index, upstream in
             let isNew = registry.stats(upstream: upstream.name) == nil
-            let upstreamRuntime = registry.upstream(upstream.name, generation: generation)
+            let upstreamRuntime = registry.registerUpstream(upstream.name, generation: generation)
             upstreamRuntimes.append(upstreamRuntime)
-            let slots = upstream.backends.map { backend -> BackendSlot in
+            let slots = upstream.backends.map { backend -> CompiledBackend in
                 let key = BackendKey(upstream: upstream.name, address: backend.address)
                 let security = securityTable.security(of: upstream, named: backend.name)
                 if let client = security.client, tlsClients.last != client { tlsClients.append(client) }
-                let (runtime, id) = registry.backend(key, generation: generation)
+                let (runtime, id) = registry.registerBackend(key, generation: generation)
                 runtimes.append(runtime)
                 bound = max(bound, Int(id) + 1)
                 // The backends of a new upstream count as usable since time zero, so that they skip slow start.
@@ -72,26 +72,26 @@ package final class RoutingTable: @unchecked Sendable {
                 runtime.record(
                     !isUsable ? .unusable : lastResortBackends.contains(key) ? .lastResort : .healthy,
                     since: isNew && !lastResortBackends.contains(key) ? .zero : now)
-                return BackendSlot(
+                return CompiledBackend(
                     address: backend.address, weight: Int32(backend.weight),
                     isUsable: isUsable, isBackup: backend.isBackup, counters: runtime.counters,
-                    security: security.client.map(Unmanaged.passUnretained), version: upstream.version,
+                    tlsClient: security.client.map(Unmanaged.passUnretained), version: upstream.version,
                     runtimeID: id)
             }
-            return UpstreamTable(
+            return CompiledUpstream(
                 upstream, index: Int32(index), backends: slots, runtime: upstreamRuntime,
                 emptySince: upstreamRuntime.recordBackendCount(
                     slots.count, areExpected: !upstream.names.isEmpty, at: now))
         }
-        let routeRuntimes = configuration.routes.map { registry.route($0.label, generation: generation) }
+        let routeRuntimes = configuration.routes.map { registry.registerRoute($0.label, generation: generation) }
         let limits = configuration.rateLimits.map { limit in
-            (limit.name, RateLimitWithStats(limit: limit, stats: registry.limit(limit.name, generation: generation)))
+            (limit.name, RateLimitWithStats(limit: limit, stats: registry.registerRateLimit(limit.name, generation: generation)))
         }
         let issuers = configuration.authProviders.compactMap { provider in
-            registry.issuer(of: provider, generation: generation).map { (provider.name, $0) }
+            registry.registerIssuer(of: provider, generation: generation).map { (provider.name, $0) }
         }
-        cacheOwners = CacheOwners(cachePeers, of: configuration, in: arena) { key in
-            let (runtime, id) = registry.backend(key, generation: generation)
+        cacheOwners = CacheOwnerMap(cachePeers, of: configuration, in: arena) { key in
+            let (runtime, id) = registry.registerBackend(key, generation: generation)
             runtimes.append(runtime)
             bound = max(bound, Int(id) + 1)
             return (runtime.counters, id)
@@ -109,11 +109,11 @@ package final class RoutingTable: @unchecked Sendable {
         workers = registry.workers
         runtimeIDBound = bound
         upstreamNames = configuration.upstreams.map(\.name)
-        let targetMap = RouteTargetMap(configuration)
+        let targetMap = RouteUpstreamIndexMap(configuration)
         targets = allocateCopy(tables + targetMap.overrides.map { tables[Int($0.upstream)].overridden(by: $0.policy) })
         upstreams = UnsafeBufferPointer(rebasing: targets[..<tables.count])
-        clients = ClientRules(configuration.clients)
-        tracing = TracingRules(configuration.tracing)
+        clients = CompiledClientPolicy(configuration.clients)
+        tracing = CompiledTracingPolicy(configuration.tracing)
         var plans: [RoutePlan] = []
         for (index, route) in configuration.routes.enumerated() {
             for path in route.paths {
@@ -138,19 +138,19 @@ package final class RoutingTable: @unchecked Sendable {
 
     /// Returns the object that owns a backend's counters and passive health state, given the indices of its upstream
     /// and of the backend within it. This is too slow for the hot path.
-    func runtime(upstream: Int32, backend: Int32) -> BackendRuntime {
+    func runtime(upstream: Int32, backend: Int32) -> BackendCountersOwner {
         let earlier = upstreams[..<Int(upstream)].reduce(0) { $0 + $1.backends.count }
         return runtimes[earlier + Int(backend)]
     }
 
     /// Returns the object that owns the counters, retry budget and queue of the upstream at this index in `upstreams`.
     /// Do not call this on the hot path.
-    func runtime(upstream: Int32) -> UpstreamRuntime { upstreamRuntimes[Int(upstream)] }
+    func runtime(upstream: Int32) -> SharedUpstreamState { upstreamRuntimes[Int(upstream)] }
 
     /// Finds the index in `targets` that corresponds to an upstream of an older routing table: the copy of the named
     /// upstream with the same timeouts and retries, or else the upstream itself. Returns nil if the upstream no longer
     /// exists. This is too slow for the hot path.
-    func target(matching previous: UpstreamTable, of name: String) -> Int32? {
+    func target(matching previous: CompiledUpstream, of name: String) -> Int32? {
         guard let upstream = upstreamNames.firstIndex(of: name) else { return nil }
         let equivalent = targets.firstIndex { target in
             target.index == Int32(upstream) && target.timeouts == previous.timeouts
@@ -167,15 +167,15 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - listener: The hash of the listener's name.
     @inline(__always)
     func route(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64
     ) -> Router.Decision? {
         router.route(head, of: source, fields, listener: listener)
     }
 }
 
-extension UpstreamTable {
+extension CompiledUpstream {
     fileprivate init(
-        _ upstream: Upstream, index: Int32, backends: [BackendSlot], runtime: UpstreamRuntime, emptySince: Instant
+        _ upstream: Upstream, index: Int32, backends: [CompiledBackend], runtime: SharedUpstreamState, emptySince: Instant
     ) {
         // Round robin and random choose only among usable backends, so that shares stay even when one is down. The
         // Maglev table includes unusable backends, so that a client returns to its backend when that recovers.

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// Maps sticky session cookies to the backends of one upstream. The `UpstreamTable` that holds it owns its memory.
+/// Maps sticky session cookies to the backends of one upstream. The `CompiledUpstream` that holds it owns its memory.
 struct StickySessionTable {
     let cookieName: UnsafeBufferPointer<UInt8>
     /// The cookie value of each backend, in the upstream's order.
@@ -10,7 +10,7 @@ struct StickySessionTable {
     private let setCookieLines: UnsafeBufferPointer<UnsafeBufferPointer<UInt8>>
 
     /// Returns nil until the cluster has agreed on a secret for sticky cookies.
-    init?(_ sessions: StickySessions, upstream: String, backends: [BackendSlot]) {
+    init?(_ sessions: StickySessionSettings, upstream: String, backends: [CompiledBackend]) {
         if sessions.secret == nil { return nil }
         cookieName = allocateCopy(Array(sessions.cookie.utf8))
         let tokens = backends.map { sessions.token(upstream: upstream, backend: $0.address) }
@@ -28,7 +28,7 @@ struct StickySessionTable {
     /// Returns the index of the backend that the request's sticky cookie names, or -1 if there is no such cookie or the
     /// backend is gone.
     func backend(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
     ) -> Int32 {
         for index in 0..<head.fieldCount {
             let field = fields[index]

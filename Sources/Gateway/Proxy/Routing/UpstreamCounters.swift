@@ -6,7 +6,7 @@ import Synchronization
 /// One worker's counters for one upstream. Only that worker writes them, and any thread may read them.
 struct UpstreamCounters {
     /// The number of counters per worker, rounded up to whole CPU cache lines to avoid false sharing.
-    static let count = (offsetOfFailures + FailureReason.allCases.count + 7) & ~7
+    static let count = (offsetOfFailures + RequestFailureReason.allCases.count + 7) & ~7
     private static let offsetOfRetries = 5
     private static let offsetOfAbandoned = 6
     private static let offsetOfReceived = 7
@@ -20,7 +20,7 @@ struct UpstreamCounters {
 
     /// Selects one worker's counters for an upstream.
     ///
-    /// - Parameter base: The start of all workers' counters, which the upstream's `UpstreamRuntime` owns.
+    /// - Parameter base: The start of all workers' counters, which the upstream's `SharedUpstreamState` owns.
     @inline(__always)
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) {
         counters = base + worker * UpstreamCounters.count
@@ -36,7 +36,7 @@ struct UpstreamCounters {
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func count(
-        status: UInt16, _ failure: FailureReason?, duration: Nanoseconds, bytesReceived: UInt64, bytesSent: UInt64
+        status: UInt16, _ failure: RequestFailureReason?, duration: Nanoseconds, bytesReceived: UInt64, bytesSent: UInt64
     ) {
         counters[UpstreamCounters.offsetOfReceived].increase(by: bytesReceived)
         counters[UpstreamCounters.offsetOfSent].increase(by: bytesSent)

@@ -4,12 +4,12 @@ import Posix
 /// A worker's reference to a current or former routing table, with the number of its requests that still use it.
 struct WorkerRoutingTable {
     let table: Unmanaged<RoutingTable>
-    let targets: UnsafeBufferPointer<UpstreamTable>
+    let targets: UnsafeBufferPointer<CompiledUpstream>
     let plans: UnsafeBufferPointer<RoutePlan>
-    let clients: ClientRules
-    let consumers: ConsumerIndex
-    let tracing: TracingRules
-    let owners: CacheOwners
+    let clients: CompiledClientPolicy
+    let consumers: APIConsumerLookupTables
+    let tracing: CompiledTracingPolicy
+    let owners: CacheOwnerMap
     let generation: UInt64
     var activeRequests = 0
     /// Whether this view of the routing table belongs to the worker that serves other nodes' cache fetches. If so,
@@ -35,7 +35,7 @@ struct WorkerRoutingTable {
 
     @inline(__always)
     func route(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64
     ) -> Router.Decision? {
         table._withUnsafeGuaranteedRef { $0.route(head, of: source, fields, listener: listener) }
     }

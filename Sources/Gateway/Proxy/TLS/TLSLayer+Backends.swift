@@ -15,15 +15,15 @@ extension TLSLayer where Base: ~Copyable {
     ) {
         let link = SSLHandle(connectingTo: address.ip.description, as: client, on: wire, offering: protocols)
         if let session { link?.resume(session) }
-        var channel = TLSChannel(asClient: client, peer: address, link: link)
+        var channel = TLSConnectionState(asClient: client, peer: address, link: link)
         if !preamble.isEmpty { channel.preamble = pool.acquire(copying: preamble) }
         insert(channel, slot)
     }
 
     /// Sends any cleartext preamble, such as a PROXY header, and then the ClientHello, once the TCP connection to the
     /// backend is established.
-    mutating func sendClientHello(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>)
-        -> EngineCompletion?
+    mutating func sendClientHello(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> IOCompletion?
     {
         guard let link = channel.pointee.link else { return .connectFailed(slot, code: ENOMEM) }
         channel.pointee.state = .handshake
@@ -32,12 +32,12 @@ extension TLSLayer where Base: ~Copyable {
         wire.setInput(UnsafeRawBufferPointer(start: nil, count: 0))
         guard case .wantRead = link.continueHandshake() else { return failConnect(link.outboundFailure, slot, channel) }
         guard sendControlRecords(slot, channel) else { return failConnect(.closed, slot, channel) }
-        channel.pointee.receiveLimit = ScratchBuffer.headCapacity
+        channel.pointee.receiveLimit = ReceiveBufferLayout.headCapacity
         receiveCiphertext(slot, channel)
         return nil
     }
 
-    private mutating func sendPreamble(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) -> Bool {
+    private mutating func sendPreamble(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) -> Bool {
         if channel.pointee.preamble.isEmpty { return true }
         defer { pool.release(&channel.pointee.preamble) }
         channel.pointee.ciphertextBytesSent += UInt64(channel.pointee.preamble.count)
@@ -49,8 +49,8 @@ extension TLSLayer where Base: ~Copyable {
 
     /// Advances the TLS handshake with a backend, using the received bytes that the caller has just passed to OpenSSL's
     /// BIO (`wire`).
-    mutating func continueBackendHandshake(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>)
-        -> EngineCompletion?
+    mutating func continueBackendHandshake(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> IOCompletion?
     {
         guard channel.pointee.state == .handshake, let link = channel.pointee.link else { return nil }
         let progress = link.continueHandshake()
@@ -79,20 +79,20 @@ extension TLSLayer where Base: ~Copyable {
     /// Decrypts any application data that arrived together with the end of the handshake and buffers it for the first
     /// receive.
     private mutating func bufferEarlyPlaintext(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ link: SSLHandle
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle
     ) {
         let count = readPlaintext(channel, link)
         if count > 0 {
             channel.pointee.unread = pool.acquire(
-                copying: UnsafeRawBufferPointer(start: plaintextBuffer + ScratchBuffer.headroom, count: count))
+                copying: UnsafeRawBufferPointer(start: plaintextBuffer + ReceiveBufferLayout.headroom, count: count))
         }
         if !wire.output.isEmpty, !sendControlRecords(slot, channel) { channel.pointee.state = .failed }
     }
 
     /// Records why the handshake with a backend failed and returns the `connectFailed` completion.
     mutating func failConnect(
-        _ error: OutboundTLSFailure, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>
-    ) -> EngineCompletion? {
+        _ error: OutboundTLSFailure, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
+    ) -> IOCompletion? {
         channel.pointee.backendError = error
         channel.pointee.state = .failed
         channel.pointee.wantsReceive = false

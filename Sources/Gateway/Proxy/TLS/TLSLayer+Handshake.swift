@@ -9,14 +9,14 @@ extension TLSLayer where Base: ~Copyable {
     /// Buffers a client's first bytes and queues its TLS handshake for the end of an event loop iteration, so that
     /// handshakes do not starve established connections.
     mutating func queueClientHello(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
     ) {
         channel.pointee.preamble = pool.acquire(copying: bytes)
         handshakeQueue.append(slot)
     }
 
     /// Starts as many queued TLS handshakes with clients as the budget of this event loop iteration allows.
-    mutating func startQueuedHandshakes() -> EngineCompletion? {
+    mutating func startQueuedHandshakes() -> IOCompletion? {
         while let slot = handshakeQueue.next() {
             // The client may have disconnected while its TLS handshake was queued, and its connection slot may have
             // been reused.
@@ -34,7 +34,7 @@ extension TLSLayer where Base: ~Copyable {
     /// Advances a client's handshake with received bytes. A failed handshake looks like a client EOF to the worker, and
     /// any pending output, usually an alert, has already been sent.
     mutating func continueClientHandshake(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
     ) -> HandshakeStep {
         if channel.pointee.state == .initial {
             if let error = Self.errorFromFirstByte(bytes) { return failHandshake(error, slot, channel) }
@@ -76,7 +76,7 @@ extension TLSLayer where Base: ~Copyable {
     }
 
     private mutating func failHandshake(
-        _ error: InboundTLSFailure, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>
+        _ error: InboundTLSFailure, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
     ) -> HandshakeStep {
         handshakes.recordFailure(error, from: channel.pointee.peer, channel.pointee.link?.explain(error))
         channel.pointee.state = .failed
@@ -100,7 +100,7 @@ extension TLSLayer where Base: ~Copyable {
         """
     }
 
-    private mutating func storeSubject(_ channel: UnsafeMutablePointer<TLSChannel>, _ link: SSLHandle) {
+    private mutating func storeSubject(_ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle) {
         withUnsafeTemporaryAllocation(byteCount: SSLHandle.maxSubjectBytes, alignment: 1) { buffer in
             let count = link.peerSubject(into: buffer)
             if count > 0 {

@@ -11,12 +11,12 @@ import TLS
 /// per-thread buffer, and output is encrypted into another, so an idle TLS connection holds only OpenSSL's own state.
 struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// The most ciphertext that is requested from the engine in one receive.
-    private static var maxCiphertextRead: Int { ScratchBuffer.capacity - (32 << 10) }
+    private static var maxCiphertextRead: Int { ReceiveBufferLayout.capacity - (32 << 10) }
     /// The most plaintext that one receive on a TLS connection can yield. It allows for the requested ciphertext, any
     /// extra that the I/O engine had buffered or read ahead, a partial record inside OpenSSL, and plaintext that the
     /// worker put back.
-    private static var plaintextCapacity: Int { ScratchBuffer.capacity + (96 << 10) }
-    private static var plaintextBufferSize: Int { ScratchBuffer.headroom + plaintextCapacity + ScratchBuffer.tailroom }
+    private static var plaintextCapacity: Int { ReceiveBufferLayout.capacity + (96 << 10) }
+    private static var plaintextBufferSize: Int { ReceiveBufferLayout.headroom + plaintextCapacity + ReceiveBufferLayout.tailroom }
     /// The size of the encryption buffer. It holds the largest possible send plus the largest head, since a 16 KB
     /// record grows by less than 64 bytes.
     private static var ciphertextCapacity: Int {
@@ -26,20 +26,20 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     var base: Base
     /// The TLS channels, indexed by slot. The entry is nil for a plain connection.
-    let channels: UnsafeMutablePointer<UnsafeMutablePointer<TLSChannel>?>
+    let channels: UnsafeMutablePointer<UnsafeMutablePointer<TLSConnectionState>?>
     private let capacity: Int
     var channelCount = 0
     let wire: SharedBIO
     var pool: BufferPool
-    /// The buffer that receives decrypted data. The data starts after `ScratchBuffer.headroom`.
+    /// The buffer that receives decrypted data. The data starts after `ReceiveBufferLayout.headroom`.
     let plaintextBuffer: UnsafeMutableRawPointer
     /// The TLS connections that can complete a receive without an I/O event.
     private var ready: [ConnectionSlot] = []
     var handshakeQueue = TLSHandshakeQueue()
-    var handshakes: HandshakeReporter
+    var handshakes: TLSHandshakeReporter
 
     init(
-        capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
+        capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
     ) throws(SystemError) {
         let wire: SharedBIO
         do throws(TLSError) { wire = try SharedBIO(capacity: Self.ciphertextCapacity) } catch {
@@ -48,12 +48,12 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         base = try Base(capacity: capacity, clients: clients, wake: wake, memory: memory)
         self.wire = wire
         // `calloc` does not touch large zeroed allocations, so slots that are never used cost no physical memory.
-        channels = calloc(capacity, MemoryLayout<UnsafeMutablePointer<TLSChannel>?>.stride)!
-            .bindMemory(to: UnsafeMutablePointer<TLSChannel>?.self, capacity: capacity)
+        channels = calloc(capacity, MemoryLayout<UnsafeMutablePointer<TLSConnectionState>?>.stride)!
+            .bindMemory(to: UnsafeMutablePointer<TLSConnectionState>?.self, capacity: capacity)
         self.capacity = capacity
         pool = BufferPool(memory)
         plaintextBuffer = .allocate(byteCount: Self.plaintextBufferSize, alignment: 64)
-        handshakes = HandshakeReporter(counters)
+        handshakes = TLSHandshakeReporter(counters)
     }
 
     deinit {
@@ -72,23 +72,23 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Returns the slot's TLS channel, or nil for a plain connection.
     @inline(__always)
-    func findChannel(_ slot: ConnectionSlot) -> UnsafeMutablePointer<TLSChannel>? {
+    func findChannel(_ slot: ConnectionSlot) -> UnsafeMutablePointer<TLSConnectionState>? {
         channelCount == 0 ? nil : channels[Int(slot.index)]
     }
 
     /// Sets up TLS on a client connection that was just adopted. Call this before any other operation on the slot.
     mutating func startTLS(_ slot: ConnectionSlot, with server: TLSServerContext, peer: SocketAddress) {
-        insert(TLSChannel(asServer: server, peer: peer), slot)
+        insert(TLSConnectionState(asServer: server, peer: peer), slot)
     }
 
-    mutating func insert(_ newChannel: TLSChannel, _ slot: ConnectionSlot) {
-        let channel = UnsafeMutablePointer<TLSChannel>.allocate(capacity: 1)
+    mutating func insert(_ newChannel: TLSConnectionState, _ slot: ConnectionSlot) {
+        let channel = UnsafeMutablePointer<TLSConnectionState>.allocate(capacity: 1)
         channel.initialize(to: newChannel)
         channels[Int(slot.index)] = channel
         channelCount += 1
     }
 
-    private mutating func remove(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+    private mutating func remove(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
         pool.release(&channel.pointee.unread)
         pool.release(&channel.pointee.subject)
         pool.release(&channel.pointee.preamble)
@@ -111,7 +111,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     @inline(__always)
-    mutating func next() -> EngineCompletion? {
+    mutating func next() -> IOCompletion? {
         if !ready.isEmpty, let completion = nextReady() { return completion }
         while let completion = base.next() {
             if channelCount == 0 { return completion }
@@ -122,7 +122,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     /// Returns the next completion that a TLS slot can produce without I/O: buffered plaintext, an EOF or an error.
-    private mutating func nextReady() -> EngineCompletion? {
+    private mutating func nextReady() -> IOCompletion? {
         while let slot = ready.popLast() {
             guard let channel = channels[Int(slot.index)] else { continue }
             channel.pointee.isQueued = false
@@ -132,7 +132,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
                 let target = UnsafeMutableRawBufferPointer(start: plaintextBuffer, count: Self.plaintextBufferSize)
                 let buffered = channel.pointee.unread.bytes
                 let bytes = UnsafeMutableRawBufferPointer(
-                    rebasing: target[ScratchBuffer.headroom...].prefix(buffered.count))
+                    rebasing: target[ReceiveBufferLayout.headroom...].prefix(buffered.count))
                 bytes.copyMemory(from: buffered)
                 pool.release(&channel.pointee.unread)
                 return .received(slot, bytes)
@@ -148,7 +148,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Applies TLS to a completion from the engine. Returns the completion to pass on to the worker, or nil if there is
     /// none yet.
-    private mutating func translate(_ completion: EngineCompletion) -> EngineCompletion? {
+    private mutating func translate(_ completion: IOCompletion) -> IOCompletion? {
         switch completion {
         case .received(let slot, let bytes):
             guard let channel = channels[Int(slot.index)] else { return completion }
@@ -182,7 +182,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         }
     }
 
-    private mutating func endReceiving(_ channel: UnsafeMutablePointer<TLSChannel>) {
+    private mutating func endReceiving(_ channel: UnsafeMutablePointer<TLSConnectionState>) {
         channel.pointee.wantsReceive = false
         if channel.pointee.isClientHandshakePending { handshakes.recordFailure(.aborted, from: channel.pointee.peer) }
         channel.pointee.state = .failed
@@ -199,11 +199,11 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     @inline(__always)
     mutating func receiveMore(_ slot: ConnectionSlot) {
         guard let channel = findChannel(slot) else { return base.receiveMore(slot) }
-        requestReceive(slot, channel, ScratchBuffer.headCapacity, more: true)
+        requestReceive(slot, channel, ReceiveBufferLayout.headCapacity, more: true)
     }
 
     private mutating func requestReceive(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ limit: Int, more: Bool
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ limit: Int, more: Bool
     ) {
         channel.pointee.wantsReceive = true
         channel.pointee.wantsMore = more
@@ -216,20 +216,20 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         }
     }
 
-    private mutating func enqueue(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+    private mutating func enqueue(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
         if channel.pointee.isQueued { return }
         channel.pointee.isQueued = true
         ready.append(slot)
     }
 
-    mutating func receiveCiphertext(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+    mutating func receiveCiphertext(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
         channel.pointee.wantsReceive = true
         base.receive(slot, limit: min(channel.pointee.receiveLimit, Self.maxCiphertextRead))
     }
 
     mutating func decrypt(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
-    ) -> EngineCompletion? {
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
+    ) -> IOCompletion? {
         wire.clearOutput()
         wire.setInput(bytes)
         if channel.pointee.state != .open {
@@ -248,8 +248,8 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Decrypts the received bytes that were passed to OpenSSL's BIO (`wire`) into `plaintextBuffer`, and returns the
     /// plaintext length.
-    mutating func readPlaintext(_ channel: UnsafeMutablePointer<TLSChannel>, _ link: SSLHandle) -> Int {
-        let data = plaintextBuffer + ScratchBuffer.headroom
+    mutating func readPlaintext(_ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle) -> Int {
+        let data = plaintextBuffer + ReceiveBufferLayout.headroom
         var total = 0
         reading: while total < Self.plaintextCapacity {
             let destination = UnsafeMutableRawBufferPointer(start: data + total, count: Self.plaintextCapacity - total)
@@ -273,15 +273,15 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     private mutating func deliver(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ total: Int
-    ) -> EngineCompletion? {
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ total: Int
+    ) -> IOCompletion? {
         // Decrypting input can make OpenSSL produce output that must be sent, such as alerts or a response to a
         // KeyUpdate.
         if !wire.output.isEmpty, !sendControlRecords(slot, channel) { channel.pointee.state = .failed }
         if total > 0 {
             channel.pointee.wantsReceive = false
             let buffered = Int(channel.pointee.unread.count)
-            let start = plaintextBuffer + ScratchBuffer.headroom - buffered
+            let start = plaintextBuffer + ReceiveBufferLayout.headroom - buffered
             if buffered > 0 {
                 start.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: buffered)
                 pool.release(&channel.pointee.unread)
@@ -317,7 +317,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     private mutating func encrypt(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
     ) -> SendOutcome {
         switch channel.pointee.state {
         case .open, .peerClosed: break
@@ -339,7 +339,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Sends the records that OpenSSL generated itself, such as handshake messages and alerts. Returns false if the
     /// send fails or the peer has not read the earlier output.
-    mutating func sendControlRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) -> Bool {
+    mutating func sendControlRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) -> Bool {
         base.flushSends(slot)
         guard base.unsentBytes(slot) == 0 else { return false }
         channel.pointee.ciphertextBytesSent += UInt64(wire.output.count)

@@ -24,7 +24,7 @@ struct BackendConnection {
     }
 
     let address: SocketAddress
-    /// Identifies the connection's backend across routing tables; see `BackendSlot.runtimeID`.
+    /// Identifies the connection's backend across routing tables; see `CompiledBackend.runtimeID`.
     let backendID: UInt32
     /// An unretained pointer to the connection's `TLSClientContext`, or nil for plaintext.
     let tlsClient: UnsafeMutableRawPointer?
@@ -44,7 +44,7 @@ struct BackendConnection {
     /// The request that the connection serves or is being opened for.
     var request = RequestSlot.none
     var body = BodyDecoder(.none)
-    var parseProgress = ParseProgress()
+    var parseProgress = HeadParseProgress()
     /// The part received so far of a response head that is too long for the I/O engine to buffer.
     var longHead = PooledBuffer.none
     /// Whether the next input is a response head, either the first or one that follows an interim response.
@@ -85,10 +85,10 @@ struct BackendConnection {
     var connectTimeout = Nanoseconds.zero
     var isPingPending = false
 
-    init(to backend: BackendSlot, isStream: Bool = false) {
+    init(to backend: CompiledBackend, isStream: Bool = false) {
         address = backend.address
         backendID = backend.runtimeID
-        tlsClient = backend.security?.toOpaque()
+        tlsClient = backend.tlsClient?.toOpaque()
         self.isStream = isStream
     }
 
@@ -109,12 +109,12 @@ struct BackendConnection {
         hasResponded = false
         awaitsHead = true
         sentBytesBefore = sentBytes
-        parseProgress = ParseProgress()
+        parseProgress = HeadParseProgress()
     }
 
     /// Records the final response head, whose fields are in `fields`.
     @inline(__always)
-    mutating func startResponse(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable)
+    mutating func startResponse(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable)
     {
         awaitsHead = false
         isBodiless = head.traits.framing == .none

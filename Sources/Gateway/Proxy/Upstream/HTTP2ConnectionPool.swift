@@ -16,7 +16,7 @@ struct HTTP2ConnectionPool {
         var speaksHTTP1Until = Instant.zero
     }
 
-    /// The HTTP/2 connections and queued streams of each backend, indexed by `BackendSlot.runtimeID`.
+    /// The HTTP/2 connections and queued streams of each backend, indexed by `CompiledBackend.runtimeID`.
     private var entries: [BackendEntry] = []
     private static let http1FallbackDuration = Nanoseconds.seconds(600)
 

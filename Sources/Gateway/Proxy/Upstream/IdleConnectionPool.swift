@@ -36,7 +36,7 @@ struct IdleConnectionPool: ~Copyable {
     }
 
     private var lists: UnsafeMutableBufferPointer<IdleList>
-    /// The latest resumable TLS session of each backend, indexed by `BackendSlot.runtimeID`.
+    /// The latest resumable TLS session of each backend, indexed by `CompiledBackend.runtimeID`.
     private var tlsSessions: [TLSClientSession?] = []
     private let maxIdlePerBackend: Int
     static let reusePenalty = Nanoseconds.seconds(600)
@@ -63,7 +63,7 @@ struct IdleConnectionPool: ~Copyable {
         for upstream in table.upstreams {
             for backend in upstream.backends {
                 lists[Int(backend.runtimeID)].address = backend.address
-                lists[Int(backend.runtimeID)].tlsClient = backend.security?.toOpaque()
+                lists[Int(backend.runtimeID)].tlsClient = backend.tlsClient?.toOpaque()
                 lists[Int(backend.runtimeID)].version = backend.version
                 // A connection that started with a PROXY header belongs to one client and cannot be reused.
                 lists[Int(backend.runtimeID)].isReusable = upstream.proxyProtocol == nil
@@ -71,7 +71,7 @@ struct IdleConnectionPool: ~Copyable {
         }
         for node in table.cacheOwners.nodes {
             lists[Int(node.backend.runtimeID)].address = node.backend.address
-            lists[Int(node.backend.runtimeID)].tlsClient = node.backend.security?.toOpaque()
+            lists[Int(node.backend.runtimeID)].tlsClient = node.backend.tlsClient?.toOpaque()
             lists[Int(node.backend.runtimeID)].version = node.backend.version
             lists[Int(node.backend.runtimeID)].isReusable = true
         }
@@ -116,13 +116,13 @@ struct IdleConnectionPool: ~Copyable {
 
     /// Removes and returns the most recently used idle connection to a backend, or nil if none is available.
     mutating func take(
-        _ backend: BackendSlot, forAuth isForAuth: Bool, from slab: borrowing Slab<BackendConnection, ConnectionSlot>,
+        _ backend: CompiledBackend, forAuth isForAuth: Bool, from slab: borrowing Slab<BackendConnection, ConnectionSlot>,
         at now: Instant
     ) -> ConnectionSlot? {
         let index = Int(backend.runtimeID)
         let slot = lists[index][newestForAuth: isForAuth]
         guard slot != .none,
-            lists[index].matches(address: backend.address, backend.security?.toOpaque()),
+            lists[index].matches(address: backend.address, backend.tlsClient?.toOpaque()),
             lists[index].reuseDisabledUntil <= now
         else { return nil }
         remove(slot, from: slab)

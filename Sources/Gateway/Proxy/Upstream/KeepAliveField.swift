@@ -7,7 +7,7 @@ enum KeepAliveField {
     /// with the backend's close may be lost, so the announced time is reduced by one second, or by half if that is
     /// less.
     static func idleTimeout(
-        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int
     ) -> Nanoseconds? {
         for index in 0..<count where fields[index].known == .keepAlive {
             if let seconds = timeoutSeconds(source.bytes, fields[index].value) {
@@ -18,10 +18,10 @@ enum KeepAliveField {
         return nil
     }
 
-    private static func timeoutSeconds(_ bytes: RawSpan, _ value: ByteSlice) -> UInt64? {
+    private static func timeoutSeconds(_ bytes: RawSpan, _ value: HeadByteRange) -> UInt64? {
         var position = value.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
-            let name = ByteSlice(
+            let name = HeadByteRange(
                 from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
             guard ByteScanner.matches(bytes, name, "timeout"), name.end < element.end else { continue }
             var seconds: UInt64 = 0

@@ -97,7 +97,7 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     private func recordRequestStats(_ request: UnsafeMutablePointer<Request>) {
         if let plan = request.pointee.plan {
-            RouteCounters(plan.pointee.counters, worker: index).count(
+            RouteCounters(plan.pointee.counters, worker: index).recordRequest(
                 status: request.pointee.response.status, duration: now - request.pointee.startedAt)
         }
         guard let upstream = request.pointee.upstream,

@@ -27,7 +27,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let counters: UnsafeMutablePointer<WorkerCounters>
     /// The worker's number in the pool, which selects its own counters in each upstream and route.
     let index: Int
-    let options: ProxyOptions
+    let options: DataPlaneOptions
     /// Whether this is the worker that serves other nodes' fetches from this node's cache instead of clients.
     let servesPeers: Bool
 
@@ -40,7 +40,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var timers: TimerWheel<ConnectionSlot>
     var requestTimers: TimerWheel<RequestSlot>
     var tables: WorkerRoutingTables
-    var drain = DrainState()
+    var drain = WorkerDrainState()
 
     // MARK: - Clients
 
@@ -49,26 +49,26 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var clients: Slab<ClientConnection, ConnectionSlot>
     var openClientStreams = 0
     var proxyHeaderLogThrottle = LogThrottle()
-    var migration = MigrationState()
+    var migration = WorkerConnectionMigrationState()
     /// The scan that passes the descriptors of idle connections to the guard process, so that they survive if this
     /// process is killed. Nil if that is disabled.
     var storeScanner: DescriptorStoreScanner?
     var storeSchedule: StoreScanSchedule
     /// The scan that publishes the TCP state of connections to other nodes, so that they can be rebuilt if this machine
     /// dies. Nil if that is disabled.
-    var sharingScanner: ConnectionSharingScanner?
+    var sharingScanner: ConnectionPublishingScanner?
 
     // MARK: - Requests and their steps
 
     var requests: Slab<Request, RequestSlot>
-    var subrequests: Subrequests
+    var subrequests: WorkerSubrequests
     var lastSuspensionID: UInt64 = 0
     var authenticators: Authenticators
     /// The rate limit buckets of `options.limiter`, which all workers share.
-    let rateLimitCounts: RateLimitStore
+    let rateLimitStore: RateLimitStore
     let cacheContexts: CacheContexts
     var bodyFilters: BodyFilterPool
-    var accessLog: AccessLogger
+    var accessLog: WorkerAccessLogger
     var random: RandomSource
     var traceRandom: TraceIDGenerator
 
@@ -84,13 +84,13 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     /// The pool for bytes that outlive an event loop iteration, such as requests that are kept for retries and
     /// oversized heads.
     var buffers: BufferPool
-    var scratch = ScratchSpace()
-    let fields = FieldTable()
-    var filterOutput = FilterOutputBuffer()
+    var scratch = HeadScratchBuffers()
+    let fields = HeaderFieldTable()
+    var filterOutput = BodyFilterOutputBuffer()
     var date = CachedDate()
 
     init(
-        handle: WorkerHandle, allWorkers: [WorkerHandle], options: ProxyOptions, table: RoutingTable,
+        handle: WorkerHandle, allWorkers: [WorkerHandle], options: DataPlaneOptions, table: RoutingTable,
         admission: ClientConnectionLimiter, accessLog: AccessLogQueue?, passwords: PasswordChecker,
         tokenKeys: JWKSFetcher, seed: UInt64
     ) throws(SystemError) {
@@ -121,17 +121,17 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         if let store = options.descriptorStore {
             storeScanner = DescriptorStoreScanner(store, worker: handle.index, of: options.workers)
         }
-        if let sharing = options.sharing {
-            sharingScanner = ConnectionSharingScanner(sharing, worker: handle.index, of: options.workers, at: now)
+        if let sharing = options.connectionPublisher {
+            sharingScanner = ConnectionPublishingScanner(sharing, worker: handle.index, of: options.workers, at: now)
         }
 
         requests = Slab(firstIndex: 0, capacity: requestSlots)
-        subrequests = Subrequests(capacity: subrequestSlots)
+        subrequests = WorkerSubrequests(capacity: subrequestSlots)
         authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys)
-        rateLimitCounts = options.limiter.store
+        rateLimitStore = options.limiter.store
         cacheContexts = CacheContexts(capacity: requestSlots)
         bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
-        self.accessLog = AccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
+        self.accessLog = WorkerAccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
         random = RandomSource(seed: ~seed)
         traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
 
@@ -210,7 +210,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func dispatch(_ completion: EngineCompletion) {
+    private mutating func dispatch(_ completion: IOCompletion) {
         switch completion {
         case .received(let slot, let bytes):
             if clients.contains(slot) {

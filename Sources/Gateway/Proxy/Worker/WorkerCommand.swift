@@ -17,10 +17,10 @@ enum WorkerCommand: Sendable {
     /// `retire` command. With `closesIdle`, idle connections and tunnels are closed immediately.
     case retire(Set<IPAddress>, closesIdle: Bool)
     /// Wakes a request of this worker that is queued at an upstream.
-    case wakeQueued(RequestQueue.Waiter, UpstreamRuntime)
+    case wakeQueued(UpstreamRequestQueue.Waiter, SharedUpstreamState)
     /// Resumes a suspended request of this worker with the result that it was waiting for, such as a password check or
     /// a rate limit decision.
-    case resume(SuspendedRequest, SuspensionResult)
+    case resume(SuspendedRequestHandle, RequestResumeValue)
     /// Serves a connection from a peer that claims to be a cluster node and wants to fetch from this node's cache.
     /// `listener` is the name hash of the listener for whose clients it fetches.
     case servePeer(Int32, listener: UInt64)

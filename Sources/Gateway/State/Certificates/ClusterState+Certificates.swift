@@ -3,7 +3,7 @@ import Posix
 import TLS
 
 extension ClusterState {
-    mutating func apply(_ change: CertificateChange) -> CommandOutcome {
+    mutating func apply(_ change: ACMEStateChange) -> StateCommandOutcome {
         guard change.term >= certificates.term else {
             return .refused(.staleTerm(change.term, current: certificates.term))
         }
@@ -12,10 +12,10 @@ extension ClusterState {
         switch change.change {
         case .account(let directory, let account):
             if certificates.accounts[directory] == nil,
-                certificates.accounts.count == ManagedCertificates.Limit.accounts
+                certificates.accounts.count == ReplicatedACMEState.Limit.accounts
             {
                 certificates = before
-                return .refused(.tooMany(what: "ACME accounts", limit: ManagedCertificates.Limit.accounts))
+                return .refused(.tooMany(what: "ACME accounts", limit: ReplicatedACMEState.Limit.accounts))
             }
             certificates.accounts = certificates.accounts.filter { $0.value.key.keyID == account.key.keyID }
             certificates.accounts[directory] = account

@@ -1,7 +1,7 @@
 import Model
 import Posix
 
-extension CachePurge: BinaryCodable {
+extension CachePurgeSelector: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         switch try reader.read(UInt8.self) {

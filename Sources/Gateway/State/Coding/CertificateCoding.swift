@@ -9,7 +9,7 @@ extension BinaryReader {
 
     /// Reads an ACME URL, or another string that has the same length limit.
     fileprivate mutating func readURL() throws(BinaryDecodingError) -> String {
-        try readString("address", limit: ManagedCertificates.Limit.urlBytes)
+        try readString("address", limit: ReplicatedACMEState.Limit.urlBytes)
     }
 }
 
@@ -17,7 +17,7 @@ extension SealedSecret: BinaryCodable {
     public init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             keyID: try reader.read(),
-            bytes: try reader.readBytes("sealed secret", limit: ManagedCertificates.Limit.keyBytes))
+            bytes: try reader.readBytes("sealed secret", limit: ReplicatedACMEState.Limit.keyBytes))
     }
 
     public func write(to writer: inout BinaryWriter) {
@@ -51,7 +51,7 @@ extension ACMEChallenge: BinaryCodable {
     }
 }
 
-extension CertificateOrder: BinaryCodable {
+extension ACMEOrderRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             name: try reader.readName(), directory: try reader.readURL(), url: try reader.readURL(),
@@ -67,11 +67,11 @@ extension CertificateOrder: BinaryCodable {
     }
 }
 
-extension ManagedCertificate: BinaryCodable {
+extension IssuedACMECertificate: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             directory: try reader.readURL(),
-            chain: try reader.readBytes("certificate", limit: ManagedCertificates.Limit.chainBytes),
+            chain: try reader.readBytes("certificate", limit: ReplicatedACMEState.Limit.chainBytes),
             key: try reader.read(), notBeforeSeconds: try reader.read(), notAfterSeconds: try reader.read())
     }
 
@@ -84,9 +84,9 @@ extension ManagedCertificate: BinaryCodable {
     }
 }
 
-extension CertificateFailureRecord: BinaryCodable {
+extension ACMEFailureRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let limit = ManagedCertificates.Limit.textBytes
+        let limit = ReplicatedACMEState.Limit.textBytes
         self.init(
             count: try reader.read(), reason: try reader.readString("reason", limit: limit),
             help: try reader.readString("help", limit: limit), at: try reader.read(), retryAt: try reader.read(),
@@ -103,7 +103,7 @@ extension CertificateFailureRecord: BinaryCodable {
     }
 }
 
-extension CertificateChange: BinaryCodable {
+extension ACMEStateChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         let change: Change
@@ -153,20 +153,20 @@ extension CertificateChange: BinaryCodable {
 }
 
 /// Entries are encoded in name order, so that equal states produce identical bytes.
-extension ManagedCertificates: BinaryCodable {
+extension ReplicatedACMEState: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for entry in try reader.readList(of: NamedValue<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
+        for entry in try reader.readList(of: NamedSnapshotEntry<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
             accounts[entry.name] = entry.value
         }
         order = try reader.readOptional("order")
         for entry in try reader.readList(
-            of: NamedValue<ManagedCertificate>.self, "certificates", limit: GatewayLimits.managedNames)
+            of: NamedSnapshotEntry<IssuedACMECertificate>.self, "certificates", limit: GatewayLimits.managedNames)
         {
             entries[entry.name] = entry.value
         }
         for entry in try reader.readList(
-            of: NamedValue<CertificateFailureRecord>.self, "failures", limit: GatewayLimits.managedNames)
+            of: NamedSnapshotEntry<ACMEFailureRecord>.self, "failures", limit: GatewayLimits.managedNames)
         {
             failures[entry.name] = entry.value
         }
@@ -174,10 +174,10 @@ extension ManagedCertificates: BinaryCodable {
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(list: NamedValue.sorted(accounts))
+        writer.write(list: NamedSnapshotEntry.sorted(accounts))
         writer.write(optional: order)
-        writer.write(list: NamedValue.sorted(entries))
-        writer.write(list: NamedValue.sorted(failures))
+        writer.write(list: NamedSnapshotEntry.sorted(entries))
+        writer.write(list: NamedSnapshotEntry.sorted(failures))
         writer.write(term)
     }
 
@@ -192,12 +192,12 @@ extension ManagedCertificates: BinaryCodable {
     }
 }
 
-private struct NamedValue<Value: BinaryCodable>: BinaryCodable {
+private struct NamedSnapshotEntry<Value: BinaryCodable>: BinaryCodable {
     let name: String
     let value: Value
 
-    static func sorted(_ values: [String: Value]) -> [NamedValue] {
-        values.sorted { $0.key < $1.key }.map { NamedValue(name: $0.key, value: $0.value) }
+    static func sorted(_ values: [String: Value]) -> [NamedSnapshotEntry] {
+        values.sorted { $0.key < $1.key }.map { NamedSnapshotEntry(name: $0.key, value: $0.value) }
     }
 
     private init(name: String, value: Value) {

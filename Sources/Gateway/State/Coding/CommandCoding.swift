@@ -13,7 +13,7 @@ extension FeatureLevel {
     }
 }
 
-extension ClusterCommand {
+extension ClusterStateCommand {
     /// The lowest cluster feature level whose log format can represent the whole command.
     package var requiredLevel: FeatureLevel {
         switch self {
@@ -106,7 +106,7 @@ extension ClusterCommand {
         case .register: self = .register(try reader.read())
         case .deregister: self = .deregister(try reader.read())
         case .expireRegistrations:
-            let serials = try reader.readList("registrations", limit: Registrations.Limit.count) {
+            let serials = try reader.readList("registrations", limit: BackendRegistrations.Limit.count) {
                 reader throws(BinaryDecodingError) in try reader.read(UInt64.self)
             }
             self = .expireRegistrations(serials, at: try reader.read())
@@ -161,7 +161,7 @@ extension ClusterCommand {
 }
 
 extension BinaryWriter {
-    fileprivate mutating func write(_ kind: ClusterCommand.Kind, _ payload: some BinaryCodable) {
+    fileprivate mutating func write(_ kind: ClusterStateCommand.Kind, _ payload: some BinaryCodable) {
         write(kind.rawValue)
         write(payload)
     }
@@ -187,7 +187,7 @@ extension BinaryReader {
 
 extension ConfigurationChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        source = try reader.readString("configuration", limit: ClusterCommand.Limit.sourceBytes)
+        source = try reader.readString("configuration", limit: ClusterStateCommand.Limit.sourceBytes)
         backends = try reader.readList("backends", limit: GatewayLimits.backends)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
@@ -213,7 +213,7 @@ extension ConfigurationChange: BinaryCodable {
 extension BinaryReader {
     /// Reads the operator's description of a configuration change. The format of feature level 1 has no such field.
     mutating func readChangeMessage() throws(BinaryDecodingError) -> String {
-        level >= .second ? try readString("message", limit: ClusterCommand.Limit.messageBytes) : ""
+        level >= .second ? try readString("message", limit: ClusterStateCommand.Limit.messageBytes) : ""
     }
 }
 
@@ -236,7 +236,7 @@ extension BackendModeChange: BinaryCodable {
 extension HealthReportChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         node = try reader.read()
-        changes = try reader.readList("health changes", limit: ClusterCommand.Limit.healthChanges)
+        changes = try reader.readList("health changes", limit: ClusterStateCommand.Limit.healthChanges)
         at = try reader.read()
     }
 

@@ -2,16 +2,16 @@ import Model
 import Posix
 import TLS
 
-extension ConsumerChange: BinaryCodable {
+extension APIConsumerChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
+        let name = try reader.readString("consumer", limit: APIConsumers.Limit.nameBytes)
         let offset = reader.offset
         let change: Change
         switch try reader.read(UInt8.self) {
         case 1: change = .put(groups: try reader.readGroups())
         case 2: change = .remove
         case 3: change = .addKey(try reader.read())
-        case 4: change = .removeKey(id: try reader.readString("key", limit: Consumers.Limit.nameBytes))
+        case 4: change = .removeKey(id: try reader.readString("key", limit: APIConsumers.Limit.nameBytes))
         case 5: change = .setPassword(try reader.read())
         case 6: change = .removePassword
         case _: throw .invalid(label: "consumer change", offset: offset)
@@ -45,15 +45,15 @@ extension ConsumerChange: BinaryCodable {
 
 extension BinaryReader {
     fileprivate mutating func readGroups() throws(BinaryDecodingError) -> [String] {
-        try readList("groups", limit: Consumers.Limit.groups) { reader throws(BinaryDecodingError) in
-            try reader.readString("group", limit: Consumers.Limit.nameBytes)
+        try readList("groups", limit: APIConsumers.Limit.groups) { reader throws(BinaryDecodingError) in
+            try reader.readString("group", limit: APIConsumers.Limit.nameBytes)
         }
     }
 }
 
-extension ConsumerKey: BinaryCodable {
+extension StoredAPIKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let id = try reader.readString("key", limit: Consumers.Limit.nameBytes)
+        let id = try reader.readString("key", limit: APIConsumers.Limit.nameBytes)
         var words = SecretDigest.InlineWords()
         words.first = try reader.read()
         words.second = try reader.read()
@@ -81,13 +81,13 @@ extension PasswordHash: BinaryCodable {
 
 /// The password hash of one API consumer in a Raft snapshot. Passwords are encoded in a separate section because the
 /// consumer format has no field for them.
-struct ConsumerPasswordEntry: BinaryCodable {
+struct PasswordSnapshotEntry: BinaryCodable {
     let name: String
     let password: PasswordHash
 
-    static func all(of consumers: Consumers) -> [ConsumerPasswordEntry] {
+    static func all(of consumers: APIConsumers) -> [PasswordSnapshotEntry] {
         consumers.entries.sorted { $0.key < $1.key }.compactMap { name, consumer in
-            consumer.password.map { ConsumerPasswordEntry(name: name, password: $0) }
+            consumer.password.map { PasswordSnapshotEntry(name: name, password: $0) }
         }
     }
 
@@ -97,7 +97,7 @@ struct ConsumerPasswordEntry: BinaryCodable {
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
+        name = try reader.readString("consumer", limit: APIConsumers.Limit.nameBytes)
         password = try reader.read()
     }
 
@@ -108,33 +108,33 @@ struct ConsumerPasswordEntry: BinaryCodable {
 }
 
 /// Consumers are encoded in name order, so that equal states produce identical bytes.
-extension Consumers: BinaryCodable {
+extension APIConsumers: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for entry in try reader.readList(of: ConsumerEntry.self, "consumers", limit: Limit.consumers) {
+        for entry in try reader.readList(of: ConsumerSnapshotEntry.self, "consumers", limit: Limit.consumers) {
             entries[entry.name] = entry.consumer
         }
     }
 
     package func write(to writer: inout BinaryWriter) {
         let sorted = entries.sorted { $0.key < $1.key }
-        writer.write(list: sorted.map { ConsumerEntry(name: $0.key, consumer: $0.value) })
+        writer.write(list: sorted.map { ConsumerSnapshotEntry(name: $0.key, consumer: $0.value) })
     }
 }
 
-private struct ConsumerEntry: BinaryCodable {
+private struct ConsumerSnapshotEntry: BinaryCodable {
     let name: String
-    let consumer: Consumer
+    let consumer: APIConsumer
 
-    init(name: String, consumer: Consumer) {
+    init(name: String, consumer: APIConsumer) {
         self.name = name
         self.consumer = consumer
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        name = try reader.readString("consumer", limit: Consumers.Limit.nameBytes)
-        var consumer = Consumer(groups: try reader.readGroups())
-        consumer.keys = try reader.readList("keys", limit: Consumers.Limit.keys)
+        name = try reader.readString("consumer", limit: APIConsumers.Limit.nameBytes)
+        var consumer = APIConsumer(groups: try reader.readGroups())
+        consumer.keys = try reader.readList("keys", limit: APIConsumers.Limit.keys)
         self.consumer = consumer
     }
 

@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 
-extension JournalEntry: BinaryCodable {
+extension ClusterEventEntry: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(sequence: try reader.read(), at: try reader.read(), event: try reader.read())
     }
@@ -14,7 +14,7 @@ extension JournalEntry: BinaryCodable {
     }
 }
 
-extension JournalEvent: BinaryCodable {
+extension ClusterEvent: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
         let textLimit = GatewayLimits.nameBytes
@@ -68,13 +68,13 @@ extension JournalEvent: BinaryCodable {
                 gone: Int(try reader.read(UInt16.self)))
         case 23:
             let name = try reader.readString("consumer", limit: textLimit)
-            guard let event = ConsumerEvent(rawValue: try reader.read()) else {
+            guard let event = ConsumerChangeKind(rawValue: try reader.read()) else {
                 throw .invalid(label: "consumer event", offset: start)
             }
             self = .consumerChanged(name, event, author: try reader.readString("author", limit: textLimit))
         case 40:
             self = .cachePurged(
-                try reader.readString("purge", limit: CachePurge.Limit.textBytes),
+                try reader.readString("purge", limit: CachePurgeSelector.Limit.textBytes),
                 author: try reader.readString("author", limit: textLimit))
         case 30: self = .certificateIssued(try reader.readString("name", limit: textLimit))
         case 31:

@@ -2,22 +2,22 @@ import Posix
 import Raft
 import VirtualIP
 
-extension AddressLoan: BinaryCodable {
+extension VirtualIPLoan: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            try reader.read(), isRecalled: try reader.readBool("recall"), isLong: try reader.readBool("long loan"),
+            try reader.read(), isRecalled: try reader.readBool("recall"), allowsLongGrants: try reader.readBool("long loan"),
             number: try reader.read())
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(node)
         writer.write(isRecalled)
-        writer.write(isLong)
+        writer.write(allowsLongGrants)
         writer.write(number)
     }
 }
 
-extension AddressLoanChange: BinaryCodable {
+extension VirtualIPLoanChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             try reader.read(), from: try reader.readOptional("loan"), to: try reader.read(), term: try reader.read())
@@ -33,7 +33,7 @@ extension AddressLoanChange: BinaryCodable {
     }
 }
 
-extension DesiredLoanState: BinaryCodable {
+extension DesiredVirtualIPLoanState: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         switch try reader.read(UInt8.self) {
         case 0: self = .withLeader

@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 
-extension MemberChange: BinaryCodable {
+extension MemberChangeCommand: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         request = try reader.read()
         author = try reader.readString("author", limit: GatewayLimits.nameBytes)
@@ -16,7 +16,7 @@ extension MemberChange: BinaryCodable {
     }
 }
 
-extension MemberChange.Request: BinaryCodable {
+extension MemberChangeCommand.Request: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
         switch try reader.read(UInt8.self) {
@@ -65,11 +65,11 @@ extension LeadershipTransferRequest: BinaryCodable {
     }
 }
 
-struct DesiredRoleEntry: BinaryCodable {
+struct DesiredRoleSnapshotEntry: BinaryCodable {
     let node: NodeID
-    let role: DesiredRole
+    let role: DesiredMemberRole
 
-    init(key: NodeID, value: DesiredRole) {
+    init(key: NodeID, value: DesiredMemberRole) {
         node = key
         role = value
     }

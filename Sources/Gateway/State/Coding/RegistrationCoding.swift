@@ -1,7 +1,7 @@
 import Model
 import Posix
 
-extension RegistrationKey: BinaryCodable {
+extension BackendRegistrationKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
         id = try reader.readString("registration", limit: GatewayLimits.nameBytes)
@@ -13,13 +13,13 @@ extension RegistrationKey: BinaryCodable {
     }
 }
 
-extension Registration: BinaryCodable {
+extension BackendRegistration: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         address = SocketAddress(ip: try reader.read(), port: try reader.read())
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
         timeToLiveSeconds = Int(try reader.read(UInt16.self))
-        guard GatewayLimits.backendWeights.contains(weight), Registrations.ttlRange.contains(timeToLiveSeconds) else {
+        guard GatewayLimits.backendWeights.contains(weight), BackendRegistrations.ttlRange.contains(timeToLiveSeconds) else {
             throw .invalid(label: "registration", offset: offset)
         }
     }
@@ -32,7 +32,7 @@ extension Registration: BinaryCodable {
     }
 }
 
-extension RegistrationChange: BinaryCodable {
+extension BackendRegistrationChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(key: try reader.read(), registration: try reader.read(), at: try reader.read())
     }
@@ -44,7 +44,7 @@ extension RegistrationChange: BinaryCodable {
     }
 }
 
-extension RegistrationRemoval: BinaryCodable {
+extension BackendRegistrationRemoval: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(key: try reader.read(), at: try reader.read())
     }
@@ -55,7 +55,7 @@ extension RegistrationRemoval: BinaryCodable {
     }
 }
 
-extension Registrations: BinaryCodable {
+extension BackendRegistrations: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         revision = try reader.read()
         for keyed in try reader.readList(of: KeyedEntry.self, "registrations", limit: Limit.count) {
@@ -69,10 +69,10 @@ extension Registrations: BinaryCodable {
     }
 
     private struct KeyedEntry: BinaryCodable {
-        let key: RegistrationKey
+        let key: BackendRegistrationKey
         let entry: Entry
 
-        init(key: RegistrationKey, entry: Entry) {
+        init(key: BackendRegistrationKey, entry: Entry) {
             self.key = key
             self.entry = entry
         }

@@ -4,7 +4,7 @@ import Posix
 extension BackendDNSNameKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
-        name = try reader.readString("backend DNS name", limit: ClusterCommand.Limit.addressBytes)
+        name = try reader.readString("backend DNS name", limit: ClusterStateCommand.Limit.addressBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {

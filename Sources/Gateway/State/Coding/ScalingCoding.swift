@@ -19,7 +19,7 @@ extension ScalingHookResult: BinaryCodable {
     }
 }
 
-extension ScalingDecision: BinaryCodable {
+extension ScalingDecisionCommand: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
         desired = try reader.readDesired()
@@ -37,7 +37,7 @@ extension ScalingDecision: BinaryCodable {
     }
 }
 
-extension ScalingAcknowledgement: BinaryCodable {
+extension ScalingHookResultCommand: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
         number = try reader.read()
@@ -53,7 +53,7 @@ extension ScalingAcknowledgement: BinaryCodable {
     }
 }
 
-extension ScalingRecords: BinaryCodable {
+extension ScalingDecisionRecords: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         number = try reader.read()
         let limit = GatewayConfiguration.Limit.upstreams
@@ -69,16 +69,16 @@ extension ScalingRecords: BinaryCodable {
 
     private struct KeyedRecord: BinaryCodable {
         let upstream: String
-        let record: ScalingRecord
+        let record: ScalingDecisionRecord
 
-        init(upstream: String, record: ScalingRecord) {
+        init(upstream: String, record: ScalingDecisionRecord) {
             self.upstream = upstream
             self.record = record
         }
 
         package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
             upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
-            record = ScalingRecord(
+            record = ScalingDecisionRecord(
                 desired: try reader.readDesired(), number: try reader.read(), term: try reader.read(),
                 at: try reader.read(), hook: try reader.readOptional("hook result"))
         }

@@ -12,7 +12,7 @@ extension Term: BinaryCodable {
     package func write(to writer: inout BinaryWriter) { writer.write(number) }
 }
 
-extension Revision: BinaryCodable {
+extension ConfigurationRevision: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) { self.init(try reader.read()) }
     package func write(to writer: inout BinaryWriter) { writer.write(number) }
 }
@@ -54,7 +54,7 @@ extension LeaderRecord: BinaryCodable {
     }
 }
 
-extension VirtualAddressRecord: BinaryCodable {
+extension VirtualAddressHolderRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(holder: try reader.readOptional("holder"), term: try reader.read(), at: try reader.read())
     }
@@ -70,8 +70,8 @@ extension MemberRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         id = try reader.read()
         name = try reader.readString("node name", limit: GatewayLimits.nameBytes)
-        raft = try reader.readString("raft address", limit: ClusterCommand.Limit.addressBytes)
-        admin = try reader.readString("admin address", limit: ClusterCommand.Limit.addressBytes)
+        raft = try reader.readString("raft address", limit: ClusterStateCommand.Limit.addressBytes)
+        admin = try reader.readString("admin address", limit: ClusterStateCommand.Limit.addressBytes)
         version = try reader.readString("version", limit: GatewayLimits.nameBytes)
     }
 

@@ -32,11 +32,11 @@ extension ClusterState {
         writer.write(level.stateFormat)
         writer.write(optional: configuration)
         writer.write(list: history)
-        writer.write(list: backends.sorted { $0.key < $1.key }.map(BackendRecordEntry.init))
+        writer.write(list: backends.sorted { $0.key < $1.key }.map(BackendSnapshotEntry.init))
         writer.write(optional: leader)
         writer.write(optional: virtualAddressHolder)
         writer.write(list: members.values.sorted { $0.id < $1.id })
-        writer.write(list: desiredRoles.sorted { $0.key < $1.key }.map(DesiredRoleEntry.init))
+        writer.write(list: desiredRoles.sorted { $0.key < $1.key }.map(DesiredRoleSnapshotEntry.init))
         writer.write(list: drained.sorted())
         writer.write(journal.nextSequence)
         writer.write(list: journal.entries)
@@ -44,12 +44,12 @@ extension ClusterState {
         writer.write(ticketKeys)
         writer.write(scaling)
         writer.write(loans.changeCount)
-        writer.write(list: loans.all.sorted { LendableResource($0.key) < LendableResource($1.key) }.map(LoanEntry.init))
+        writer.write(list: loans.all.sorted { LendableResourceID($0.key) < LendableResourceID($1.key) }.map(VirtualIPLoanSnapshotEntry.init))
         // Newer snapshot sections come last and are omitted when empty, so that a state that does not use them still
         // encodes in the older layout.
-        let passwords = ConsumerPasswordEntry.all(of: consumers)
+        let passwords = PasswordSnapshotEntry.all(of: consumers)
         let hasPurges = cachePurges.totalCount > 0
-        let hasCertificates = certificates != ManagedCertificates()
+        let hasCertificates = certificates != ReplicatedACMEState()
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
         let hasConsumers = hasPurges || hasCertificates || hasIssuerKeys || !consumers.entries.isEmpty
         let hasNames = hasConsumers || !resolvedBackends.entries.isEmpty
@@ -84,7 +84,7 @@ extension ClusterState {
         history = try reader.readList("history", limit: Limit.history)
         // Registered and DNS-resolved backends come on top of the configured ones, so only the input size bounds their
         // total.
-        for entry in try reader.readList(of: BackendRecordEntry.self, "backends", limit: .max) {
+        for entry in try reader.readList(of: BackendSnapshotEntry.self, "backends", limit: .max) {
             backends[entry.key] = entry.record
         }
         leader = try reader.readOptional("leader")
@@ -93,7 +93,7 @@ extension ClusterState {
             members[member.id] = member
         }
         let desiredRoleLimit = Limit.members + Limit.removedMembers
-        for entry in try reader.readList(of: DesiredRoleEntry.self, "desired roles", limit: desiredRoleLimit) {
+        for entry in try reader.readList(of: DesiredRoleSnapshotEntry.self, "desired roles", limit: desiredRoleLimit) {
             desiredRoles[entry.node] = entry.role
         }
         drained = Set(try reader.readList("drained members", limit: Limit.members))
@@ -104,14 +104,14 @@ extension ClusterState {
         ticketKeys = try reader.read()
         scaling = try reader.read()
         let changes = try reader.read(UInt64.self)
-        var lent: [IPAddress: AddressLoan] = [:]
+        var lent: [IPAddress: VirtualIPLoan] = [:]
         let loanLimit = GatewayConfiguration.Limit.virtualAddresses
-        for entry in try reader.readList(of: LoanEntry.self, "loans", limit: loanLimit) {
+        for entry in try reader.readList(of: VirtualIPLoanSnapshotEntry.self, "loans", limit: loanLimit) {
             lent[entry.address] = entry.loan
         }
-        loans = AddressLoanTable(lent, changeCount: changes)
+        loans = VirtualIPLoanTable(lent, changeCount: changes)
         if !reader.isAtEnd {
-            let secret = try reader.readString("secret", limit: ClusterCommand.Limit.secretBytes)
+            let secret = try reader.readString("secret", limit: ClusterStateCommand.Limit.secretBytes)
             stickySecret = secret.isEmpty ? nil : secret
         }
         if !reader.isAtEnd { resolvedBackends = try reader.read() }
@@ -124,8 +124,8 @@ extension ClusterState {
         let offset = reader.offset
         switch SnapshotSectionTag(rawValue: try reader.read()) {
         case .passwords:
-            let limit = Consumers.Limit.consumers
-            for entry in try reader.readList(of: ConsumerPasswordEntry.self, "passwords", limit: limit) {
+            let limit = APIConsumers.Limit.consumers
+            for entry in try reader.readList(of: PasswordSnapshotEntry.self, "passwords", limit: limit) {
                 consumers.entries[entry.name]?.password = entry.password
             }
         case .cachePurges: cachePurges = try reader.read()
@@ -136,10 +136,10 @@ extension ClusterState {
     }
 }
 
-extension ConfigurationRecord: BinaryCodable {
+extension CommittedConfiguration: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         revision = try reader.read()
-        source = try reader.readString("configuration", limit: ClusterCommand.Limit.sourceBytes)
+        source = try reader.readString("configuration", limit: ClusterStateCommand.Limit.sourceBytes)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
         spreadsAddresses = try reader.readBool("spread")
@@ -159,11 +159,11 @@ extension ConfigurationRecord: BinaryCodable {
     }
 }
 
-private struct LoanEntry: BinaryCodable {
+private struct VirtualIPLoanSnapshotEntry: BinaryCodable {
     let address: IPAddress
-    let loan: AddressLoan
+    let loan: VirtualIPLoan
 
-    init(key: IPAddress, value: AddressLoan) {
+    init(key: IPAddress, value: VirtualIPLoan) {
         address = key
         loan = value
     }
@@ -179,20 +179,20 @@ private struct LoanEntry: BinaryCodable {
     }
 }
 
-private struct BackendRecordEntry: BinaryCodable {
+private struct BackendSnapshotEntry: BinaryCodable {
     let key: BackendKey
-    var record: BackendRecord
+    var record: ReplicatedBackendState
 
-    init(key: BackendKey, value: BackendRecord) {
+    init(key: BackendKey, value: ReplicatedBackendState) {
         self.key = key
         record = value
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         key = try reader.read()
-        record = BackendRecord()
+        record = ReplicatedBackendState()
         record.mode = try reader.readEnum("mode")
-        record.reports = try reader.readList("health reports", limit: ClusterCommand.Limit.nodes)
+        record.reports = try reader.readList("health reports", limit: ClusterStateCommand.Limit.nodes)
     }
 
     package func write(to writer: inout BinaryWriter) {

@@ -2,20 +2,20 @@ import Model
 import Posix
 
 extension ClusterState {
-    mutating func apply(_ change: ConsumerChange) -> CommandOutcome {
+    mutating func apply(_ change: APIConsumerChange) -> StateCommandOutcome {
         let existing = consumers.entries[change.name]
         var updated = existing
         switch change.change {
         case .put(let groups):
-            if existing == nil, consumers.entries.count == Consumers.Limit.consumers {
-                return .refused(.tooMany(what: "consumers", limit: Consumers.Limit.consumers))
+            if existing == nil, consumers.entries.count == APIConsumers.Limit.consumers {
+                return .refused(.tooMany(what: "consumers", limit: APIConsumers.Limit.consumers))
             }
-            updated = existing ?? Consumer(groups: [])
+            updated = existing ?? APIConsumer(groups: [])
             updated?.groups = Set(groups).sorted()
         case .remove: updated = nil
         case .addKey(let key):
-            if existing?.keys.count == Consumers.Limit.keys {
-                return .refused(.tooMany(what: "keys of a consumer", limit: Consumers.Limit.keys))
+            if existing?.keys.count == APIConsumers.Limit.keys {
+                return .refused(.tooMany(what: "keys of a consumer", limit: APIConsumers.Limit.keys))
             }
             updated?.keys.append(key)
         case .removeKey(let id):
@@ -38,7 +38,7 @@ extension ClusterState {
 
 /// The kind of change to an API consumer that the cluster's event journal records. The raw values are part of the
 /// snapshot format.
-package enum ConsumerEvent: UInt8, Hashable, Sendable {
+package enum ConsumerChangeKind: UInt8, Hashable, Sendable {
     case put = 1
     case removed = 2
     case keyAdded = 3
@@ -58,8 +58,8 @@ package enum ConsumerEvent: UInt8, Hashable, Sendable {
     }
 }
 
-extension ConsumerChange.Change {
-    fileprivate var event: ConsumerEvent {
+extension APIConsumerChange.Change {
+    fileprivate var event: ConsumerChangeKind {
         switch self {
         case .put: .put
         case .remove: .removed

@@ -70,7 +70,7 @@ package struct ResolvedBackendsChange: Equatable, Sendable {
 }
 
 extension ClusterState {
-    mutating func apply(_ change: ResolvedBackendsChange) -> CommandOutcome {
+    mutating func apply(_ change: ResolvedBackendsChange) -> StateCommandOutcome {
         let before = resolvedBackends
         let previousBackends = before.backends
         let registered = Set(registeredBackends)
@@ -93,7 +93,7 @@ extension ClusterState {
         for backend in previousBackends where !current.contains(backend) && !registered.contains(backend) {
             backends[backend] = nil
         }
-        for backend in current where backends[backend] == nil { backends[backend] = BackendRecord() }
+        for backend in current where backends[backend] == nil { backends[backend] = ReplicatedBackendState() }
         return .applied
     }
 

@@ -15,16 +15,16 @@ package struct KeyValueStore: Equatable, Sendable {
         package static let totalBytes = 4 << 20
     }
 
-    package private(set) var records: [KeyName: KeyRecord] = [:]
+    package private(set) var records: [KeyValueKey: KeyValueRecord] = [:]
     /// The revision of the last change to any key.
-    package private(set) var revision = KeyRevision.none
+    package private(set) var revision = KeyValueRevision.none
     /// The combined size of all key names and values.
     package private(set) var bytes = 0
 
     package init() {}
 
     /// Sets or deletes one key. A refused change leaves the key-value store untouched.
-    package mutating func apply(_ change: KeyChange) -> CommandOutcome {
+    package mutating func apply(_ change: KeyValueChange) -> StateCommandOutcome {
         let current = records[change.key]
         guard change.condition.allows(current?.revision) else {
             return .refused(.keyConflict(change.key, current: current?.revision))
@@ -37,11 +37,11 @@ package struct KeyValueStore: Equatable, Sendable {
         }
         bytes = newTotalBytes
         revision = revision.next
-        records[change.key] = KeyRecord(value: value, revision: revision, at: change.at)
+        records[change.key] = KeyValueRecord(value: value, revision: revision, at: change.at)
         return .keyChanged(revision)
     }
 
-    private mutating func remove(_ key: KeyName, _ current: KeyRecord?) -> CommandOutcome {
+    private mutating func remove(_ key: KeyValueKey, _ current: KeyValueRecord?) -> StateCommandOutcome {
         guard let current else { return .unchanged }
         bytes -= size(key, current)
         revision = revision.next
@@ -49,36 +49,36 @@ package struct KeyValueStore: Equatable, Sendable {
         return .keyChanged(revision)
     }
 
-    private func size(_ key: KeyName, _ record: KeyRecord?) -> Int {
+    private func size(_ key: KeyValueKey, _ record: KeyValueRecord?) -> Int {
         record.map { key.text.utf8.count + $0.value.count } ?? 0
     }
 
     /// Returns the keys that start with `prefix`, sorted by name.
-    package func listing(prefix: String) -> KeyListing {
+    package func listing(prefix: String) -> KeyValueListing {
         let found = records.filter { $0.key.text.hasPrefix(prefix) }.sorted { $0.key < $1.key }
-        return KeyListing(revision: revision, entries: found.map { ($0.key, $0.value) })
+        return KeyValueListing(revision: revision, entries: found.map { ($0.key, $0.value) })
     }
 }
 
-package struct KeyRecord: Equatable, Sendable {
+package struct KeyValueRecord: Equatable, Sendable {
     /// The stored bytes, which are opaque to the gateway.
     package var value: [UInt8]
-    package var revision: KeyRevision
+    package var revision: KeyValueRevision
     /// The time at which the key was set, by the clock of the proposing node.
     package var at: WallTime
 
-    package init(value: [UInt8], revision: KeyRevision, at: WallTime) {
+    package init(value: [UInt8], revision: KeyValueRevision, at: WallTime) {
         self.value = value
         self.revision = revision
         self.at = at
     }
 }
 
-package struct KeyListing: Sendable {
-    package var revision: KeyRevision
-    package var entries: [(key: KeyName, record: KeyRecord)]
+package struct KeyValueListing: Sendable {
+    package var revision: KeyValueRevision
+    package var entries: [(key: KeyValueKey, record: KeyValueRecord)]
 
-    package init(revision: KeyRevision, entries: [(key: KeyName, record: KeyRecord)]) {
+    package init(revision: KeyValueRevision, entries: [(key: KeyValueKey, record: KeyValueRecord)]) {
         self.revision = revision
         self.entries = entries
     }
@@ -86,9 +86,9 @@ package struct KeyListing: Sendable {
 
 extension KeyValueStore: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        revision = KeyRevision(try reader.read())
+        revision = KeyValueRevision(try reader.read())
         let entries = try reader.readList("keys", limit: Limit.keys) { reader throws(BinaryDecodingError) in
-            (try reader.read(KeyName.self), try reader.read(KeyRecord.self))
+            (try reader.read(KeyValueKey.self), try reader.read(KeyValueRecord.self))
         }
         for (key, record) in entries {
             records[key] = record
@@ -105,10 +105,10 @@ extension KeyValueStore: BinaryCodable {
     }
 }
 
-extension KeyRecord: BinaryCodable {
+extension KeyValueRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         value = try reader.readBytes("value", limit: KeyValueStore.Limit.valueBytes)
-        revision = KeyRevision(try reader.read())
+        revision = KeyValueRevision(try reader.read())
         at = try reader.read()
     }
 

@@ -4,7 +4,7 @@ import Raft
 /// Applies operators' member changes. Only checks that give the same result on every node belong here. Checks that need
 /// the current Raft membership run on the proposing node, in `MemberDirectory.refusal`.
 extension ClusterState {
-    mutating func apply(_ change: MemberChange) -> CommandOutcome {
+    mutating func apply(_ change: MemberChangeCommand) -> StateCommandOutcome {
         switch change.request {
         case .add(let record, let votes): add(record, as: votes ? .voter : .learner, change)
         case .promote(let node): promote(node, change)
@@ -14,7 +14,7 @@ extension ClusterState {
         }
     }
 
-    private mutating func add(_ record: MemberRecord, as role: DesiredRole, _ change: MemberChange) -> CommandOutcome {
+    private mutating func add(_ record: MemberRecord, as role: DesiredMemberRole, _ change: MemberChangeCommand) -> StateCommandOutcome {
         if let refusal = conflict(of: record) { return .refused(.member(refusal)) }
         if members.count == Limit.members { return .refused(.tooMany(what: "members", limit: Limit.members)) }
         members[record.id] = record
@@ -23,7 +23,7 @@ extension ClusterState {
         return .applied
     }
 
-    private func conflict(of record: MemberRecord) -> MemberRefusal? {
+    private func conflict(of record: MemberRecord) -> MemberChangeRefusal? {
         if desiredRoles[record.id] == .removed { return .previouslyRemoved(record.id) }
         if members[record.id] != nil { return .alreadyMember(record.id) }
         for other in members.values.sorted(by: { $0.id < $1.id }) {
@@ -33,7 +33,7 @@ extension ClusterState {
         return nil
     }
 
-    private mutating func promote(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
+    private mutating func promote(_ node: NodeID, _ change: MemberChangeCommand) -> StateCommandOutcome {
         switch desiredRoles[node] {
         case .removed: return .refused(.member(.previouslyRemoved(node)))
         case .voter: return .unchanged
@@ -47,7 +47,7 @@ extension ClusterState {
 
     /// Marks a cluster member for permanent removal. The node need not have announced itself, because it may be a
     /// founding member that never started.
-    private mutating func remove(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
+    private mutating func remove(_ node: NodeID, _ change: MemberChangeCommand) -> StateCommandOutcome {
         if desiredRoles[node] == .removed { return .unchanged }
         if desiredRoles.values.count(where: { $0 == .removed }) == Limit.removedMembers {
             return .refused(.tooMany(what: "removed members", limit: Limit.removedMembers))
@@ -58,7 +58,7 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func drain(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
+    private mutating func drain(_ node: NodeID, _ change: MemberChangeCommand) -> StateCommandOutcome {
         if desiredRoles[node] == .removed { return .refused(.member(.previouslyRemoved(node))) }
         if drained.contains(node) { return .unchanged }
         if drained.count == Limit.members { return .refused(.tooMany(what: "drained members", limit: Limit.members)) }
@@ -67,14 +67,14 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func undrain(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
+    private mutating func undrain(_ node: NodeID, _ change: MemberChangeCommand) -> StateCommandOutcome {
         guard drained.remove(node) != nil else { return .unchanged }
         journal.append(.memberUndrained(node, author: change.author), at: change.at)
         return .applied
     }
 
     /// Deletes the records and health reports of removed nodes that have left the Raft membership.
-    mutating func cleanUpMembers(_ nodes: [NodeID], at time: WallTime) -> CommandOutcome {
+    mutating func cleanUpMembers(_ nodes: [NodeID], at time: WallTime) -> StateCommandOutcome {
         let removedNodes = nodes.filter { desiredRoles[$0] == .removed }
         let reportsOutcome = removeHealthReports(of: removedNodes, at: time)
         let deletedRecords = removedNodes.filter { members.removeValue(forKey: $0) != nil }

@@ -71,7 +71,7 @@ package struct MemberDirectory: Equatable, Sendable {
     }
 
     private static func transition(
-        of id: NodeID, _ votingRole: VotingRole, desiredRole: DesiredRole?, isMember: Bool
+        of id: NodeID, _ votingRole: VotingRole, desiredRole: DesiredMemberRole?, isMember: Bool
     ) -> Transition? {
         switch desiredRole {
         case .removed: .leaving
@@ -92,7 +92,7 @@ package struct MemberDirectory: Equatable, Sendable {
     /// Returns the reason not to propose the membership change `request`, or nil if this node sees none. The check runs
     /// before the proposal because the replicated state, which has the final say, does not know the Raft membership. A
     /// request that slips through waits harmlessly until it can be carried out.
-    package func refusal(for request: MemberChange.Request) -> MemberRefusal? {
+    package func refusal(for request: MemberChangeCommand.Request) -> MemberChangeRefusal? {
         let futureVoters = members.filter { entry in
             entry.transition != .leaving && (entry.votingRole == .voter || entry.transition == .joining)
         }.map(\.id)
@@ -116,7 +116,7 @@ package struct MemberDirectory: Equatable, Sendable {
 
     /// Returns the reason why leadership cannot be transferred to `target`, or nil if it can. A nil `target` means any
     /// other voter.
-    package func refusal(forTransferTo target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberRefusal? {
+    package func refusal(forTransferTo target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberChangeRefusal? {
         let voters = members.filter { $0.votingRole == .voter && $0.transition != .leaving }.map(\.id)
         guard let target else { return voters.contains { $0 != leader } ? nil : .noOtherVoter }
         guard self[target] != nil else { return .notMember(target) }

@@ -4,7 +4,7 @@ import Posix
 /// Applies changes to self-registered backends. The registered and the configured addresses of an upstream never
 /// overlap, but an address that was resolved from DNS may also be registered.
 extension ClusterState {
-    mutating func apply(_ change: RegistrationChange) -> CommandOutcome {
+    mutating func apply(_ change: BackendRegistrationChange) -> StateCommandOutcome {
         let existing = registrations.entries[change.key]?.registration
         if existing == change.registration { return .unchanged }
         let backend = BackendKey(upstream: change.key.upstream, address: change.registration.address)
@@ -13,19 +13,19 @@ extension ClusterState {
         } else if backends[backend] != nil, !resolvedBackends.contains(backend) {
             return .refused(.registration(.alreadyConfigured(backend)))
         }
-        if existing == nil, registrations.entries.count == Registrations.Limit.count {
-            return .refused(.tooMany(what: "registrations", limit: Registrations.Limit.count))
+        if existing == nil, registrations.entries.count == BackendRegistrations.Limit.count {
+            return .refused(.tooMany(what: "registrations", limit: BackendRegistrations.Limit.count))
         }
         if let existing, existing.address != backend.address {
             removeBackendRecord(BackendKey(upstream: backend.upstream, address: existing.address))
         }
         registrations.set(change.registration, for: change.key)
-        backends[backend] = backends[backend] ?? BackendRecord()
+        backends[backend] = backends[backend] ?? ReplicatedBackendState()
         journal.append(.backendRegistered(backend, id: change.key.id), at: change.at)
         return .applied
     }
 
-    mutating func apply(_ change: RegistrationRemoval) -> CommandOutcome {
+    mutating func apply(_ change: BackendRegistrationRemoval) -> StateCommandOutcome {
         guard let backend = removeRegistration(change.key) else { return .refused(.registration(.unknown(change.key))) }
         journal.append(.backendDeregistered(backend, id: change.key.id), at: change.at)
         return .applied
@@ -33,7 +33,7 @@ extension ClusterState {
 
     /// Removes the registrations with the given serial numbers. A backend that has registered again since has a new
     /// serial and is kept, because the leader had not seen that registration when it proposed the expiry.
-    mutating func expireRegistrations(_ serials: [UInt64], at time: WallTime) -> CommandOutcome {
+    mutating func expireRegistrations(_ serials: [UInt64], at time: WallTime) -> StateCommandOutcome {
         let expiredSerials = Set(serials)
         let expiredKeys = registrations.entries.filter { expiredSerials.contains($0.value.serial) }.keys.sorted()
         for key in expiredKeys {
@@ -57,7 +57,7 @@ extension ClusterState {
         registrations.entries.map { BackendKey(upstream: $0.key.upstream, address: $0.value.registration.address) }
     }
 
-    private mutating func removeRegistration(_ key: RegistrationKey) -> BackendKey? {
+    private mutating func removeRegistration(_ key: BackendRegistrationKey) -> BackendKey? {
         guard let registration = registrations.remove(key) else { return nil }
         let backend = BackendKey(upstream: key.upstream, address: registration.address)
         removeBackendRecord(backend)
@@ -70,23 +70,23 @@ extension ClusterState {
 }
 
 /// A command that registers a backend or updates its registration.
-package struct RegistrationChange: Equatable, Sendable {
-    package var key: RegistrationKey
-    package var registration: Registration
+package struct BackendRegistrationChange: Equatable, Sendable {
+    package var key: BackendRegistrationKey
+    package var registration: BackendRegistration
     package var at: WallTime
 
-    package init(key: RegistrationKey, registration: Registration, at: WallTime) {
+    package init(key: BackendRegistrationKey, registration: BackendRegistration, at: WallTime) {
         self.key = key
         self.registration = registration
         self.at = at
     }
 }
 
-package struct RegistrationRemoval: Equatable, Sendable {
-    package var key: RegistrationKey
+package struct BackendRegistrationRemoval: Equatable, Sendable {
+    package var key: BackendRegistrationKey
     package var at: WallTime
 
-    package init(key: RegistrationKey, at: WallTime) {
+    package init(key: BackendRegistrationKey, at: WallTime) {
         self.key = key
         self.at = at
     }

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Posix
 
-/// Performs the I/O of one `ConnectionRebuild`, from the claim of the addresses until every connection is resumed or
+/// Performs the I/O of one `ConnectionRebuildStateMachine`, from the claim of the addresses until every connection is resumed or
 /// reset.
 struct ConnectionRebuildDriver: ~Copyable {
     /// How long to wait for a client to retransmit its unacknowledged bytes. A later retransmission would be too late
@@ -14,20 +14,20 @@ struct ConnectionRebuildDriver: ~Copyable {
 
     private struct PendingRetransmission {
         var connection: MigratedConnection
-        var record: ConnectionRecord
+        var record: ConnectionRebuildRecord
         var unacknowledged: Int
         var deadline: Instant
     }
 
-    private(set) var outcome = ConnectionRebuild.Outcome()
-    private let host: any MigrationHost
-    private var rebuild: ConnectionRebuild
+    private(set) var outcome = ConnectionRebuildStateMachine.Outcome()
+    private let host: any ConnectionMigrationDelegate
+    private var rebuild: ConnectionRebuildStateMachine
     private var sockets: [IPAddress: RawTCPSocket] = [:]
     private var awaitingData: [PendingRetransmission] = []
     private var ready: [MigratedConnection] = []
     private var buffer = [UInt8](repeating: 0, count: maxHeaderBytes)
 
-    init(_ records: [ConnectionRecord], _ host: any MigrationHost) {
+    init(_ records: [ConnectionRebuildRecord], _ host: any ConnectionMigrationDelegate) {
         self.host = host
         for address in Set(records.map(\.local.ip)) {
             do throws(SystemError) { sockets[address] = try RawTCPSocket(at: address) } catch {
@@ -35,7 +35,7 @@ struct ConnectionRebuildDriver: ~Copyable {
             }
         }
         let sockets = sockets
-        rebuild = ConnectionRebuild(records.filter { sockets[$0.local.ip] != nil }, at: .now())
+        rebuild = ConnectionRebuildStateMachine(records.filter { sockets[$0.local.ip] != nil }, at: .now())
     }
 
     /// Resumes as many of a dead machine's connections as possible, and returns when each is decided. `allowResets`
@@ -65,7 +65,7 @@ struct ConnectionRebuildDriver: ~Copyable {
     private mutating func receiveSegments(_ resetter: inout ConnectionResetter) {
         for (address, socket) in sockets {
             while let (bytes, total, peer) = socket.receive(&buffer) {
-                guard let segment = TCPSegment(parsing: buffer[bytes], total: total),
+                guard let segment = TCPSegmentHeader(parsing: buffer[bytes], total: total),
                     case .restore(let image, let unacknowledged) = rebuild.handleSegment(
                         segment, at: address, from: peer)
                 else { continue }
@@ -85,7 +85,7 @@ struct ConnectionRebuildDriver: ~Copyable {
             } else {
                 awaitingData.append(
                     PendingRetransmission(
-                        connection: connection, record: ConnectionRecord(image, slot: 0),
+                        connection: connection, record: ConnectionRebuildRecord(image, slot: 0),
                         unacknowledged: unacknowledged,
                         deadline: .now() + Self.retransmissionTimeout))
             }
@@ -93,7 +93,7 @@ struct ConnectionRebuildDriver: ~Copyable {
             // Restoring failed, so the client is reset instead. If it has opened a new connection from the same port,
             // that one is not disturbed.
             Log.debug("vip: cannot take over the connection from \(image.peer): \(error)")
-            resetter.add([ConnectionRecord(image, slot: 0)])
+            resetter.add([ConnectionRebuildRecord(image, slot: 0)])
             outcome.ended += 1
         }
     }
@@ -107,7 +107,7 @@ struct ConnectionRebuildDriver: ~Copyable {
             let raw = pending.connection.socket.descriptor
             var bytes = [UInt8](repeating: 0, count: pending.unacknowledged)
             let count = recv(raw, &bytes, bytes.count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
-            if count == pending.unacknowledged, RetransmittedRequest.isSafeToProcess(bytes) {
+            if count == pending.unacknowledged, RetransmittedRequestCheck.isSafeToProcess(bytes) {
                 ready.append(pending.connection)
                 outcome.restored += 1
             } else if rebuild.isFinished, count == pending.unacknowledged || now >= pending.deadline {

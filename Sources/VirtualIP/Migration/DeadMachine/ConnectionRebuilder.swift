@@ -3,16 +3,16 @@ import Raft
 import Synchronization
 
 /// Stores the connection records that other nodes share, and rebuilds those connections when a machine dies and this
-/// node takes over its addresses (see `ConnectionRebuild`). Runs on a dedicated thread.
+/// node takes over its addresses (see `ConnectionRebuildStateMachine`). Runs on a dedicated thread.
 final class ConnectionRebuilder: Sendable {
     private enum Message: Sendable {
         case shared([UInt8], NodeID)
-        case moved(MigrationOffer, NodeID)
+        case moved(ConnectionMigrationOffer, NodeID)
         case abandoned([UInt8], NodeID)
-        case handedOver([ConnectionRecord], NodeID)
+        case handedOver([ConnectionRebuildRecord], NodeID)
         case stayed(Set<IPAddress>)
         case orphaned(NodeID)
-        case imported(Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow])
+        case imported(Set<ConnectionRebuildRecord.Flow>, ended: [ConnectionRebuildRecord.Flow])
         case leaderless
         case held(Set<IPAddress>)
         case stop
@@ -20,10 +20,10 @@ final class ConnectionRebuilder: Sendable {
 
     private static let mailboxCapacity = 4096
 
-    private let host: any MigrationHost
-    private let stats: RebuildStats
+    private let host: any ConnectionMigrationDelegate
+    private let stats: ConnectionRebuildStats
     /// The filter for outgoing RSTs. If nil, the kernel may reset clients before their connections are rebuilt.
-    private let resetFilter: ResetFilter?
+    private let resetFilter: OutgoingTCPResetFilter?
     private let mailbox: Mailbox<Message>
     private let thread = Lock<Posix.Thread?>(nil)
     /// The connections whose clients are being reset, copied from the rebuild thread after each loop iteration so that
@@ -33,7 +33,7 @@ final class ConnectionRebuilder: Sendable {
     /// the consensus thread.
     private let lastTurn = Lock((isLeaderless: false, held: [IPAddress]()))
 
-    init(_ host: any MigrationHost, resetFilter: ResetFilter?, stats: RebuildStats) throws(SystemError) {
+    init(_ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats) throws(SystemError) {
         self.host = host
         self.resetFilter = resetFilter
         self.stats = stats
@@ -42,33 +42,33 @@ final class ConnectionRebuilder: Sendable {
         thread.withLock { $0 = started }
     }
 
-    func shared(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
+    func handleSharedRecords(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
 
     /// Handles the client connections that `node` offers in a planned move of virtual addresses. They need not be
     /// rebuilt, and the clients of those that it leaves behind must be reset.
-    func moved(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
+    func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
 
     /// Passes the encoded list of client connections that `node` has dropped to the rebuild thread. It resets the
     /// clients of those whose virtual address this node holds but which do not exist here.
-    func abandoned(_ records: [UInt8], by node: NodeID) { mailbox.post(.abandoned(records, node)) }
+    func handleAbandonedRecords(_ records: [UInt8], by node: NodeID) { mailbox.post(.abandoned(records, node)) }
 
     /// Keeps the TCP state of the connections that were handed to `nextHolder`, so that this node can rebuild them if
     /// that machine dies before it has shared them itself.
-    func handedOver(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
-        mailbox.post(.handedOver(ConnectionRecord.all(of: images), nextHolder))
+    func didHandOver(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
+        mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: images), nextHolder))
     }
 
     /// Discards the stored TCP state of connections to `addresses`, because their move to another node was cancelled
     /// and they stay here.
-    func stayed(at addresses: Set<IPAddress>) { mailbox.post(.stayed(addresses)) }
+    func didCancelMove(of addresses: Set<IPAddress>) { mailbox.post(.stayed(addresses)) }
 
     /// Records that the gateway of `node` was killed. Its connections are not rebuilt, because its guard process hands
     /// over those that can survive.
-    func orphaned(by node: NodeID) { mailbox.post(.orphaned(node)) }
+    func handleKilledGateway(on node: NodeID) { mailbox.post(.orphaned(node)) }
 
     /// Reports which of a killed gateway's connections were resumed here (`flows`), so that the clients of all others,
     /// including `ended`, are reset.
-    func imported(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
+    func didImport(_ flows: Set<ConnectionRebuildRecord.Flow>, ended: [ConnectionRebuildRecord.Flow]) {
         mailbox.post(.imported(flows, ended: ended))
     }
 
@@ -84,7 +84,7 @@ final class ConnectionRebuilder: Sendable {
 
     /// Returns the lost connections to `addresses` whose clients this node is still trying to reset. If the virtual
     /// addresses move, their new holder must take over that job.
-    func pendingResets(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
+    func pendingResets(to addresses: Set<IPAddress>) -> [ConnectionRebuildRecord.Flow] {
         resetSchedule.withLock { $0 }.pending(to: addresses)
     }
 
@@ -94,19 +94,19 @@ final class ConnectionRebuilder: Sendable {
     }
 
     private func run() {
-        var state = RebuildThreadState(host, resetFilter: resetFilter, stats: stats)
+        var state = ConnectionRebuilderState(host, resetFilter: resetFilter, stats: stats)
         while true {
             mailbox.wait(until: state.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {
                 switch message {
-                case .shared(let records, let node): state.shared(records, by: node)
-                case .moved(let offer, let node): state.moved(offer, by: node)
-                case .abandoned(let records, let node): state.abandoned(records, by: node)
+                case .shared(let records, let node): state.handleSharedRecords(records, by: node)
+                case .moved(let offer, let node): state.handleOffer(offer, by: node)
+                case .abandoned(let records, let node): state.handleAbandonedRecords(records, by: node)
                 case .handedOver(let records, let nextHolder): state.store(records, from: nextHolder)
-                case .stayed(let addresses): state.stayed(at: addresses)
-                case .orphaned(let node): state.orphaned(by: node)
-                case .imported(let flows, let ended): state.imported(flows, ended: ended)
-                case .leaderless: state.leaderless()
+                case .stayed(let addresses): state.didCancelMove(of: addresses)
+                case .orphaned(let node): state.handleKilledGateway(on: node)
+                case .imported(let flows, let ended): state.didImport(flows, ended: ended)
+                case .leaderless: state.handleLeaderLoss()
                 case .held(let addresses): state.setHeld(addresses)
                 case .stop: return state.stop()
                 }

@@ -2,7 +2,7 @@ import Posix
 
 /// Schedules the probes that reset the clients of connections that cannot be rebuilt. This is a pure state machine.
 ///
-/// Each client gets a probe (`TCPSegment.init(probing:)`) while the reset filter is off. The kernel does not know the
+/// Each client gets a probe (`TCPSegmentHeader.init(probing:)`) while the reset filter is off. The kernel does not know the
 /// connection, so it answers the client's ACK with an RST. If the client has reconnected from the same port, the new
 /// connection is unaffected.
 ///
@@ -20,11 +20,11 @@ package struct ConnectionResetSchedule: Sendable {
         package static let burstInterval = Nanoseconds.milliseconds(1)
         /// The maximum number of lost connections whose clients are being probed in order to reset them. The oldest,
         /// which were probed most often, are evicted first.
-        package static let capacity = ConnectionRecordTable.capacity
+        package static let capacity = ConnectionRebuildRecordTable.capacity
     }
 
     private struct Batch {
-        var records: [ConnectionRecord]
+        var records: [ConnectionRebuildRecord]
         var nextAt: Instant
         var probesSent = 0
     }
@@ -37,7 +37,7 @@ package struct ConnectionResetSchedule: Sendable {
     package var count: Int { batches.reduce(0) { $0 + $1.records.count } }
     package var nextDeadline: Instant? { batches.lazy.map(\.nextAt).min() }
 
-    package mutating func add(_ records: [ConnectionRecord], at now: Instant) {
+    package mutating func add(_ records: [ConnectionRebuildRecord], at now: Instant) {
         let records = records.prefix(Limit.capacity)
         while count + records.count > Limit.capacity { batches.removeFirst() }
         var at = now
@@ -48,7 +48,7 @@ package struct ConnectionResetSchedule: Sendable {
     }
 
     /// Returns the lost connections to `addresses` whose clients are still being probed in order to reset them.
-    package func pending(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
+    package func pending(to addresses: Set<IPAddress>) -> [ConnectionRebuildRecord.Flow] {
         batches.flatMap(\.records).lazy.map(\.flow).filter { addresses.contains($0.local.ip) }
     }
 
@@ -59,8 +59,8 @@ package struct ConnectionResetSchedule: Sendable {
         batches.removeAll { $0.records.isEmpty }
     }
 
-    package mutating func turn(at now: Instant) -> [ConnectionRecord] {
-        var due: [ConnectionRecord] = []
+    package mutating func turn(at now: Instant) -> [ConnectionRebuildRecord] {
+        var due: [ConnectionRebuildRecord] = []
         for index in batches.indices where batches[index].nextAt <= now && due.count < Limit.burstSize {
             due += batches[index].records
             if batches[index].probesSent < Limit.retryDelays.count {

@@ -8,8 +8,8 @@ struct ConnectionResetter: ~Copyable {
     var nextDeadline: Instant? { schedule.nextDeadline }
 
     /// Starts probing the clients of these lost connections, so that the kernel answers their ACKs with RSTs.
-    /// `ResetFilter` must be off, or it drops those RSTs.
-    mutating func add(_ records: [ConnectionRecord]) {
+    /// `OutgoingTCPResetFilter` must be off, or it drops those RSTs.
+    mutating func add(_ records: [ConnectionRebuildRecord]) {
         for address in Set(records.map(\.local.ip)) where sockets[address] == nil {
             do throws(SystemError) { sockets[address] = try RawTCPSocket(at: address, receives: false) } catch {
                 Log.warning("vip: cannot reset the lost client connections to \(address): \(error)")
@@ -31,7 +31,7 @@ struct ConnectionResetter: ~Copyable {
 
     /// Destroys leftover sockets of these connections, because the kernel sends an RST only if it has no socket for the
     /// 4-tuple.
-    private static func destroyStaleSockets(_ records: [ConnectionRecord]) {
+    private static func destroyStaleSockets(_ records: [ConnectionRebuildRecord]) {
         do throws(SystemError) {
             let diagnostics = try SocketDiagnostics()
             for record in records { try diagnostics.destroyStaleSocket(record.flow, .hasEnded) }
@@ -41,7 +41,7 @@ struct ConnectionResetter: ~Copyable {
 
 extension RawTCPSocket {
     /// Sends a segment that makes the client respond with its current sequence numbers.
-    func sendProbe(_ record: ConnectionRecord) {
-        send(TCPSegment(probing: record).encoded(from: record.local.ip, to: record.peer.ip), to: record.peer.ip)
+    func sendProbe(_ record: ConnectionRebuildRecord) {
+        send(TCPSegmentHeader(probing: record).encoded(from: record.local.ip, to: record.peer.ip), to: record.peer.ip)
     }
 }

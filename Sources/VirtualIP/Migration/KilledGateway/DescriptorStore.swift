@@ -24,15 +24,15 @@ package final class DescriptorStore: Sendable {
     }
 
     package let table: DescriptorStoreTable
-    private let resetFilter: ResetFilter?
-    private let channel = Lock<GuardChannel?>(nil)
+    private let resetFilter: OutgoingTCPResetFilter?
+    private let channel = Lock<VirtualIPGuardChannel?>(nil)
     private let guardCount = Atomic<UInt64>(0)
     private let currentGuard = Atomic<UInt64>(0)
     private let storedAddresses = Lock<Set<IPAddress>>([])
 
     /// Creates the store through which client sockets are passed to the guard process. The guard also gets a duplicate
     /// of the socket of `resetFilter`, so that the kernel's slow close of it does not delay this process's exit.
-    package init(_ resetFilter: ResetFilter? = nil) throws(SystemError) {
+    package init(_ resetFilter: OutgoingTCPResetFilter? = nil) throws(SystemError) {
         table = try DescriptorStoreTable(capacity: Self.capacity)
         self.resetFilter = resetFilter
     }
@@ -51,10 +51,10 @@ package final class DescriptorStore: Sendable {
     /// Opens the channel over which a new guard process receives client sockets, and returns the descriptors that must
     /// be passed to that guard.
     package func connect() throws(SystemError) -> DescriptorStoreEndpoint {
-        let ends = try GuardChannel.pair()
+        let ends = try VirtualIPGuardChannel.pair()
         let endpoint = DescriptorStoreEndpoint(
             channel: FileDescriptor(owning: ends.guard), table: table, resetFilter: resetFilter)
-        channel.withLock { $0 = GuardChannel(owning: ends.gateway) }
+        channel.withLock { $0 = VirtualIPGuardChannel(owning: ends.gateway) }
         currentGuard.store(guardCount.add(1, ordering: .relaxed).newValue, ordering: .releasing)
         return endpoint
     }
@@ -95,15 +95,15 @@ package final class DescriptorStore: Sendable {
 package final class DescriptorStoreEndpoint {
     private let channel: FileDescriptor
     private let table: DescriptorStoreTable
-    private let resetFilter: ResetFilter?
+    private let resetFilter: OutgoingTCPResetFilter?
 
-    init(channel: consuming FileDescriptor, table: DescriptorStoreTable, resetFilter: ResetFilter?) {
+    init(channel: consuming FileDescriptor, table: DescriptorStoreTable, resetFilter: OutgoingTCPResetFilter?) {
         self.channel = channel
         self.table = table
         self.resetFilter = resetFilter
     }
 
     /// The descriptors to pass to the guard process: the channel for client sockets, the shared-memory table and the
-    /// optional `ResetFilter` socket. They are valid for the lifetime of this object.
+    /// optional `OutgoingTCPResetFilter` socket. They are valid for the lifetime of this object.
     package var descriptors: [Int32] { [channel.raw, table.raw] + (resetFilter.map { [$0.socket] } ?? []) }
 }

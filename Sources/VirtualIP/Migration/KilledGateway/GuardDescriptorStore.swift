@@ -17,12 +17,12 @@ package final class GuardDescriptorStore: Sendable {
     }
 
     private let table: DescriptorStoreTable
-    private let channel: GuardChannel
+    private let channel: VirtualIPGuardChannel
     private let stored = Lock<[UInt32: StoredSocket]>([:])
     private let isStopping = Atomic(false)
     private let thread = Lock<Thread?>(nil)
 
-    package init(channel: GuardChannel, table: DescriptorStoreTable) throws(SystemError) {
+    package init(channel: VirtualIPGuardChannel, table: DescriptorStoreTable) throws(SystemError) {
         self.channel = channel
         self.table = table
         let started = try Thread(name: "custody", stackBytes: 256 << 10) { [self] in run() }
@@ -94,18 +94,18 @@ package final class GuardDescriptorStore: Sendable {
     ///
     /// - Returns: The idle descriptors, which the caller now owns, and the flows of all connections to the addresses.
     ///   The flows are needed because an RST can be lost, and the kernel forgets a connection once it is reset.
-    package func takeIdleConnections(_ addresses: Set<IPAddress>) -> (idle: [Int32], all: [ConnectionRecord.Flow]) {
+    package func takeIdleAndResetOthers(_ addresses: Set<IPAddress>) -> (idle: [Int32], all: [ConnectionRebuildRecord.Flow]) {
         defer { stop() }
         return stored.withLock { stored in
             _ = receiveDescriptors(&stored)
             sweep(&stored)
             var idle: [Int32] = []
-            var all: [ConnectionRecord.Flow] = []
+            var all: [ConnectionRebuildRecord.Flow] = []
             for (slot, connection) in stored {
                 let local = Socket.localAddress(of: connection.descriptor)
                 let matchesAddress = local.map { addresses.contains($0.ip) } == true
                 if matchesAddress, let local, let peer = Socket.peerAddress(of: connection.descriptor) {
-                    all.append(ConnectionRecord.Flow(local: local, peer: peer))
+                    all.append(ConnectionRebuildRecord.Flow(local: local, peer: peer))
                 }
                 if matchesAddress, isIdle(connection.descriptor, slot) {
                     idle.append(connection.descriptor)

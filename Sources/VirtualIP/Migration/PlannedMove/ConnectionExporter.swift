@@ -20,12 +20,12 @@ package final class ConnectionExporter: Sendable {
         var restoredCount: Int?
     }
 
-    private let host: any MigrationHost
-    private let stats: MigrationStats
+    private let host: any ConnectionMigrationDelegate
+    private let stats: ConnectionMigrationStats
     private let rebuilder: ConnectionRebuilder?
     private let pendingOffer = Lock<PendingOffer?>(nil)
 
-    init(_ host: any MigrationHost, stats: MigrationStats, rebuilder: ConnectionRebuilder?) {
+    init(_ host: any ConnectionMigrationDelegate, stats: ConnectionMigrationStats, rebuilder: ConnectionRebuilder?) {
         self.host = host
         self.stats = stats
         self.rebuilder = rebuilder
@@ -33,7 +33,7 @@ package final class ConnectionExporter: Sendable {
 
     /// Returns the connections that were already closed but whose clients may still be waiting, because the RST may
     /// have been lost.
-    package func pendingResets(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
+    package func pendingResets(to addresses: Set<IPAddress>) -> [ConnectionRebuildRecord.Flow] {
         rebuilder?.pendingResets(to: addresses) ?? []
     }
 
@@ -56,12 +56,12 @@ package final class ConnectionExporter: Sendable {
     /// Sends the connections to `nextHolder` and blocks until it acknowledges them. Returns false on a timeout.
     ///
     /// - Parameter flowsToReset: The connections that do not move, and whose clients `nextHolder` must reset.
-    package func offer(_ exported: ExportedConnections, flowsToReset: [ConnectionRecord.Flow], to nextHolder: NodeID)
+    package func offer(_ exported: ExportedConnections, flowsToReset: [ConnectionRebuildRecord.Flow], to nextHolder: NodeID)
         -> Bool
     {
         pendingOffer.withLock { $0 = PendingOffer(move: exported.move, nextHolder: nextHolder) }
         defer { pendingOffer.withLock { $0 = nil } }
-        for offer in MigrationOffer.split(
+        for offer in ConnectionMigrationOffer.split(
             move: exported.move, of: exported.addresses, exported.images, toReset: flowsToReset)
         {
             host.send(.offer(offer), to: [nextHolder])
@@ -85,13 +85,13 @@ package final class ConnectionExporter: Sendable {
     /// Keeps the TCP state of the exported connections, so that this node can rebuild them if `nextHolder` dies before
     /// it has sent that state to its peers.
     package func retainRecords(_ exported: ExportedConnections, at nextHolder: NodeID) {
-        rebuilder?.handedOver(exported.images, to: nextHolder)
+        rebuilder?.didHandOver(exported.images, to: nextHolder)
     }
 
     /// Tells `nextHolder` to discard the connections that were offered to it, whether or not it acknowledged them,
     /// because they stay on this node.
     package func withdraw(_ exported: ExportedConnections, from nextHolder: NodeID) {
-        rebuilder?.stayed(at: Set(exported.addresses))
+        rebuilder?.didCancelMove(of: Set(exported.addresses))
         host.send(.withdrawn(move: exported.move), to: [nextHolder])
     }
 

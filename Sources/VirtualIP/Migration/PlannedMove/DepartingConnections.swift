@@ -64,5 +64,5 @@ package final class DepartingConnections: Sendable {
         pendingWorkers.subtract(1, ordering: .acquiringAndReleasing)
     }
 
-    package func requestCompleted() { pendingRequests.subtract(1, ordering: .acquiringAndReleasing) }
+    package func recordCompletedRequest() { pendingRequests.subtract(1, ordering: .acquiringAndReleasing) }
 }

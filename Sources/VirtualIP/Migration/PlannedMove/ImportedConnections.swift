@@ -79,8 +79,8 @@ package struct ImportedConnections {
     /// - Returns: The 4-tuples of the dropped connections.
     package mutating func expire(
         at now: Instant, _ isHeldElsewhere: (IPAddress, _ but: NodeID, _ since: Instant) -> Bool
-    ) -> [ConnectionRecord.Flow] {
-        var expired: [ConnectionRecord.Flow] = []
+    ) -> [ConnectionRebuildRecord.Flow] {
+        var expired: [ConnectionRebuildRecord.Flow] = []
         for index in moves.indices {
             let (node, offeredAt) = (moves[index].node, moves[index].offeredAt)
             for address in moves[index].waiting.keys

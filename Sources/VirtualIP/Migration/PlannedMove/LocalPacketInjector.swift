@@ -24,7 +24,7 @@ struct LocalPacketInjector: ~Copyable, Sendable {
     }
 
     /// Injects a packet into this machine's own IP stack on a best-effort basis, ignoring errors.
-    borrowing func deliver(_ packet: PacketRelayBuffer.Packet) {
+    borrowing func deliver(_ packet: HandoverPacketRelayBuffer.Packet) {
         guard let target = TCPPacket(packet)?.destination else { return }
         let raw =
             switch packet.version {

@@ -31,7 +31,7 @@ extension SocketDiagnostics {
 
     /// Destroys the socket for `flow` with SOCK_DESTROY, unless it is open or is still closing with a responsive
     /// client. Has no effect on a kernel without CONFIG_INET_DIAG_DESTROY.
-    package borrowing func destroyStaleSocket(_ flow: ConnectionRecord.Flow, _ fate: ConnectionFate) throws(SystemError)
+    package borrowing func destroyStaleSocket(_ flow: ConnectionRebuildRecord.Flow, _ fate: ConnectionFate) throws(SystemError)
     {
         var request = inet_diag_req_v2()
         request.sdiag_family = UInt8(flow.local.family)
@@ -98,7 +98,7 @@ extension SocketDiagnostics.SocketInfo {
 }
 
 extension inet_diag_sockid {
-    fileprivate init(_ flow: ConnectionRecord.Flow) {
+    fileprivate init(_ flow: ConnectionRebuildRecord.Flow) {
         self.init()
         idiag_sport = flow.local.port.bigEndian
         idiag_dport = flow.peer.port.bigEndian

@@ -30,17 +30,17 @@ package struct SocketDiagnostics: ~Copyable {
 
     /// Returns the connections to `addresses` that completed the TCP handshake. Unresponsive ones are included, because
     /// the client may still be waiting while this machine retransmits from an address that it has lost.
-    package borrowing func flows(to addresses: Set<IPAddress>) throws(SystemError) -> [ConnectionRecord.Flow] {
-        var flows: [ConnectionRecord.Flow] = []
+    package borrowing func flows(to addresses: Set<IPAddress>) throws(SystemError) -> [ConnectionRebuildRecord.Flow] {
+        var flows: [ConnectionRebuildRecord.Flow] = []
         try forEach(to: addresses) { message in
-            if !Self.isHalfOpen(message), let flow = ConnectionRecord.Flow(message) { flows.append(flow) }
+            if !Self.isHalfOpen(message), let flow = ConnectionRebuildRecord.Flow(message) { flows.append(flow) }
         }
         return flows
     }
 
     /// Returns the connections to `addresses` that completed the TCP handshake. If sock_diag fails, logs a warning and
     /// returns none.
-    package static func knownFlows(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
+    package static func knownFlows(to addresses: Set<IPAddress>) -> [ConnectionRebuildRecord.Flow] {
         if addresses.isEmpty { return [] }
         do throws(SystemError) { return try SocketDiagnostics().flows(to: addresses) } catch {
             Log.warning("vip: cannot list open connections: \(error)")
@@ -118,7 +118,7 @@ extension IPAddress {
     }
 }
 
-extension ConnectionRecord.Flow {
+extension ConnectionRebuildRecord.Flow {
     fileprivate init?(_ message: inet_diag_msg) {
         guard let local = IPAddress(message, message.id.idiag_src), let peer = IPAddress(message, message.id.idiag_dst)
         else { return nil }

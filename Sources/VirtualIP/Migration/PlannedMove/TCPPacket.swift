@@ -19,14 +19,14 @@ struct TCPPacket {
     let destination: IPAddress
     /// The packet without any link-layer padding.
     private let bytes: ArraySlice<UInt8>
-    private let version: PacketRelayBuffer.IPVersion
+    private let version: HandoverPacketRelayBuffer.IPVersion
     /// The byte range of the source and destination addresses in the IP header.
     private let addressRange: Range<Int>
     private let tcpOffset: Int
     private let payloadOffset: Int
 
     /// Returns nil unless the packet is a well-formed, unfragmented TCP packet.
-    init?(_ packet: PacketRelayBuffer.Packet) {
+    init?(_ packet: HandoverPacketRelayBuffer.Packet) {
         let bytes = packet.bytes
         func readUInt16(_ offset: Int) -> Int { Int(bytes[offset]) << 8 | Int(bytes[offset + 1]) }
         let total: Int

@@ -16,10 +16,10 @@ struct ConnectionMigrationSetup {
     /// if this process is killed.
     let descriptorStore: DescriptorStore?
     /// Stops the kernel from resetting the client connections of a dead node while this node is rebuilding them.
-    private let resetFilter: ResetFilter?
+    private let resetFilter: OutgoingTCPResetFilter?
     /// Shares the TCP state of client connections with other nodes, so that they can rebuild the connections if this
     /// machine dies.
-    let sharing: ConnectionRecordPublisher?
+    let sharing: ConnectionRebuildPublisher?
 
     init(_ configuration: NodeConfiguration) throws(StartupError) {
         let interface = Self.migrationInterface(configuration)
@@ -30,7 +30,7 @@ struct ConnectionMigrationSetup {
         descriptorStore = try StartupError.wrap { () throws(SystemError) in
             interface == nil ? nil : try DescriptorStore(resetFilter)
         }
-        sharing = rebuildInterface == nil ? nil : ConnectionRecordPublisher()
+        sharing = rebuildInterface == nil ? nil : ConnectionRebuildPublisher()
     }
 
     private static func migrationInterface(_ configuration: NodeConfiguration) -> String? {
@@ -43,8 +43,8 @@ struct ConnectionMigrationSetup {
         return nil
     }
 
-    private static func makeResetFilter(on interface: String) -> ResetFilter? {
-        do throws(SystemError) { return try ResetFilter(interface: interface) } catch {
+    private static func makeResetFilter(on interface: String) -> OutgoingTCPResetFilter? {
+        do throws(SystemError) { return try OutgoingTCPResetFilter(interface: interface) } catch {
             Log.warning(
                 "vip: clients of a failed machine may be reset before their connections are restored: \(error)")
             return nil
@@ -54,7 +54,7 @@ struct ConnectionMigrationSetup {
     /// Creates the service that migrates open client connections between nodes. Returns nil if migration is disabled or
     /// unsupported.
     func makeMigration(
-        _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ view: SharedClusterView
+        _ raft: RaftNode<GatewayRaftApplication>, _ workers: WorkerPool, _ view: SharedClusterStateView
     ) throws(StartupError) -> ConnectionMigration? {
         guard let interface else { return nil }
         return try StartupError.wrap { () throws(SystemError) in
@@ -65,21 +65,21 @@ struct ConnectionMigrationSetup {
         }
     }
 
-    private struct MigrationHostAdapter: MigrationHost {
-        let raft: RaftNode<ClusterHost>
+    private struct MigrationHostAdapter: ConnectionMigrationDelegate {
+        let raft: RaftNode<GatewayRaftApplication>
         let workers: WorkerPool
-        let cluster: SharedClusterView
+        let cluster: SharedClusterStateView
 
-        var view: MigrationView? {
+        var view: ConnectionMigrationContext? {
             cluster.current.map { view in
-                MigrationView(
+                ConnectionMigrationContext(
                     raft: view.raft, loans: view.state.loans, connectedPeers: view.connected,
                     heldAddresses: view.heldAddresses,
                     reports: view.lastReports.mapValues { ($0.report.heldAddresses, $0.at) })
             }
         }
 
-        func send(_ message: MigrationMessage, to nodes: [NodeID]) {
+        func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID]) {
             let bytes = message.encoded()
             for node in nodes { raft.send(peerMessage: bytes, to: node) }
         }

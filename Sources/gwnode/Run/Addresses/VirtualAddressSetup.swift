@@ -13,17 +13,17 @@ enum VirtualAddressSetup {
     /// called from any thread.
     static func makeController(
         _ configuration: NodeConfiguration, _ workers: WorkerPool, _ descriptorStore: DescriptorStore?,
-        inheriting inherited: GuardHandoff?,
-        onChange: @escaping @Sendable () -> Void, reportProblems: @escaping @Sendable ([AddressProblem]) -> Void
-    ) throws(StartupError) -> any AddressController {
+        inheriting inherited: VirtualIPGuardUpgradeHandoff?,
+        onChange: @escaping @Sendable () -> Void, reportProblems: @escaping @Sendable ([VirtualIPProblem]) -> Void
+    ) throws(StartupError) -> any VirtualIPController {
         switch configuration.virtualAddress {
-        case .none: return VirtualIPManager(provider: NullAddressProvider())
+        case .none: return VirtualIPClaimDriver(provider: NullVirtualIPProvider())
         case .loopback:
-            let provider = LoopbackProvider(listeners: LoopbackProvider.Listeners(of: workers))
-            return VirtualIPManager(provider: provider, onProblemsChanged: reportProblems)
+            let provider = LoopbackVirtualIPProvider(listeners: LoopbackVirtualIPProvider.Listeners(of: workers))
+            return VirtualIPClaimDriver(provider: provider, onProblemsChanged: reportProblems)
         case .exec(let hook):
             do throws(VirtualIPError) {
-                return try HookAddressController(
+                return try HookVirtualIPController(
                     hook, cluster: configuration.cluster, node: configuration.node.id, name: configuration.node.name,
                     onChange: onChange,
                     onProblemsChanged: reportProblems)
@@ -44,28 +44,28 @@ enum VirtualAddressSetup {
     /// process, and falls back to doing the work in this process if the guard cannot start. Only the fallback's errors
     /// are thrown in that case.
     private static func makeNetlinkController(
-        _ interface: String, _ descriptorStore: DescriptorStore?, inheriting inherited: GuardHandoff?,
-        _ onChange: @escaping @Sendable () -> Void, _ reportProblems: @escaping @Sendable ([AddressProblem]) -> Void
-    ) throws(VirtualIPError) -> any AddressController {
+        _ interface: String, _ descriptorStore: DescriptorStore?, inheriting inherited: VirtualIPGuardUpgradeHandoff?,
+        _ onChange: @escaping @Sendable () -> Void, _ reportProblems: @escaping @Sendable ([VirtualIPProblem]) -> Void
+    ) throws(VirtualIPError) -> any VirtualIPController {
         if let inherited {
             Log.info("vip: using the guard of the previous process")
-            return try GuardAddressController(
+            return try GuardVirtualIPController(
                 adopting: inherited, interface: interface, descriptorStore: descriptorStore, onChange: onChange,
                 onProblemsChanged: reportProblems
             )
         }
-        let claim = try InterfaceLock(of: interface)
+        let claim = try NetworkInterfaceLock(of: interface)
         do throws(VirtualIPError) {
-            let controller = try GuardAddressController(
+            let controller = try GuardVirtualIPController(
                 interface: interface, interfaceLock: claim, descriptorStore: descriptorStore, onChange: onChange,
                 onProblemsChanged: reportProblems)
             Log.info("vip: fence: \(controller.fence)")
             return controller
         } catch {
-            let provider = try NetlinkProvider(
+            let provider = try NetlinkVirtualIPProvider(
                 interface: interface, fallbackFence: .lease, claim: claim, onChange: onChange)
             Log.warning("vip: fence: \(provider.fence), without a guard: \(error)")
-            return VirtualIPManager(provider: provider, onProblemsChanged: reportProblems)
+            return VirtualIPClaimDriver(provider: provider, onProblemsChanged: reportProblems)
         }
     }
 
@@ -73,25 +73,25 @@ enum VirtualAddressSetup {
     /// Logs a warning and returns nil on failure, such as a port in use; a failover then has to wait for the old
     /// leader's lease to expire.
     static func makeNoticeListener(
-        on address: SocketAddress, inheriting inherited: Int32?, _ view: SharedClusterView,
-        _ raft: RaftNode<ClusterHost>, _ migration: ConnectionMigration?
-    ) -> GuardNoticeListener? {
+        on address: SocketAddress, inheriting inherited: Int32?, _ view: SharedClusterStateView,
+        _ raft: RaftNode<GatewayRaftApplication>, _ migration: ConnectionMigration?
+    ) -> ReleaseNoticeListener? {
         do throws(SystemError) {
-            let key: @Sendable (NodeID) -> NoticeSigningKey? = { node in
+            let key: @Sendable (NodeID) -> ReleaseNoticeSigningKey? = { node in
                 view.current?.lastReports[node]?.report.noticeKey
             }
-            return try GuardNoticeListener(on: address, inheriting: inherited, key: key) { arrival in
+            return try ReleaseNoticeListener(on: address, inheriting: inherited, key: key) { arrival in
                 switch arrival {
                 case .notice(let notice, let sender):
                     switch notice.cause {
-                    case .processGone: raft.leaderReleased(notice.term, by: notice.node, processGone: true)
-                    case .leaseExpired: raft.leaderReleased(notice.term, by: notice.node, processGone: false)
-                    case .borrowerGone: raft.borrowerGone(notice.node, boot: notice.bootID)
+                    case .processGone: raft.handleLeaderRelease(notice.term, by: notice.node, processGone: true)
+                    case .leaseExpired: raft.handleLeaderRelease(notice.term, by: notice.node, processGone: false)
+                    case .borrowerGone: raft.handleBorrowerDeath(notice.node, boot: notice.bootID)
                     }
                     if notice.connections > 0, let key = key(notice.node) {
-                        migration?.orphaned(notice, key: key, by: sender)
+                        migration?.handleOrphanNotice(notice, key: key, by: sender)
                     }
-                case .orphanMessage(let message): migration?.received(message)
+                case .orphanMessage(let message): migration?.handleOrphanMessage(message)
                 }
             }
         } catch {

@@ -33,7 +33,7 @@ struct CertificateMonitor {
 
     /// Reloads this node's own certificate if its files have changed. Returns whether all certificates should be
     /// checked for problems now: after such a change, and periodically because one may be nearing its expiry.
-    mutating func isDue() -> Bool { nodeCertificate.refresh() || Instant.now() >= nextCheck }
+    mutating func reloadAndTestIfDue() -> Bool { nodeCertificate.refresh() || Instant.now() >= nextCheck }
 
     mutating func checkCertificates(of listeners: ListenerTLSController, _ upstreams: UpstreamTLSController) {
         nextCheck = .now() + Self.checkInterval
@@ -52,7 +52,7 @@ struct CertificateMonitor {
         }
     }
 
-    private mutating func logNew(_ problems: [Problem]) {
+    private mutating func logNew(_ problems: [ClusterProblem]) {
         var texts: Set<String> = []
         for problem in problems {
             let text = "tls: \(problem.summary); \(problem.effect)"

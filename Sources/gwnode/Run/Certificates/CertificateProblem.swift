@@ -6,7 +6,7 @@ import TLS
 struct CertificateProblem {
     static let subjectPrefix = "certificate"
 
-    let problem: Problem
+    let problem: ClusterProblem
     /// True if the certificate or key files cannot be loaded, and false if the problem is a certificate's expiry.
     let isUnusable: Bool
     /// Whether this process still uses the contents that the certificate files had before they became unusable. A newly
@@ -16,10 +16,10 @@ struct CertificateProblem {
     /// Creates the problem report for certificate or key files that cannot be loaded. `owner` names their user, such as
     /// a listener.
     init(
-        _ owner: String, _ files: String, _ error: TLSError, _ severity: Problem.Severity, effect: String,
+        _ owner: String, _ files: String, _ error: TLSError, _ severity: ClusterProblem.Severity, effect: String,
         usesPreviousFiles: Bool
     ) {
-        problem = Problem(
+        problem = ClusterProblem(
             "\(Self.subjectPrefix) of \(owner): \(files)", severity, summary: "\(owner): cannot use \(files): \(error)",
             effect: effect, since: .now())
         isUnusable = true
@@ -30,7 +30,7 @@ struct CertificateProblem {
     /// near.
     init?(_ owner: String, _ expiry: CertificateExpiry, at now: Int, effect: String) {
         guard let warning = expiry.warning(at: now) else { return nil }
-        problem = Problem(
+        problem = ClusterProblem(
             "\(Self.subjectPrefix) end of \(owner): \(expiry.file)", expiry.seconds <= now ? .outage : .warning,
             summary: "\(owner): \(warning)", effect: effect, since: .now())
         isUnusable = false

@@ -14,7 +14,7 @@ final class EncryptionKeyInbox: Sendable {
     private static let capacity = 64
     private let messages = Lock<[(EncryptionKeyMessage, NodeID)]>([])
 
-    func received(_ message: [UInt8], from node: NodeID) {
+    func enqueue(_ message: [UInt8], from node: NodeID) {
         guard let message = try? EncryptionKeyMessage(decoding: message) else { return }
         messages.withLock { if $0.count < Self.capacity { $0.append((message, node)) } }
     }
@@ -36,7 +36,7 @@ final class EncryptionKeyController {
     private static let subject = "encryption key"
 
     private let node: NodeConfiguration
-    private let reportExtension: LocalReportExtension
+    private let reportExtension: LocalNodeReportExtension
     private let inbox: EncryptionKeyInbox
     private let send: (_ message: [UInt8], _ node: NodeID) -> Void
     private var file: EncryptionKeyFile
@@ -50,7 +50,7 @@ final class EncryptionKeyController {
     private var hasPeerTLS: Bool { node.certificate != nil }
 
     init(
-        _ node: NodeConfiguration, _ reportExtension: LocalReportExtension, _ inbox: EncryptionKeyInbox,
+        _ node: NodeConfiguration, _ reportExtension: LocalNodeReportExtension, _ inbox: EncryptionKeyInbox,
         send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void
     ) {
         self.node = node
@@ -63,13 +63,13 @@ final class EncryptionKeyController {
 
     /// Returns whether a majority of voters has this node's key for encrypting secrets, so that the key survives any
     /// failure that the cluster survives.
-    func isKeyOnMajority(_ view: ClusterView) -> Bool {
+    func isKeyOnMajority(_ view: ClusterStateView) -> Bool {
         guard let key else { return false }
         let voters = view.raft.membership.voters
         return voters.count { $0 == node.node.id || holders(of: key.id, view).contains($0) } > voters.count / 2
     }
 
-    private func holders(of key: UInt64, _ view: ClusterView) -> [NodeID] {
+    private func holders(of key: UInt64, _ view: ClusterStateView) -> [NodeID] {
         view.connected.filter { view.lastReports[$0]?.reportExtension.encryptionKeyID == key }.sorted()
     }
 
@@ -77,7 +77,7 @@ final class EncryptionKeyController {
     /// node lacks it.
     ///
     /// - Parameter isNeeded: Whether there is, or soon will be, a secret to encrypt.
-    func update(_ view: ClusterView, isNeeded: Bool) {
+    func update(_ view: ClusterStateView, isNeeded: Bool) {
         let now = Instant.now()
         if now >= nextRefresh {
             nextRefresh = now + Self.refreshInterval
@@ -122,7 +122,7 @@ final class EncryptionKeyController {
 
     /// Returns the ID of the encryption key that this node should have: the key of the existing secrets, or else the
     /// leader's key.
-    private func wantedKey(_ view: ClusterView) -> UInt64? {
+    private func wantedKey(_ view: ClusterStateView) -> UInt64? {
         if let sealed = view.state.certificates.sealingKeyID { return sealed }
         guard let leader = view.raft.leader, leader != node.node.id else { return nil }
         let advertised = view.lastReports[leader]?.reportExtension.encryptionKeyID ?? 0

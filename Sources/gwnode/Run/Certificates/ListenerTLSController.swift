@@ -13,7 +13,7 @@ final class ListenerTLSController {
     private let node: NodeConfiguration
     private let publish: (ListenerSettingsMap) -> Void
     private let tickets = SessionTicketKeyRing()
-    private var keyring = TicketKeyring()
+    private var keyring = ReplicatedSessionTicketKeys()
     private var listeners: [Listener] = []
     /// The host names for which the cluster obtains ACME certificates, by listener name.
     private var managedNames: [String: [String]] = [:]
@@ -28,7 +28,7 @@ final class ListenerTLSController {
     /// The TLS state by listener name. A listener that cannot serve TLS has no entry.
     private var tlsStates: [String: ListenerTLSState] = [:]
     /// The listener settings that were last published to the workers.
-    private(set) var plan = ListenerSettingsMap()
+    private(set) var publishedSettings = ListenerSettingsMap()
 
     init(node: NodeConfiguration, publish: @escaping (ListenerSettingsMap) -> Void) {
         self.node = node
@@ -48,13 +48,13 @@ final class ListenerTLSController {
     }
 
     /// Applies the cluster's ACME certificates and the certificate for a pending TLS-ALPN-01 challenge.
-    func adopt(_ store: ManagedCertificateStore) {
+    func adopt(_ store: ACMECertificateStore) {
         (managed, challenge) = (store.usable, store.challenge)
         updateTLSStates()
     }
 
     /// Applies the cluster's session ticket keys. An empty keyring is ignored.
-    func adopt(_ keyring: TicketKeyring) {
+    func adopt(_ keyring: ReplicatedSessionTicketKeys) {
         guard keyring != self.keyring, !keyring.entries.isEmpty else { return }
         self.keyring = keyring
         tickets.set(keyring.entries.map(\.key))
@@ -88,8 +88,8 @@ final class ListenerTLSController {
                 clients: settings.clientCertificates.flatMap { authorities.entries[$0.authority]?.value },
                 previous: previous[listener.name], tickets: tickets)
         }
-        plan = makePlan()
-        publish(plan)
+        publishedSettings = makePlan()
+        publish(publishedSettings)
     }
 
     private func makePlan() -> ListenerSettingsMap {
@@ -106,16 +106,16 @@ final class ListenerTLSController {
     private func settings(of listener: Listener, _ ports: [String: UInt16]) -> ListenerSettings? {
         if let target = listener.redirectTo {
             return ListenerSettings(
-                name: listener.name, redirectPort: ports[target] ?? 0, proxies: listener.proxies)
+                name: listener.name, redirectPort: ports[target] ?? 0, proxyProtocolSources: listener.proxyProtocolSources)
         }
         guard let tls = listener.tls else {
             return ListenerSettings(
-                name: listener.name, proxies: listener.proxies, acceptsHTTP2: listener.supportsHTTP2)
+                name: listener.name, proxyProtocolSources: listener.proxyProtocolSources, acceptsHTTP2: listener.supportsHTTP2)
         }
         guard let server = tlsStates[listener.name]?.server else { return nil }
         return ListenerSettings(
             name: listener.name, tlsServer: server, addedFields: tls.strictTransport?.headerLine ?? "",
-            proxies: listener.proxies
+            proxyProtocolSources: listener.proxyProtocolSources
         )
     }
 
@@ -149,7 +149,7 @@ final class ListenerTLSController {
     private func problem(_ files: KeyPair, of listener: String, _ served: ListenerTLSState?) -> CertificateProblem? {
         guard let entry = certificates.entries[files], let error = entry.problem else { return nil }
         let usesPreviousFiles = entry.value != nil || served?.pairsOnFallback.contains(files) == true
-        let (severity, effect): (Problem.Severity, String) =
+        let (severity, effect): (ClusterProblem.Severity, String) =
             if served == nil {
                 (.outage, "this node does not serve this listener")
             } else if usesPreviousFiles {
@@ -166,7 +166,7 @@ final class ListenerTLSController {
         _ clients: TLSServerSettings.ClientCertificates, of listener: String
     ) -> CertificateProblem? {
         guard let entry = authorities.entries[clients.authority], let error = entry.problem else { return nil }
-        let (severity, effect): (Problem.Severity, String) =
+        let (severity, effect): (ClusterProblem.Severity, String) =
             switch (entry.value, clients.mode) {
             case (.some, _): (.warning, "the previous one stays in use until the node restarts")
             case (nil, .optional): (.degraded, "clients are not asked for a certificate")

@@ -31,30 +31,30 @@ final class UpstreamTLSController {
 
     /// The current TLS client context, or the load error, for each TLS setting that the upstreams use. Reading this
     /// also updates the cache of contexts per server name.
-    var securities: BackendSecurityTable {
-        var securities: [TLSClientSettings: BackendSecurity] = [:]
+    var tlsContexts: UpstreamTLSClientTable {
+        var tlsContexts: [TLSClientSettings: BackendTLSMode] = [:]
         var clientsByServerName: [TLSClientSettings: (of: TLSClientContext, client: TLSClientContext)] = [:]
         for (settings, entry) in files.entries {
             let security = Self.security(entry)
-            securities[settings] = security
+            tlsContexts[settings] = security
             for name in serverNames[settings] ?? [] {
                 let namedSettings = settings.withDefaultServerName(name)
                 if files.entries[namedSettings] != nil { continue }
-                securities[namedSettings] = security
+                tlsContexts[namedSettings] = security
                 guard let client = security.client else { continue }
                 // Reuse the cached TLS context for this server name if possible, because pooled backend connections are
                 // valid only while their context stays the same.
                 let cached = self.clientsByServerName[namedSettings].flatMap { $0.of == client ? $0.client : nil }
                 let next = cached ?? TLSClientContext(client, serverName: name)
                 clientsByServerName[namedSettings] = (client, next)
-                securities[namedSettings] = .tls(next)
+                tlsContexts[namedSettings] = .tls(next)
             }
         }
         self.clientsByServerName = clientsByServerName
-        return BackendSecurityTable(securities)
+        return UpstreamTLSClientTable(tlsContexts)
     }
 
-    private static func security(_ entry: Files.Entry) -> BackendSecurity {
+    private static func security(_ entry: Files.Entry) -> BackendTLSMode {
         if let client = entry.value { return .tls(client) }
         return .unusable(
             entry.problem.map { "cannot use the TLS files, so its backends get no requests: \($0)" }

@@ -21,7 +21,7 @@ final class CachePeerTracker {
     }
 
     /// Returns the nodes that serve peer cache fetches, among this node and its connected peers.
-    func nodes(in view: ClusterView) -> CachePeers {
+    func nodes(in view: ClusterStateView) -> CachePeers {
         let addresses = addresses()
         let members = Set(view.connected).union([localID]).compactMap { node -> CachePeers.Member? in
             guard let secret = node == localID ? secret : view.lastReports[node]?.reportExtension.cacheSecret,

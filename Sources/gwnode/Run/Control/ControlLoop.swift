@@ -28,12 +28,12 @@ enum ControlLoop {
 
     /// Runs the control loop until it receives `Event.stop`.
     static func run(
-        _ mailbox: Mailbox<Event>, _ dataPlane: DataPlaneController, _ proposer: Proposer,
-        _ proposals: ProposalController,
+        _ mailbox: Mailbox<Event>, _ dataPlane: DataPlaneController, _ proposer: AutomaticProposalSubmitter,
+        _ proposals: AutomaticProposalController,
         _ members: MembershipController,
-        _ scaling: ScalingController, _ addresses: VirtualAddressFilter, _ fitness: FitnessController,
+        _ scaling: ScalingController, _ addresses: VirtualIPMemberConflictFilter, _ fitness: NodeFitnessController,
         _ limits: RateLimitController,
-        _ certificates: CertificateController, _ services: NodeAdminServices,
+        _ certificates: ACMECertificateController, _ services: NodeAdminServices,
         notifyWatchers: () -> Void
     ) {
         while true {

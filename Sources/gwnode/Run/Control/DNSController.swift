@@ -15,10 +15,10 @@ final class DNSController {
 
     private let service: DNSResolverThread
     private let dataPlane: DataPlaneState
-    private var role = DNSRoleTracker()
+    private var role = DNSResolverRoleTracker()
     /// The gateway configuration before DNS names are expanded, with its revision if it comes from the replicated
     /// state.
-    private var adopted: (configuration: GatewayConfiguration, revision: Revision?)?
+    private var adopted: (configuration: GatewayConfiguration, revision: ConfigurationRevision?)?
     private var isResolving = false
     private var hasNewNames = false
     private var urgent: Set<DNSName> = []
@@ -46,8 +46,8 @@ final class DNSController {
     private struct Inputs: Equatable {
         var replicated = ResolvedBackends()
         var local = ResolvedBackends()
-        var role = DNSRoleTracker.Role.standalone
-        var revision = Revision.none
+        var role = DNSResolverRoleTracker.Role.standalone
+        var revision = ConfigurationRevision.none
     }
 
     init(_ service: DNSResolverThread, _ dataPlane: DataPlaneState) {
@@ -59,7 +59,7 @@ final class DNSController {
     /// waiting.
     var nextDeadline: Instant { hasPendingProposal && nextProposal > .now() ? nextProposal : .distantFuture }
 
-    func adopt(_ configuration: GatewayConfiguration, _ revision: Revision?) {
+    func adopt(_ configuration: GatewayConfiguration, _ revision: ConfigurationRevision?) {
         adopted = (configuration, revision)
         hasNewNames = true
     }
@@ -69,7 +69,7 @@ final class DNSController {
 
     /// Updates which DNS names this node resolves and which backend addresses it uses. Call after every event and
     /// periodically. `view` is nil until the consensus thread has published its first.
-    func update(_ view: ClusterView?) {
+    func update(_ view: ClusterStateView?) {
         guard let configuration = adopted?.configuration else { return }
         let now = Instant.now()
         let replicated = view?.served?.resolvedBackends ?? ResolvedBackends()
@@ -115,7 +115,7 @@ final class DNSController {
             hasNewVerdicts = true
         }
         if now >= nextReport {
-            report(table.records.sorted { $0.key < $1.key }.map { DNSNameReport($0.key, $0.value, at: now) }, at: now)
+            report(table.records.sorted { $0.key < $1.key }.map { DNSResolutionStatus($0.key, $0.value, at: now) }, at: now)
         }
         guard hasNewVerdicts else { return }
         hasNewVerdicts = false
@@ -128,7 +128,7 @@ final class DNSController {
         }
     }
 
-    private func report(_ names: [DNSNameReport], at now: Instant) {
+    private func report(_ names: [DNSResolutionStatus], at now: Instant) {
         nextReport = now + Self.reportInterval
         let failing = Set(names.filter { $0.problem != nil }.map(\.name))
         for problem in names.filter({ !knownFailing.contains($0.name) }).compactMap(\.statusProblem) {
@@ -137,13 +137,13 @@ final class DNSController {
         knownFailing = failing
         dataPlane.reportExtension.update { reportExtension in
             reportExtension.dnsReports = names
-            reportExtension.problems.replace(DNSNameReport.subjectPrefix, with: names.compactMap(\.statusProblem))
+            reportExtension.problems.replace(DNSResolutionStatus.subjectPrefix, with: names.compactMap(\.statusProblem))
         }
     }
 
     /// Returns the command with which the leader replicates changed DNS answers, or nil if there is nothing to propose
     /// now.
-    func command(_ view: ClusterView) -> ClusterCommand? {
+    func nextCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
         guard role.role == .leader, view.state.level >= .second, let adopted, adopted.revision == view.state.revision
         else { return nil }
         let current = Inputs(

@@ -12,12 +12,12 @@ import State
 /// control thread.
 final class DataPlaneController {
     private let node: NodeConfiguration
-    private let view: SharedClusterView
+    private let view: SharedClusterStateView
     private let dataPlane: DataPlaneState
     private let workers: WorkerPool
     private let prober: HealthProber
     private let names: DNSController
-    private let issuerKeys: IssuerKeyController
+    private let issuerKeys: JWTIssuerKeyController
     private let cachePeers: CachePeerTracker
     private let lastKnown: LastKnownConfiguration
     /// The Raft state from which the newest routing table was computed, kept to skip needless rebuilds. Nil forces a
@@ -36,13 +36,13 @@ final class DataPlaneController {
     private var base: GatewayConfiguration?
     private var servedSources: [BackendSource] = []
     private var servedSecret: String?
-    private var servedConsumers = Consumers()
+    private var servedConsumers = APIConsumers()
     /// The number of cache purges already applied to the local cache. Nil before the first update.
     private var seenPurges: UInt64?
     private var servedChallenge: ACMEChallenge?
     /// The replicated configuration that was parsed last, whether or not it was valid, kept so that it is not parsed
     /// again. Its revision may never have been committed.
-    private var seenRecord: ConfigurationRecord?
+    private var seenRecord: CommittedConfiguration?
     /// The earliest time for parsing the next configuration revision, which limits the parsing work. In a rapid series
     /// of revisions some are skipped, but never the last one.
     private var nextParse = Instant.zero
@@ -54,9 +54,9 @@ final class DataPlaneController {
     private let upstreamTLS = UpstreamTLSController()
     private var certificates: CertificateMonitor
     private let encryption: EncryptionKeyController
-    private var managed: ManagedCertificateStore
-    private var openListeners: [ListenerPlan.Endpoint: ListenerID] = [:]
-    private var failedListeners: Set<ListenerPlan.Endpoint> = [] {
+    private var managed: ACMECertificateStore
+    private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
+    private var failedListeners: Set<ListenAddressSet.Endpoint> = [] {
         didSet {
             let count = UInt16(clamping: Set(failedListeners.map(\.address.port)).count)
             if failedListeners != oldValue { dataPlane.reportExtension.update { $0.closedPorts = count } }
@@ -64,9 +64,9 @@ final class DataPlaneController {
     }
 
     init(
-        node: NodeConfiguration, view: SharedClusterView, dataPlane: DataPlaneState, workers: WorkerPool,
+        node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, workers: WorkerPool,
         prober: HealthProber,
-        names: DNSController, issuerKeys: IssuerKeyController, encryption: EncryptionKeyController,
+        names: DNSController, issuerKeys: JWTIssuerKeyController, encryption: EncryptionKeyController,
         cachePeers: CachePeerTracker,
         configureVirtualIP: @escaping (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void,
         onConfigurationAdopted: @escaping (GatewayConfiguration) -> Void
@@ -80,7 +80,7 @@ final class DataPlaneController {
         self.issuerKeys = issuerKeys
         self.cachePeers = cachePeers
         self.encryption = encryption
-        managed = ManagedCertificateStore(dataDirectory: node.dataDirectory)
+        managed = ACMECertificateStore(dataDirectory: node.dataDirectory)
         self.configureVirtualIP = configureVirtualIP
         self.onConfigurationAdopted = onConfigurationAdopted
         listenerTLS = ListenerTLSController(node: node) { [workers, dataPlane] plan in
@@ -119,7 +119,7 @@ final class DataPlaneController {
         if listenerFilesChanged { closeListenersWithoutTLS() }
         let upstreamFilesChanged = upstreamTLS.refresh()
         if upstreamFilesChanged, let base { serve(base) }
-        if certificates.isDue() || listenerFilesChanged || upstreamFilesChanged {
+        if certificates.reloadAndTestIfDue() || listenerFilesChanged || upstreamFilesChanged {
             certificates.checkCertificates(of: listenerTLS, upstreamTLS)
         }
     }
@@ -174,7 +174,7 @@ final class DataPlaneController {
     }
 
     /// Applies the cluster's ACME certificates and the pending ACME challenge.
-    private func adopt(_ state: ManagedCertificates) {
+    private func adopt(_ state: ReplicatedACMEState) {
         if managed.update(state, encryption.key) {
             listenerTLS.adopt(managed)
             closeListenersWithoutTLS()
@@ -205,7 +205,7 @@ final class DataPlaneController {
         return min(hasPendingParse ? nextParse : .distantFuture, servingStart)
     }
 
-    private func parseAndAdopt(_ record: ConfigurationRecord) {
+    private func parseAndAdopt(_ record: CommittedConfiguration) {
         seenRecord = record
         nextParse = .now() + Self.minParseInterval
         do throws(ConfigurationProblems) {
@@ -230,7 +230,7 @@ final class DataPlaneController {
         }
     }
 
-    private func adopt(_ configuration: GatewayConfiguration, _ revision: Revision?) {
+    private func adopt(_ configuration: GatewayConfiguration, _ revision: ConfigurationRevision?) {
         for conflict in node.conflicts(with: configuration) { Log.warning("config: \(conflict)") }
         base = configuration
         upstreamTLS.adopt(configuration)
@@ -240,7 +240,7 @@ final class DataPlaneController {
         listenerTLS.adopt(configuration)
         certificates.checkCertificates(of: listenerTLS, upstreamTLS)
         closeListenersWithoutTLS()
-        listen(as: ListenerPlan(node: node, gateway: configuration))
+        listen(as: ListenAddressSet(node: node, gateway: configuration))
         configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
 
@@ -257,16 +257,16 @@ final class DataPlaneController {
         servedSources = backendSources(in: served)
         servedSecret = served.stickySecret
         let consumers = served.consumers
-        let directory = consumers == servedConsumers ? nil : ConsumerDirectory(consumers)
+        let directory = consumers == servedConsumers ? nil : APIConsumerDirectory(consumers)
         servedConsumers = consumers
         let configuration = base.merged(with: servedSources).applying(stickySecret: servedSecret)
             .withChallengeRoute(servedChallenge)
-        let securities = upstreamTLS.securities
-        let targets = configuration.probeTargets(securities)
+        let tlsContexts = upstreamTLS.tlsContexts
+        let targets = configuration.probeTargets(tlsContexts)
         let checked = Set(targets.map(\.backend))
         dataPlane.withState { state in
             state.configuration = configuration
-            state.securities = securities
+            state.tlsContexts = tlsContexts
             state.consumers = directory ?? state.consumers
             state.verdicts = state.verdicts.filter { checked.contains($0.key) }
         }
@@ -275,7 +275,7 @@ final class DataPlaneController {
         publish(view, configurationHasChanged: true)
     }
 
-    private func publish(_ view: ClusterView, configurationHasChanged: Bool) {
+    private func publish(_ view: ClusterStateView, configurationHasChanged: Bool) {
         tableInputs = (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum)
         let table = dataPlane.nextTable(
             records: view.served?.backends(withHealthOf: view.state) ?? [:], hasQuorum: view.raft.hasQuorum,
@@ -286,7 +286,7 @@ final class DataPlaneController {
 
     // MARK: Listeners
 
-    private func listen(as plan: ListenerPlan) {
+    private func listen(as plan: ListenAddressSet) {
         for (endpoint, id) in openListeners where !plan.endpoints.contains(endpoint) {
             workers.removeListener(id, acceptsQueued: true)
             openListeners[endpoint] = nil
@@ -301,7 +301,7 @@ final class DataPlaneController {
     /// Closes the listeners that can no longer serve TLS as configured, so that they do not continue with their old
     /// settings.
     private func closeListenersWithoutTLS() {
-        for (endpoint, id) in openListeners where listenerTLS.plan.settings(at: endpoint.address) == nil {
+        for (endpoint, id) in openListeners where listenerTLS.publishedSettings.settings(at: endpoint.address) == nil {
             workers.removeListener(id)
             openListeners[endpoint] = nil
             open(endpoint)
@@ -312,7 +312,7 @@ final class DataPlaneController {
         for endpoint in failedListeners { open(endpoint) }
     }
 
-    private func open(_ endpoint: ListenerPlan.Endpoint) {
+    private func open(_ endpoint: ListenAddressSet.Endpoint) {
         do throws(SystemError) {
             let options: Socket.ListenOptions = endpoint.isVirtual ? .freeBind : []
             openListeners[endpoint] = try workers.addListener(endpoint.address, options: options).0
@@ -336,7 +336,7 @@ final class DataPlaneController {
         }
     }
 
-    private func clearFailure(_ endpoint: ListenerPlan.Endpoint) {
+    private func clearFailure(_ endpoint: ListenAddressSet.Endpoint) {
         if failedListeners.remove(endpoint) != nil {
             dataPlane.reportExtension.resolveProblem("listener \(endpoint.address)")
         }

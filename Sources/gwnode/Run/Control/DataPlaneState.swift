@@ -15,8 +15,8 @@ final class DataPlaneState: Sendable {
     struct Storage: ~Copyable {
         var configuration: GatewayConfiguration?
         /// The TLS contexts for connections to backends.
-        var securities = BackendSecurityTable.none
-        var consumers = ConsumerDirectory.none
+        var tlsContexts = UpstreamTLSClientTable.none
+        var consumers = APIConsumerDirectory.none
         var cacheNodes = CachePeers.none
         /// Descriptions of this node's unusable certificate and key files, for the operator.
         var problems: [String] = []
@@ -30,27 +30,27 @@ final class DataPlaneState: Sendable {
         var settings = ListenerSettingsMap()
         /// The verdicts of this node's own health checks.
         var verdicts: [BackendKey: HealthVerdict] = [:]
-        var registry: RuntimeRegistry
+        var registry: CrossReloadStateRegistry
         var generation: UInt64 = 0
         /// The backend availability from which the newest routing table was built.
         var availability = BackendAvailability()
         /// The live request and failure counters of the backends in the newest routing table, in configuration order.
-        var runtimes: [(backend: BackendKey, counts: BackendRuntime)] = []
+        var backendCounters: [(backend: BackendKey, counts: BackendCountersOwner)] = []
     }
 
     private let state: Lock<Storage>
 
     /// The I/O engine that the workers use. It is already resolved, so never `auto`.
-    let engine: EngineKind
+    let engine: IOEngineKind
     /// The additional status, such as current problems, that this node sends to its peers alongside its regular status
     /// report.
-    let reportExtension = LocalReportExtension(pid: getpid())
+    let reportExtension = LocalNodeReportExtension(pid: getpid())
 
     /// - Parameter roundRobinOffset: The position at which this node's round-robin load balancing starts, so that the
     ///   nodes do not all start with the same backend.
-    init(firstStep: Int, workers: Int, engine: EngineKind) {
+    init(roundRobinOffset: Int, workers: Int, engine: IOEngineKind) {
         self.engine = engine
-        state = Lock(Storage(registry: RuntimeRegistry(roundRobinOffset: firstStep, workers: workers)))
+        state = Lock(Storage(registry: CrossReloadStateRegistry(roundRobinOffset: roundRobinOffset, workers: workers)))
     }
 
     func withState<Result: Sendable>(_ body: (inout Storage) -> Result) -> Result { state.withLock { body(&$0) } }
@@ -67,9 +67,9 @@ final class DataPlaneState: Sendable {
         state.withLock { state in
             var counts: [BackendKey: Int] = [:]
             // There may be thousands of backends, most of them idle, so copy only the keys of the active ones.
-            for index in state.runtimes.indices {
-                let count = state.runtimes[index].counts.counters.pointee.activeRequests.load(ordering: .relaxed)
-                if count > 0 { counts[state.runtimes[index].backend] = count }
+            for index in state.backendCounters.indices {
+                let count = state.backendCounters[index].counts.counters.pointee.activeRequests.load(ordering: .relaxed)
+                if count > 0 { counts[state.backendCounters[index].backend] = count }
             }
             return counts
         }
@@ -81,11 +81,11 @@ final class DataPlaneState: Sendable {
     }
 
     /// Returns this node's own health verdict and passive health state for each backend.
-    func localBackends(at now: Instant) -> [BackendKey: StatusSources.LocalBackend] {
+    func localBackends(at now: Instant) -> [BackendKey: ClusterStatusInputs.LocalBackend] {
         state.withLock { state in
-            var backends: [BackendKey: StatusSources.LocalBackend] = [:]
+            var backends: [BackendKey: ClusterStatusInputs.LocalBackend] = [:]
             for key in state.configuration?.backendKeys ?? [] {
-                backends[key] = StatusSources.LocalBackend(
+                backends[key] = ClusterStatusInputs.LocalBackend(
                     verdict: state.verdicts[key] ?? .unknown, avoidance: state.registry.avoidance(key, at: now))
             }
             return backends
@@ -95,9 +95,9 @@ final class DataPlaneState: Sendable {
     /// Returns the backends that outlier detection has ejected on this node.
     func ejectedBackends(at now: Instant) -> [BackendKey] {
         state.withLock { state in
-            state.runtimes.indices
-                .filter { state.runtimes[$0].counts.counters.pointee.ejectionEnd() > now }
-                .map { state.runtimes[$0].backend }
+            state.backendCounters.indices
+                .filter { state.backendCounters[$0].counts.counters.pointee.ejectionEnd() > now }
+                .map { state.backendCounters[$0].backend }
         }
     }
 
@@ -158,7 +158,7 @@ final class DataPlaneState: Sendable {
     /// Builds a new routing table if the configuration or the set of usable backends has changed. Returns nil
     /// otherwise.
     func nextTable(
-        records: [BackendKey: BackendRecord], hasQuorum: Bool, configurationHasChanged: Bool, oldestAdopted: UInt64
+        records: [BackendKey: ReplicatedBackendState], hasQuorum: Bool, configurationHasChanged: Bool, oldestAdopted: UInt64
     ) -> RoutingTable? {
         state.withLock { state -> RoutingTable? in
             guard let configuration = state.configuration else { return nil }
@@ -173,10 +173,10 @@ final class DataPlaneState: Sendable {
             state.generation += 1
             let table = RoutingTable(
                 configuration, generation: state.generation, registry: &state.registry, oldestAdopted: oldestAdopted,
-                securityTable: state.securities, lastResortBackends: availability.lastResortBackends,
+                securityTable: state.tlsContexts, lastResortBackends: availability.lastResortBackends,
                 consumers: state.consumers,
                 cachePeers: state.cacheNodes, isUsable: availability.usable.contains)
-            state.runtimes = configuration.backendKeys.compactMap { backend in
+            state.backendCounters = configuration.backendKeys.compactMap { backend in
                 state.registry.runtime(backend).map { (backend, $0) }
             }
             return table

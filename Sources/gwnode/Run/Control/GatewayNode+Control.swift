@@ -13,26 +13,26 @@ extension GatewayNode {
     /// The control thread's entry point. Creates the controllers and runs the control loop.
     static func runControl(
         _ configuration: NodeConfiguration, _ seed: SeedConfiguration?, _ events: Mailbox<ControlLoop.Event>,
-        _ view: SharedClusterView, _ dataPlane: DataPlaneState, _ workers: WorkerPool, _ prober: HealthProber,
-        _ names: DNSResolverThread, _ raft: RaftNode<ClusterHost>, _ mover: AddressMover,
+        _ view: SharedClusterStateView, _ dataPlane: DataPlaneState, _ workers: WorkerPool, _ prober: HealthProber,
+        _ names: DNSResolverThread, _ raft: RaftNode<GatewayRaftApplication>, _ mover: VirtualIPMover,
         _ renewals: SharedRegistrationRenewals,
         _ services: NodeAdminServices,
-        _ descriptorStore: DescriptorStore?, _ addressProblems: AddressProblemReporter, _ limits: RateLimitController,
+        _ descriptorStore: DescriptorStore?, _ addressProblems: VirtualIPProblemReporter, _ limits: RateLimitController,
         _ encryptionKeys: EncryptionKeyInbox, isUpgrade: Bool,
         notifyWatchers: () -> Void,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
-        let proposer = Proposer(raft, dataPlane.reportExtension)
+        let proposer = AutomaticProposalSubmitter(raft, dataPlane.reportExtension)
         let dnsController = DNSController(names, dataPlane)
-        let issuerKeys = IssuerKeyController(workers.tokenKeys)
-        let proposals = ProposalController(
+        let issuerKeys = JWTIssuerKeyController(workers.tokenKeys)
+        let proposals = AutomaticProposalController(
             node: configuration, view: view, dataPlane: dataPlane, seed: seed, renewals: renewals, names: dnsController,
             issuerKeys: issuerKeys,
             propose: proposer.propose, takeSample: services.liveStats.takeSample,
             publishInfo: { raft.publish(info: $0) },
             send: { raft.send(peerMessage: $0, to: $1) },
             membersBelow: { services.sources(of: view.current, isStale: true).members(below: $0) })
-        let addresses = VirtualAddressFilter(
+        let addresses = VirtualIPMemberConflictFilter(
             node: configuration, view: view, reportExtension: dataPlane.reportExtension
         ) {
             addresses, ports in
@@ -42,9 +42,9 @@ extension GatewayNode {
         let encryption = EncryptionKeyController(configuration, dataPlane.reportExtension, encryptionKeys) {
             raft.send(peerMessage: $0, to: $1)
         }
-        let certificates = CertificateController(
+        let certificates = ACMECertificateController(
             view: view, reportExtension: dataPlane.reportExtension, keys: encryption,
-            lookUp: DNSSources(servers: configuration.nameServers).lookUp,
+            lookUp: DNSConfigurationSources(servers: configuration.nameServers).lookUp,
             propose: proposer.propose, wake: { events.post(.perform {}) })
         let control = DataPlaneController(
             node: configuration, view: view, dataPlane: dataPlane, workers: workers, prober: prober,
@@ -64,9 +64,9 @@ extension GatewayNode {
         let scaling = ScalingController(node: configuration, services: services, propose: proposer.propose)
         let members = MembershipController(
             node: configuration, view: view, raft: raft, mover: mover, setPeers: setPeers)
-        let fitness = FitnessController(
+        let fitness = NodeFitnessController(
             node: configuration, view: view, dataPlane: dataPlane, mover: mover, addressProblems: addressProblems,
-            succession: SuccessionController(node: configuration, raft: raft, mover: mover)
+            succession: LeaderEligibilityController(node: configuration, raft: raft, mover: mover)
         ) { nodes in raft.perform { $0.avoid(nodes) } }
         if isUpgrade { control.waitForQuorum() }
         ControlLoop.run(

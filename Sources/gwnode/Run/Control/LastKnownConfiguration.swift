@@ -18,7 +18,7 @@ struct LastKnownConfiguration {
 
     /// Returns the saved configuration, or nil if the file is missing or cannot be parsed.
     func load() -> GatewayConfiguration? {
-        guard let bytes = try? readFile(path, limit: ClusterCommand.Limit.sourceBytes) else { return nil }
+        guard let bytes = try? readFile(path, limit: ClusterStateCommand.Limit.sourceBytes) else { return nil }
         do throws(ConfigurationProblems) {
             return try GatewayConfiguration.load(bytes, file: path, as: .stored).value
         } catch {

@@ -10,15 +10,15 @@ import Synchronization
 /// The next step is derived from the current view each time, so a step that failed or was lost is retried.
 final class MembershipController {
     private let node: NodeConfiguration
-    private let view: SharedClusterView
-    private let raft: RaftNode<ClusterHost>
-    private let mover: AddressMover
+    private let view: SharedClusterStateView
+    private let raft: RaftNode<GatewayRaftApplication>
+    private let mover: VirtualIPMover
     /// Receives the resolved Raft addresses of the other nodes.
     private let setPeers: ([SocketAddress]) -> Void
     private let lastKnown: LastKnownMembers
     private var savedAddresses: [PeerAddress]
     private var knownDirectory: MemberDirectory?
-    private let isStepInFlight = MembershipStepFlag()
+    private let isStepInFlight = MembershipChangeInFlightFlag()
 
     private var nextHandover = Instant.zero
 
@@ -30,7 +30,7 @@ final class MembershipController {
     private static let contactTimeout = Nanoseconds.seconds(1)
 
     init(
-        node: NodeConfiguration, view: SharedClusterView, raft: RaftNode<ClusterHost>, mover: AddressMover,
+        node: NodeConfiguration, view: SharedClusterStateView, raft: RaftNode<GatewayRaftApplication>, mover: VirtualIPMover,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
         self.node = node
@@ -49,14 +49,14 @@ final class MembershipController {
         let directory = MemberDirectory(of: view, node)
         if directory != knownDirectory {
             knownDirectory = directory
-            raft.connect(to: addressBook(of: directory, view), removed: directory.removed)
+            raft.connect(to: updateAddressBook(of: directory, view), removed: directory.removed)
         }
         if let status = raft.status { setPeers(status.peers.compactMap(\.resolved)) }
         guard !isStepInFlight.isSet else { return }
         let now = Instant.now()
         let responsive = view.raft.peers.filter { now - $0.lastContact < Self.contactTimeout }.map(\.id)
         let able = Set(view.connected).intersection(responsive)
-        if let step = MembershipStep.next(for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
+        if let step = MembershipReconcileStep.next(for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
         {
             perform(step, at: now)
         }
@@ -65,7 +65,7 @@ final class MembershipController {
     /// Returns the peers' Raft addresses and saves them to disk if they have changed. Addresses saved before a restart
     /// fill in for members whose addresses are not committed yet, because after a restart of all nodes those members
     /// may be needed for a majority.
-    private func addressBook(of directory: MemberDirectory, _ view: ClusterView) -> [PeerAddress] {
+    private func updateAddressBook(of directory: MemberDirectory, _ view: ClusterStateView) -> [PeerAddress] {
         var book = directory.addressBook(without: node.node.id)
         let missing = Set(view.raft.membership.allMembers).subtracting(book.map(\.id))
         book += savedAddresses.filter { missing.contains($0.id) }
@@ -76,7 +76,7 @@ final class MembershipController {
         return book
     }
 
-    private func perform(_ step: MembershipStep, at now: Instant) {
+    private func perform(_ step: MembershipReconcileStep, at now: Instant) {
         if case .handOver = step {
             guard now >= nextHandover else { return }
             nextHandover = now + Self.minHandoverInterval
@@ -93,7 +93,7 @@ final class MembershipController {
             Log.info("members: this node is drained or being removed; asking node \(nextLeader) to lead")
             mover.handOver(to: nextLeader) { flag.set(false) }
         case .cleanUp(let nodes):
-            raft.propose(ClusterCommand.cleanUpMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) { _ in
+            raft.propose(ClusterStateCommand.cleanUpMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) { _ in
                 flag.set(false)
             }
         }
@@ -120,7 +120,7 @@ private func logOutcome(_ change: MembershipChange, _ refusal: MembershipChangeE
 
 /// Marks a membership change or leadership transfer as in flight, so that no second one starts. The control thread sets
 /// the flag, and the thread that completes the operation clears it.
-private final class MembershipStepFlag: Sendable {
+private final class MembershipChangeInFlightFlag: Sendable {
     private let flag = Atomic(false)
 
     var isSet: Bool { flag.load(ordering: .acquiring) }
@@ -129,7 +129,7 @@ private final class MembershipStepFlag: Sendable {
 
 extension MemberDirectory {
     /// Builds the member directory from the cluster view, or from the node file alone if there is no view yet.
-    init(of view: ClusterView?, _ node: NodeConfiguration) {
+    init(of view: ClusterStateView?, _ node: NodeConfiguration) {
         let nobody = Membership(voters: [])
         self.init(
             node: node, state: view?.state ?? ClusterState(), membership: view?.raft.membership ?? nobody,

@@ -29,8 +29,8 @@ final class ScalingController {
 
     private let node: NodeConfiguration
     private let services: NodeAdminServices
-    private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
-    private let pending = InFlightUpstreams()
+    private let propose: (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+    private let pending = InFlightScalingProposals()
     private var evaluators: [String: (policy: ScalingPolicy, evaluator: ScalingEvaluator)] = [:]
     private var leaderSince: (term: Term, at: Instant)?
     private var activeHook: ActiveHook?
@@ -38,7 +38,7 @@ final class ScalingController {
 
     init(
         node: NodeConfiguration, services: NodeAdminServices,
-        propose: @escaping (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+        propose: @escaping (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
     ) {
         self.node = node
         self.services = services
@@ -63,7 +63,7 @@ final class ScalingController {
         startHook(view, at: now)
     }
 
-    private func decide(_ view: ClusterView, at now: Instant) {
+    private func decide(_ view: ClusterStateView, at now: Instant) {
         let scaled = (services.dataPlane.configuration?.upstreams ?? []).filter { $0.scaling != nil }
         evaluators = evaluators.filter { entry in scaled.contains { $0.name == entry.key } }
         if scaled.isEmpty { return }
@@ -82,13 +82,13 @@ final class ScalingController {
                 [.event("scaling-decided"), .upstream(upstream.name), .backends(decided)])
             submit(
                 .decideScaling(
-                    ScalingDecision(
+                    ScalingDecisionCommand(
                         upstream: upstream.name, desired: decided, replaces: record?.number ?? 0,
                         term: view.raft.term, at: .now())), about: upstream.name)
         }
     }
 
-    private func startHook(_ view: ClusterView, at now: Instant) {
+    private func startHook(_ view: ClusterStateView, at now: Instant) {
         guard activeHook == nil, let hook = node.scalingHook, let leaderSince else { return }
         let configured = services.dataPlane.configuration?.upstreams ?? []
         for (upstream, record) in view.state.scaling.entries.sorted(by: { $0.value.number < $1.value.number })
@@ -111,7 +111,7 @@ final class ScalingController {
 
     /// Polls the running scaling hook, then proposes its result to Raft until that is replicated. This continues after
     /// a loss of leadership, because only this node knows the result.
-    private func pollHook(_ view: ClusterView, at now: Instant) {
+    private func pollHook(_ view: ClusterStateView, at now: Instant) {
         guard var activeHook else { return }
         if let process = activeHook.process, let outcome = process.poll(at: now) {
             logOutcome(outcome, activeHook)
@@ -128,7 +128,7 @@ final class ScalingController {
         guard view.raft.hasQuorum, view.raft.leader != nil, !pending.contains(activeHook.upstream) else { return }
         submit(
             .acknowledgeScaling(
-                ScalingAcknowledgement(
+                ScalingHookResultCommand(
                     upstream: activeHook.upstream, number: activeHook.number, result: result, at: .now())),
             about: activeHook.upstream)
     }
@@ -150,7 +150,7 @@ final class ScalingController {
         }
     }
 
-    private func submit(_ command: ClusterCommand, about upstream: String) {
+    private func submit(_ command: ClusterStateCommand, about upstream: String) {
         pending.insert(upstream)
         let pending = pending
         propose(command, Self.proposalTimeout) { pending.remove(upstream) }
@@ -158,7 +158,7 @@ final class ScalingController {
 }
 
 /// The upstreams that have a scaling proposal in flight. The thread that completes a proposal removes its upstream.
-private final class InFlightUpstreams: Sendable {
+private final class InFlightScalingProposals: Sendable {
     private let names = Lock<Set<String>>([])
 
     func contains(_ name: String) -> Bool { names.withLock { $0.contains(name) } }

@@ -6,11 +6,11 @@ final class ScalingHookProcess {
     private static let maxOutputBytes = 4096
 
     let deadline: Instant
-    private let captured: CapturedProcess
+    private let captured: OutputCapturingProcess
     private var hasTimedOut = false
 
     init(_ path: String, _ arguments: [String], until deadline: Instant) throws(SystemError) {
-        captured = try CapturedProcess(path, arguments, keeping: Self.maxOutputBytes)
+        captured = try OutputCapturingProcess(path, arguments, keeping: Self.maxOutputBytes)
         self.deadline = deadline
     }
 

@@ -5,7 +5,7 @@ import State
 
 /// Changes to consumers go through the Raft log, and take effect on all nodes as soon as they are committed.
 extension NodeAdminServices {
-    func changeConsumer(_ change: ConsumerChange, _ completion: @escaping AdminServices.Completion<Void>) {
+    func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminServices.Completion<Void>) {
         let requiredLevel = FeatureLevelRequirement(level: .second, feature: "a consumer")
         propose(.changeConsumer(change), needing: [requiredLevel], by: change.author) { result in
             completion(

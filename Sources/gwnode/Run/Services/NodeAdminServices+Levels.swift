@@ -8,8 +8,8 @@ import State
 extension NodeAdminServices {
     /// Proposes `command`, after first raising the cluster's feature level to the highest of `needs` if necessary.
     func propose(
-        _ command: ClusterCommand, needing needs: [FeatureLevelRequirement?], by author: String,
-        _ completion: @escaping AdminServices.Completion<CommandOutcome>
+        _ command: ClusterStateCommand, needing needs: [FeatureLevelRequirement?], by author: String,
+        _ completion: @escaping AdminServices.Completion<StateCommandOutcome>
     ) {
         let highest = needs.compactMap(\.self).max { $0.level < $1.level }
         let view = view.current

@@ -5,12 +5,12 @@ import State
 
 extension NodeAdminServices {
     /// Returns the data for the admin API's live stream. It is built from local state, without contacting other nodes.
-    func live() -> LiveClusterView {
+    func live() -> EventStreamClusterSnapshot {
         let view = view.current
         let sources = sources(of: view, isStale: true)
-        return LiveClusterView(
+        return EventStreamClusterSnapshot(
             node: describe(), status: sources.document(), live: liveStats.document ?? sources.liveDocument(at: .now()),
-            history: liveStats.history, journal: view?.state.journal ?? EventJournal())
+            history: liveStats.history, journal: view?.state.journal ?? ClusterEventJournal())
     }
 
     /// Samples the live statistics if a sample is due. Call on the control thread after every event and periodically.

@@ -8,7 +8,7 @@ import State
 /// The admin services for membership and leadership. Requests go through the Raft log like any other change, so they
 /// reach the leader from any node, even if the leader's admin API is unreachable.
 extension NodeAdminServices {
-    func changeMember(_ change: MemberChange, _ completion: @escaping AdminServices.Completion<Void>) {
+    func changeMember(_ change: MemberChangeCommand, _ completion: @escaping AdminServices.Completion<Void>) {
         if let reason = MemberDirectory(of: view.current, node).refusal(for: change.request) {
             return completion(.failure(.refused(.member(reason))))
         }
@@ -28,7 +28,7 @@ extension NodeAdminServices {
             forTransferTo: move.target, leader: leader, connected: Set(current?.connected ?? []).union([node.node.id]))
         if let reason { return completion(.failure(.refused(.member(reason)))) }
         if let current,
-            let reason = NodeFitness(
+            let reason = NodeFitnessComparison(
                 of: current, UpstreamReachability(current.state.backends), node, dataPlane, at: .now()
             ).refusalReason(toLeader: move.target, after: leader)
         {
@@ -37,7 +37,7 @@ extension NodeAdminServices {
         proposeRequest(.transferLeadership(move), completion)
     }
 
-    private func proposeRequest(_ command: ClusterCommand, _ completion: @escaping AdminServices.Completion<Void>) {
+    private func proposeRequest(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<Void>) {
         propose(command) { result in
             completion(
                 result.flatMap { outcome in

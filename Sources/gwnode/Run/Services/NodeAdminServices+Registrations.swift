@@ -12,7 +12,7 @@ extension NodeAdminServices {
     }
 
     private func register(
-        _ key: RegistrationKey, _ registration: Registration, _ completion: @escaping AdminServices.Completion<Bool>
+        _ key: BackendRegistrationKey, _ registration: BackendRegistration, _ completion: @escaping AdminServices.Completion<Bool>
     ) {
         let current = view.current
         if let entry = current?.state.registrations.entries[key], entry.registration == registration {
@@ -29,7 +29,7 @@ extension NodeAdminServices {
         if let shortage = current?.state.registrations.capacityRefusal(for: key, among: upstreams) {
             return completion(.failure(.refused(shortage)))
         }
-        propose(.register(RegistrationChange(key: key, registration: registration, at: .now()))) { result in
+        propose(.register(BackendRegistrationChange(key: key, registration: registration, at: .now()))) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {
@@ -42,8 +42,8 @@ extension NodeAdminServices {
         }
     }
 
-    private func deregister(_ key: RegistrationKey, _ completion: @escaping AdminServices.Completion<Void>) {
-        propose(.deregister(RegistrationRemoval(key: key, at: .now()))) { result in
+    private func deregister(_ key: BackendRegistrationKey, _ completion: @escaping AdminServices.Completion<Void>) {
+        propose(.deregister(BackendRegistrationRemoval(key: key, at: .now()))) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {

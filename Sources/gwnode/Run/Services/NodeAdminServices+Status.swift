@@ -55,9 +55,9 @@ extension NodeAdminServices {
 
     /// Collects this node's current data for the status and for metrics. The local health state of each backend is
     /// omitted unless `includesLocalBackends` is set.
-    func sources(of view: ClusterView?, isStale: Bool, includesLocalBackends: Bool = true) -> StatusSources {
+    func sources(of view: ClusterStateView?, isStale: Bool, includesLocalBackends: Bool = true) -> ClusterStatusInputs {
         let now = Instant.now()
-        var sources = StatusSources(
+        var sources = ClusterStatusInputs(
             cluster: node.cluster, now: now, node: node.node.id, directory: MemberDirectory(of: view, node),
             leader: view?.raft.leader, hasQuorum: view?.raft.hasQuorum ?? false, isStale: isStale,
             localReport: NodeReport(of: view, dataPlane: dataPlane), localSample: liveStats.sample,

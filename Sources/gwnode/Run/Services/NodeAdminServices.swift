@@ -12,10 +12,10 @@ struct NodeAdminServices: Sendable {
     private static let readTimeout = Nanoseconds.seconds(2)
 
     let node: NodeConfiguration
-    let view: SharedClusterView
+    let view: SharedClusterStateView
     let dataPlane: DataPlaneState
-    let liveStats: LiveStatsStore
-    let raft: RaftNode<ClusterHost>
+    let liveStats: LiveTrafficStatsStore
+    let raft: RaftNode<GatewayRaftApplication>
     /// Runs a closure on the control thread. Returns false if that thread's mailbox is full.
     let control: @Sendable (@escaping @Sendable () -> Void) -> Bool
     /// Returns the workers' aggregated statistics.
@@ -26,11 +26,11 @@ struct NodeAdminServices: Sendable {
     let startedAt = WallTime.now()
     /// The time at which this node first saw each of the current problems.
     let problemStartTimes = ProblemStartTimeTracker()
-    private let gatewayFile: UnappliedEditDetector?
+    private let gatewayFile: UnappliedConfigEditDetector?
 
     init(
-        _ node: NodeConfiguration, view: SharedClusterView, dataPlane: DataPlaneState, liveStats: LiveStatsStore,
-        raft: RaftNode<ClusterHost>,
+        _ node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, liveStats: LiveTrafficStatsStore,
+        raft: RaftNode<GatewayRaftApplication>,
         control: @escaping @Sendable (@escaping @Sendable () -> Void) -> Bool,
         statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals,
         upgrades: UpgradeTrigger,
@@ -46,7 +46,7 @@ struct NodeAdminServices: Sendable {
         self.renewals = renewals
         self.upgrades = upgrades
         self.limiter = limiter
-        gatewayFile = UnappliedEditDetector(path: node.gatewayFile)
+        gatewayFile = UnappliedConfigEditDetector(path: node.gatewayFile)
     }
 
     /// Checks whether the gateway file on disk has edits that were never applied. Call about once per second on the
@@ -106,9 +106,9 @@ struct NodeAdminServices: Sendable {
     ) {
         let readNow = { @Sendable in
             let isQueued = raft.perform { host in
-                completion(.success(body(consistency == .stale ? host.presumed ?? host.log : host.log)))
+                completion(.success(body(consistency == .stale ? host.presumedState ?? host.log : host.log)))
             }
-            if !isQueued { completion(.failure(AdminError(ReadError.overloaded))) }
+            if !isQueued { completion(.failure(AdminError(LinearizableReadError.overloaded))) }
         }
         switch consistency {
         case .stale: readNow()
@@ -123,7 +123,7 @@ struct NodeAdminServices: Sendable {
     }
 
     private func setMode(
-        _ backend: BackendKey, _ mode: BackendMode, _ author: String,
+        _ backend: BackendKey, _ mode: BackendAdminMode, _ author: String,
         _ completion: @escaping AdminServices.Completion<Void>
     ) {
         let change = BackendModeChange(backend: backend, mode: mode, author: author, at: .now())
@@ -139,11 +139,11 @@ struct NodeAdminServices: Sendable {
         }
     }
 
-    func propose(_ command: ClusterCommand, _ completion: @escaping AdminServices.Completion<CommandOutcome>) {
+    func propose(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>) {
         propose(.cluster(command), completion)
     }
 
-    func propose(_ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<CommandOutcome>) {
+    func propose(_ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>) {
         // Writes to the key-value store are batched until the admin thread ends its event loop iteration. Other changes
         // can come from any thread, so they are flushed to Raft immediately.
         let isLast =
@@ -175,7 +175,7 @@ extension AdminError {
         }
     }
 
-    init(_ error: ReadError) {
+    init(_ error: LinearizableReadError) {
         switch error {
         case .noLeader, .timedOut: self = .unavailable("no quorum; use `--stale` to read this node's local state")
         case .overloaded: self = .unavailable("too many pending reads, try again")

@@ -18,7 +18,7 @@ extension GatewayNode {
 
     /// Starts the thread that reports this process's progress in an in-place upgrade to the old process, and receives
     /// that process's client connections.
-    func takeOver(from oldProcess: OldProcess, _ inherited: InheritedNodeState) throws(StartupError) {
+    func takeOver(from oldProcess: UpgradePredecessorProcess, _ inherited: InheritedNodeState) throws(StartupError) {
         let thread = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
                 let renewalDeadline = Instant.now() + Self.renewalTimeout
@@ -50,11 +50,11 @@ extension GatewayNode {
         return missing.isEmpty
     }
 
-    private func receiveConnections(from oldProcess: OldProcess) {
+    private func receiveConnections(from oldProcess: UpgradePredecessorProcess) {
         let probationEnd = Instant.now() + Self.probationPeriod
         while true {
             let until = isProven ? Instant.distantFuture : probationEnd
-            if let connections = oldProcess.connections(until: until) {
+            if let connections = oldProcess.receiveConnections(until: until) {
                 if connections.isEmpty { break }
                 workers.adoptConnections(connections)
             }
@@ -67,7 +67,7 @@ extension GatewayNode {
         if !isProven { confirmUpgrade(to: oldProcess) }
     }
 
-    private func confirmUpgrade(to oldProcess: OldProcess) {
+    private func confirmUpgrade(to oldProcess: UpgradePredecessorProcess) {
         oldProcess.send(.stable)
         markProven()
     }

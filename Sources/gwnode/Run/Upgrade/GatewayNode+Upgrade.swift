@@ -47,7 +47,7 @@ extension GatewayNode {
     private func runUpgrade(_ done: UpgradeTrigger.Completion) {
         Log.info("upgrade: starting \(programPath) to replace this process", [.event("upgrade-begun")])
         let driver = UpgradeDriver(self, program: programPath)
-        switch certificateBlocker.map({ .aborted(because: $0) }) ?? driver.run() {
+        switch certificateBlockerAfterReload.map({ .aborted(because: $0) }) ?? driver.run() {
         case .aborted(let reason):
             Log.error(
                 "upgrade: canceled, this process keeps running: \(reason)", [.event("upgrade-failed"), .reason(reason)])
@@ -83,7 +83,7 @@ extension GatewayNode {
     /// Reloads the certificate files, then describes one that would block an in-place upgrade because this process
     /// still uses it but a new process could not load it. Nil if there is none. The reload matters because operators
     /// often upgrade right after renewing a certificate.
-    private var certificateBlocker: String? {
+    private var certificateBlockerAfterReload: String? {
         let now = Instant.now()
         reloadCertificates()
         while dataPlane.withState({ $0.certificatesReadAt < now }) {
@@ -150,7 +150,7 @@ extension GatewayNode {
 
     /// Stops consensus and everything that depends on it for an in-place upgrade, but leaves virtual addresses,
     /// listeners and connections in place. Returns nil if Raft fails to suspend.
-    func suspend() -> SuspendedNode? {
+    func suspend() -> UpgradeHandoffState? {
         let hadQuorum = view.current?.raft.hasQuorum ?? false
         let sockets = [raft.descriptors.lock, raft.descriptors.listener, admin.descriptor].map(FileDescriptor.duplicate)
         let noticeSocket = notices.map { FileDescriptor.duplicate(of: $0.descriptor) }
@@ -167,8 +167,8 @@ extension GatewayNode {
         stopControl()
         notices?.stop()
         migration?.stop()
-        return SuspendedNode(
-            continuation: continuation, hadQuorum: hadQuorum, listeners: workers.sharedListeners, sockets: sockets,
+        return UpgradeHandoffState(
+            continuation: continuation, hadQuorum: hadQuorum, listeners: workers.duplicatedListeners, sockets: sockets,
             notices: noticeSocket, guardState: guardState)
     }
 }

@@ -22,8 +22,8 @@ final class UpgradeDriver {
     private let program: String
     private var sequence = UpgradeStateMachine()
     private var events: [UpgradeStateMachine.Event] = []
-    private var newProcess: NewProcess?
-    private var suspended: SuspendedNode?
+    private var newProcess: UpgradeSuccessorProcess?
+    private var suspended: UpgradeHandoffState?
     private var departing: DepartingConnections?
     /// The idle client connections that the workers have released, but that have not been sent to the new process of
     /// the upgrade yet.
@@ -93,11 +93,11 @@ final class UpgradeDriver {
         }
     }
 
-    private func event(of message: UpgradeMessage, from newProcess: NewProcess) -> UpgradeStateMachine.Event? {
+    private func event(of message: UpgradeMessage, from newProcess: UpgradeSuccessorProcess) -> UpgradeStateMachine.Event? {
         switch message {
         case .hello:
             let offer = UpgradeOffer(
-                node.configuration, workers: node.workers.count, guardVersion: node.hasGuard ? GuardCommand.version : 0)
+                node.configuration, workers: node.workers.count, guardVersion: node.hasGuard ? MessageToVirtualIPGuard.version : 0)
             return newProcess.send(.offer(offer)) ? nil : .exited
         case .prepared(let version): return .prepared(version: version)
         case .refused(let reason): return .refused(reason)
@@ -136,7 +136,7 @@ final class UpgradeDriver {
             Log.error("upgrade: the new process failed; starting the previous version again")
         }
         do throws(SystemError) {
-            newProcess = try NewProcess(
+            newProcess = try UpgradeSuccessorProcess(
                 program: candidate == .new ? program : "/proc/self/exe", configPath: node.configPath)
             events.append(.started)
         } catch { events.append(.startFailed("\(error)")) }

@@ -27,11 +27,11 @@ import Testing
 
     @Test(arguments: [("0", 0), ("18446744073709551615", UInt64.max)])
     func parsesRevision(text: String, number: UInt64) {
-        #expect(Revision(parsing: text)?.number == number)
+        #expect(ConfigurationRevision(parsing: text)?.number == number)
     }
 
     @Test(arguments: ["", "+1", "-1", "1 ", "18446744073709551616", "١"])
     func rejectsInvalidRevision(text: String) {
-        #expect(Revision(parsing: text) == nil)
+        #expect(ConfigurationRevision(parsing: text) == nil)
     }
 }

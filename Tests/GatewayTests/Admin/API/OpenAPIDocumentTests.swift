@@ -88,9 +88,9 @@ import Testing
 
     @Test func unknownPathErrorPointsToOpenAPIDocument() {
         #expect {
-            try AdminAction.parse(Self.request(.get, ["v1", "nothing"]), allowedHosts: [])
+            try ParsedAdminOperation.parse(Self.request(.get, ["v1", "nothing"]), allowedHosts: [])
         } throws: { error in
-            let body = (error as? AdminAction.Rejection)?.response.body ?? []
+            let body = (error as? ParsedAdminOperation.Rejection)?.response.body ?? []
             return String(decoding: body, as: UTF8.self).contains("/v1/openapi.json")
         }
     }

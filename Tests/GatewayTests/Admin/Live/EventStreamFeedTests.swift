@@ -13,7 +13,7 @@ import Testing
 
     private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 
-    private static func view(at time: Int64 = 0, _ change: (inout ClusterState) -> Void = { _ in }) -> LiveClusterView {
+    private static func view(at time: Int64 = 0, _ change: (inout ClusterState) -> Void = { _ in }) -> EventStreamClusterSnapshot {
         var sources = Sample.sources()
         change(&sources.state)
         var view = Sample.view
@@ -30,34 +30,34 @@ import Testing
 
     @Test func publishesOnlyChanges() {
         var feed = EventStreamFeed()
-        #expect(Self.topics(feed.messages(on: Self.view())) == [.status, .sample])
-        #expect(feed.messages(on: Self.view()).isEmpty)
-        #expect(Self.topics(feed.messages(on: Self.view(at: 1000))) == [.status, .sample])
+        #expect(Self.topics(feed.takeMessages(on: Self.view())) == [.status, .sample])
+        #expect(feed.takeMessages(on: Self.view()).isEmpty)
+        #expect(Self.topics(feed.takeMessages(on: Self.view(at: 1000))) == [.status, .sample])
         var withNewCounters = Self.view(at: 1000)
         withNewCounters.status.nodes[0].commitIndex = 999
         withNewCounters.status.upstreams[0].backends[0].activeRequests = 7
-        #expect(feed.messages(on: withNewCounters).isEmpty, "figures wait for the next sample")
+        #expect(feed.takeMessages(on: withNewCounters).isEmpty, "figures wait for the next sample")
     }
 
     @Test func publishesStatusChangeWithoutSample() {
         var feed = EventStreamFeed()
-        _ = feed.messages(on: Self.view())
+        _ = feed.takeMessages(on: Self.view())
         var changed = Self.view()
         changed.status.nodes[0].alive = false
-        #expect(Self.topics(feed.messages(on: changed)) == [.status])
+        #expect(Self.topics(feed.takeMessages(on: changed)) == [.status])
     }
 
     @Test func publishesEachEventOnceWithItsID() throws {
         var feed = EventStreamFeed()
-        _ = feed.messages(on: Self.view())
-        let messages = feed.messages(on: Self.view(Self.elect))
+        _ = feed.takeMessages(on: Self.view())
+        let messages = feed.takeMessages(on: Self.view(Self.elect))
         let events = messages.filter { $0.topic == .event }
         try #require(events.count == 1)
         let sequence = Self.view(Self.elect).journal.nextSequence - 1
         let text = Self.text(events[0].bytes)
         #expect(text.hasPrefix("event: event\nid: \(sequence)\ndata: {"))
         #expect(text.hasSuffix("}\n\n") && text.contains("leader-elected"))
-        #expect(feed.messages(on: Self.view(Self.elect)).allSatisfy { $0.topic != .event })
+        #expect(feed.takeMessages(on: Self.view(Self.elect)).allSatisfy { $0.topic != .event })
     }
 
     @Test func newSubscriberGetsAllSubscribedTopics() {

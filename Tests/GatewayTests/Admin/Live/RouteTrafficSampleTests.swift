@@ -23,16 +23,16 @@ import Testing
     }
 
     @Test func sortsByTrafficAndOmitsIdleRoutes() {
-        var sampler = RouteTrafficSampler()
+        var sampler = RouteTrafficIntervalMeter()
         let before = [("a", Self.routeStats(5)), ("b", Self.routeStats(7)), ("idle", Self.routeStats(9))]
         let first = sampler.sample(Self.statistics(requests: 21), { before }, at: .zero + .seconds(1))
-        #expect(first == RouteTrafficSample())
+        #expect(first == RouteTrafficInterval())
         // Route "b" was removed and added again, so its counters restarted.
         let after = [("a", Self.routeStats(25, errors: 2)), ("b", Self.routeStats(6)), ("idle", Self.routeStats(9))]
         let traffic = sampler.sample(Self.statistics(requests: 50), { after }, at: .zero + .seconds(3))
         #expect(
             traffic
-                == RouteTrafficSample(
+                == RouteTrafficInterval(
                     span: .seconds(2),
                     routes: [
                         .init(label: "a", requests: 20, errors: 2, duration: .milliseconds(60)),
@@ -41,9 +41,9 @@ import Testing
     }
 
     @Test func readsCountersOnlyAfterTraffic() {
-        var sampler = RouteTrafficSampler()
+        var sampler = RouteTrafficIntervalMeter()
         var reads = 0
-        func sample(_ requests: UInt64, active: Int, at second: UInt64) -> RouteTrafficSample? {
+        func sample(_ requests: UInt64, active: Int, at second: UInt64) -> RouteTrafficInterval? {
             sampler.sample(
                 Self.statistics(requests: requests, active: active),
                 {
@@ -55,13 +55,13 @@ import Testing
         // The last active request finishes, although no new one has started.
         _ = sample(4, active: 0, at: 2)
         #expect(reads == 2)
-        #expect(sample(4, active: 0, at: 3) == RouteTrafficSample())
+        #expect(sample(4, active: 0, at: 3) == RouteTrafficInterval())
         #expect(reads == 2)
         #expect(sample(5, active: 0, at: 4)?.routes.map(\.requests) == [1])
     }
 
     @Test func samplesLessOftenWithManyRoutes() {
-        var sampler = RouteTrafficSampler()
+        var sampler = RouteTrafficIntervalMeter()
         let routes = (0..<5000).map { ("\($0)", Self.routeStats(1)) }
         let samples = [0, 4, 5].map { second in
             sampler.sample(Self.statistics(requests: second), { routes }, at: .zero + .seconds(second))
@@ -71,15 +71,15 @@ import Testing
 
     @Test func documentAggregatesAllNodes() throws {
         var sources = Sample.sources()
-        sources.localExtension.routes = RouteTrafficSample(
+        sources.localExtension.routes = RouteTrafficInterval(
             span: .seconds(2), routes: [.init(label: "a", requests: 20, errors: 4, duration: .milliseconds(40))])
-        var other = ReportExtension(pid: 101)
-        other.routes = RouteTrafficSample(
+        var other = NodeReportExtension(pid: 101)
+        other.routes = RouteTrafficInterval(
             routes: [
                 .init(label: "b", requests: 50, errors: 0, duration: .milliseconds(50)),
                 .init(label: "a", requests: 30, errors: 0, duration: .milliseconds(180)),
             ])
-        #expect(try ReportExtension(decoding: other.encoded()) == other)
+        #expect(try NodeReportExtension(decoding: other.encoded()) == other)
         sources.lastReports[NodeID(1)]?.reportExtension = other
         let routes = try #require(sources.liveDocument(at: .now()).routes)
         #expect(routes.map(\.name) == ["b", "a"])

@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test func sampleIsDeltaSincePreviousSample() throws {
-        var sampler = TrafficSampler()
+        var sampler = NodeTrafficIntervalMeter()
         let start = Instant.zero + .seconds(10)
         let first = sampler.sample(
             Self.statistics(requests: 100), [("app", Self.counts(90, errors: 1, milliseconds: [5]))], at: start)
@@ -43,7 +43,7 @@ import Testing
 
     /// The counters of a re-added upstream restart at zero, which must not look like a huge delta.
     @Test func readdedUpstreamCountsFromZero() throws {
-        var sampler = TrafficSampler()
+        var sampler = NodeTrafficIntervalMeter()
         _ = sampler.sample(Self.statistics(requests: 1), [("app", Self.counts(50, errors: 5))], at: .zero)
         let second = sampler.sample(
             Self.statistics(requests: 4), [("app", Self.counts(3, errors: 1))], at: .zero + .seconds(1))
@@ -51,10 +51,10 @@ import Testing
         #expect(sample.upstreams[0].requests == 3 && sample.upstreams[0].errors == 1)
     }
 
-    static func sample(requests: UInt64, milliseconds: UInt64) -> TrafficSample {
+    static func sample(requests: UInt64, milliseconds: UInt64) -> NodeTrafficInterval {
         var durations = LatencyHistogram()
         for _ in 0..<requests { durations.record(.milliseconds(milliseconds)) }
-        return TrafficSample(
+        return NodeTrafficInterval(
             span: .seconds(2), requests: requests + 2, errors: 4, bytesReceived: 1000, bytesSent: 3000,
             activeRequests: 5, clientConnections: 6,
             upstreams: [
@@ -99,7 +99,7 @@ import Testing
         var sources = Sample.sources()
         var report = Sample.report(.leader, pid: 1, applied: 17)
         report.sample = Self.sample(requests: 10, milliseconds: 100)
-        let sampled = StatusSources.LastReport(report: report, at: sources.now)
+        let sampled = ClusterStatusInputs.LastReport(report: report, at: sources.now)
         report.sample = nil
         sources.now = sources.now + .seconds(2)
         sources.lastReports[NodeID(1)] = .init(report: report, at: sources.now, after: sampled)

@@ -9,27 +9,27 @@ import VirtualIP
 
 @Suite struct ReportExtensionTests {
     private static func problem(
-        _ subject: String, _ severity: Problem.Severity, since: Int64, summary: String = "it is broken"
-    ) -> Problem {
-        Problem(
+        _ subject: String, _ severity: ClusterProblem.Severity, since: Int64, summary: String = "it is broken"
+    ) -> ClusterProblem {
+        ClusterProblem(
             subject, severity, summary: summary, effect: "clients wait", command: "gwnode status",
             since: WallTime(millisecondsSince1970: since))
     }
 
     @Test func roundTrip() throws {
-        var reportExtension = ReportExtension(pid: 7)
+        var reportExtension = NodeReportExtension(pid: 7)
         (reportExtension.closedPorts, reportExtension.refusedAddresses) = (2, 300)
         reportExtension.problems.record(Self.problem("listener web", .outage, since: 5))
         reportExtension.problems.record(Self.problem("disk", .warning, since: 3))
-        #expect(try ReportExtension(decoding: reportExtension.encoded()) == reportExtension)
+        #expect(try NodeReportExtension(decoding: reportExtension.encoded()) == reportExtension)
         var resolver = DNSResolver(servers: ResolvConf([SocketAddress("10.0.0.53:53")!]))
         _ = resolver.replaceNames([.host("app.internal"): [DNSEndpoint(SocketAddress("10.0.0.1:0")!)]])
-        reportExtension.dnsReports = resolver.records.map { DNSNameReport($0.key, $0.value, at: .zero) }
+        reportExtension.dnsReports = resolver.records.map { DNSResolutionStatus($0.key, $0.value, at: .zero) }
         #expect(reportExtension.dnsReports.count == 1)
         reportExtension.cacheSecret = .random()
         (reportExtension.canHoldAddresses, reportExtension.hasSkippedChanges) = (false, true)
         reportExtension.levelCheckpoint = FeatureLevelCheckpoint(level: .second, index: LogIndex(40))
-        #expect(try ReportExtension(decoding: reportExtension.encoded()) == reportExtension)
+        #expect(try NodeReportExtension(decoding: reportExtension.encoded()) == reportExtension)
     }
 
     @Test func aNodeThatOnlyLagsHasMissedNoCheckpoint() {
@@ -41,18 +41,18 @@ import VirtualIP
     }
 
     @Test func skipsUnknownAttributes() throws {
-        let reportExtension = ReportExtension(pid: 7)
+        let reportExtension = NodeReportExtension(pid: 7)
         let unknown: [UInt8] = [0xFF, 0x7F, 3, 0, 0, 0, 1, 2, 3]
         let bytes = reportExtension.encoded()
-        #expect(try ReportExtension(decoding: Array(bytes.prefix(1)) + unknown + bytes.dropFirst()) == reportExtension)
+        #expect(try NodeReportExtension(decoding: Array(bytes.prefix(1)) + unknown + bytes.dropFirst()) == reportExtension)
     }
 
     @Test func truncatedBytesNeverDecodeToOriginal() {
-        var reportExtension = ReportExtension(pid: 7)
+        var reportExtension = NodeReportExtension(pid: 7)
         reportExtension.problems.record(Self.problem("listener web", .outage, since: 5))
         let bytes = reportExtension.encoded()
         for end in 0..<bytes.count {
-            let truncated = try? ReportExtension(decoding: Array(bytes[..<end]))
+            let truncated = try? NodeReportExtension(decoding: Array(bytes[..<end]))
             #expect(truncated != reportExtension)
         }
     }
@@ -60,12 +60,12 @@ import VirtualIP
     /// The first release decodes every peer message as a migration message, and ignores those with an unknown version.
     @Test func firstReleaseIgnoresExtension() {
         #expect(throws: BinaryDecodingError.unknownVersion(0xF0)) {
-            try MigrationMessage(decoding: ReportExtension(pid: 7).encoded())
+            try ConnectionMigrationMessage(decoding: NodeReportExtension(pid: 7).encoded())
         }
     }
 
     @Test func sortsProblemsBySeverityThenAge() {
-        var list = ProblemList()
+        var list = ClusterProblemList()
         list.record(Self.problem("a", .warning, since: 1))
         list.record(Self.problem("b", .outage, since: 9))
         list.record(Self.problem("c", .outage, since: 4))
@@ -79,12 +79,12 @@ import VirtualIP
     }
 
     @Test func dropsLeastSevereProblemsOverLimit() {
-        var list = ProblemList()
-        for number in 0..<ProblemList.Limit.problems + 5 {
+        var list = ClusterProblemList()
+        for number in 0..<ClusterProblemList.Limit.problems + 5 {
             list.record(Self.problem("\(number)", .warning, since: Int64(number)))
         }
         list.record(Self.problem("worst", .outage, since: 99))
-        #expect(list.all.count == ProblemList.Limit.problems)
+        #expect(list.all.count == ClusterProblemList.Limit.problems)
         #expect(list.all.first?.subject == "worst")
     }
 }

@@ -6,7 +6,7 @@ import Testing
 @testable import GatewayTestKit
 
 @Suite struct LastReportTests {
-    private typealias LastReport = StatusSources.LastReport
+    private typealias LastReport = ClusterStatusInputs.LastReport
 
     private let report = Sample.report(.follower, pid: 7, applied: 1)
     private let firstRelease = NodeCapabilities(newestLevel: 1)
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func extensionExpiresOnlyWhileReportsArrive() {
-        let reportExtension = ReportExtension(pid: 7)
+        let reportExtension = NodeReportExtension(pid: 7)
         let start = LastReport(report: report, at: .zero, reportExtension: reportExtension)
         #expect(reporting(for: LastReport.extensionLifetime, after: start).capabilities == firstRelease)
         var renewed = reporting(for: .seconds(9), after: start)

@@ -16,10 +16,10 @@ import VirtualIP
         var ejecting = report
         ejecting.ejected = [FakeNode.backend]
         ejecting.problems = ["listener web: no certificate", "listener api: no key"]
-        ejecting.moved = MovedConnectionCounts(away: 1, here: 2, lost: 3, guarded: 4)
-        ejecting.rebuilt = RebuiltConnectionCounts(here: 1, ended: 2, gone: 3, known: 4, refused: 5, shared: 6)
+        ejecting.movedConnections = MigratedConnectionCounts(away: 1, here: 2, lost: 3, guarded: 4)
+        ejecting.rebuiltConnections = RebuiltConnectionCounts(here: 1, ended: 2, gone: 3, known: 4, refused: 5, shared: 6)
         ejecting.queues = [UpstreamQueueStatus(upstream: "app", waiting: 3, isUpstreamFull: true)]
-        ejecting.guardIdentity = GuardIdentity(pid: 8, version: "1.2")
+        ejecting.guardIdentity = GuardPIDAndVersion(pid: 8, version: "1.2")
         #expect(try NodeReport(decoding: ejecting.encoded()) == ejecting)
     }
 
@@ -29,7 +29,7 @@ import VirtualIP
         func isSent(_ report: NodeReport, after milliseconds: UInt64) -> Bool {
             let now = start + .milliseconds(milliseconds)
             guard scheduler.isDue(report.role, report.term, report.heldAddresses, at: now) else { return false }
-            return scheduler.shouldSend(report, at: now)
+            return scheduler.recordIfWorthSending(report, at: now)
         }
         #expect(isSent(report, after: 0))
         let sentWhileIdle = (1...20).filter { isSent(report, after: $0 * 100) }
@@ -90,7 +90,7 @@ import VirtualIP
                 .init(name: name, requests: 1, errors: 0, retries: 0, durations: LatencyHistogram()))
         }
         report.sample = sample
-        report.renewals = Array(1...UInt64(Registrations.Limit.count))
+        report.renewals = Array(1...UInt64(BackendRegistrations.Limit.count))
         report.problems = Array(repeating: String(repeating: "x", count: 1000), count: 20)
         let bytes = report.encoded()
         #expect(bytes.count <= 64 << 10)

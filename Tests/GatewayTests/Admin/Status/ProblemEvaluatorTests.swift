@@ -13,7 +13,7 @@ import Testing
     private static let second = BackendKey(upstream: "app", address: SocketAddress("10.0.0.2:80")!)
 
     /// The status sources of a cluster that has no problems.
-    private static var healthy: StatusSources {
+    private static var healthy: ClusterStatusInputs {
         var sources = Sample.sources()
         sources.lastReports[NodeID(3)]?.at = sources.now
         let timestamp = WallTime(millisecondsSince1970: 0)
@@ -25,7 +25,7 @@ import Testing
         return sources
     }
 
-    private func disable(_ backends: [BackendKey], _ sources: inout StatusSources) {
+    private func disable(_ backends: [BackendKey], _ sources: inout ClusterStatusInputs) {
         for backend in backends {
             _ = sources.state.apply(
                 .setBackendMode(
@@ -38,7 +38,7 @@ import Testing
 
     @Test func aNodeBelowTheFeatureLevelIsAProblem() {
         var sources = Self.healthy
-        sources.lastReports[NodeID(3)]?.reportExtension = ReportExtension(pid: 103, newestLevel: 2)
+        sources.lastReports[NodeID(3)]?.reportExtension = NodeReportExtension(pid: 103, newestLevel: 2)
         let time = WallTime(millisecondsSince1970: 0)
         _ = sources.state.apply(.raiseLevel(.second, author: "eva", at: time))
         #expect(sources.currentProblems().all == [])
@@ -51,7 +51,7 @@ import Testing
     @Test func aWitnessIsNoProblemButAnAddressWithoutAHolderIs() {
         var sources = Self.healthy
         func makeWitness(_ id: UInt64) {
-            var reportExtension = ReportExtension(pid: 100 + Int32(id))
+            var reportExtension = NodeReportExtension(pid: 100 + Int32(id))
             reportExtension.canHoldAddresses = false
             sources.lastReports[NodeID(id)]?.reportExtension = reportExtension
         }
@@ -96,7 +96,7 @@ import Testing
         var resolver = DNSResolver(servers: ResolvConf([SocketAddress("10.0.0.53:53")!]))
         _ = resolver.replaceNames([.host("app.internal"): []])
         sources.localExtension.dnsReports = resolver.records.map { name, record in
-            var report = DNSNameReport(name, record, at: .zero)
+            var report = DNSResolutionStatus(name, record, at: .zero)
             (report.answeredAt, report.problem) = (.now(), "no such name")
             return report
         }
@@ -121,9 +121,9 @@ import Testing
     @Test func includesProblemsOfOtherNodesWithNodeName() {
         var sources = Self.healthy
         let timestamp = WallTime(millisecondsSince1970: 5)
-        var reportExtension = ReportExtension(pid: 101)
+        var reportExtension = NodeReportExtension(pid: 101)
         reportExtension.problems.record(
-            Problem("listener web", .outage, summary: "port 80 is taken", effect: "no answers", since: timestamp))
+            ClusterProblem("listener web", .outage, summary: "port 80 is taken", effect: "no answers", since: timestamp))
         sources.lastReports[NodeID(1)]?.reportExtension = reportExtension
         // The report in the released format carries the same text, for nodes that cannot read the extension.
         sources.lastReports[NodeID(1)]?.report.problems = ["port 80 is taken"]
@@ -151,7 +151,7 @@ import Testing
         let startTimes = ProblemStartTimeTracker()
         func reportedStart(_ subjects: String..., at milliseconds: Int64) -> WallTime? {
             let time = WallTime(millisecondsSince1970: milliseconds)
-            let problems = subjects.map { Problem($0, .outage, summary: "", effect: "", since: time) }
+            let problems = subjects.map { ClusterProblem($0, .outage, summary: "", effect: "", since: time) }
             return startTimes.backdate(problems, at: Instant.zero + .milliseconds(UInt64(milliseconds))).first?.since
         }
         let (first, later) = (WallTime(millisecondsSince1970: 1000), WallTime(millisecondsSince1970: 80_000))

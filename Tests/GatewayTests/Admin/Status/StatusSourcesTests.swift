@@ -235,7 +235,7 @@ import Testing
     @Test func reportsQueuedRequestsWithReason() {
         var sources = Sample.sources()
         #expect(sources.document().upstreams[0].queue == nil)
-        sources.configuration?.upstreams[0].limits = LoadLimits(requests: 100, requestsPerBackend: 60)
+        sources.configuration?.upstreams[0].limits = UpstreamConcurrencyLimits(requests: 100, requestsPerBackend: 60)
         sources.localReport.queues = [UpstreamQueueStatus(upstream: "app", waiting: 3, isUpstreamFull: false)]
         sources.lastReports[NodeID(1)]?.report.queues = [
             UpstreamQueueStatus(upstream: "app", waiting: 12, isUpstreamFull: true)

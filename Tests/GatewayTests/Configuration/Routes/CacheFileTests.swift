@@ -14,7 +14,7 @@ import Testing
     @Test func parsesAllSettings() throws {
         #expect(try Self.policy("") == nil && Self.policy("cache: false") == nil)
         #expect(try Self.policy("cache: true") == CachePolicy())
-        #expect(try Self.policy("cache: { askOtherNodes: false }") == CachePolicy(askOtherNodes: false))
+        #expect(try Self.policy("cache: { askOtherNodes: false }") == CachePolicy(allowsPeerFetch: false))
         let text =
             "cache: { objectBytes: '2MB', lifetime: '5m', key: { query: false, headers: ['X-A'] }, ignoreCookies: true }"
         let key = CachePolicy.Key(query: false, headers: ["X-A"])

@@ -34,14 +34,14 @@ import Testing
             routes[3].action
                 == .redirect(
                     RouteRedirect(to: try Template(parsing: "https://example.org/new{rest}{query}"), status: 301)))
-        #expect(routes[4].action == .respond(RouteResponse(body: Template("User-agent: *\nDisallow: /\n"))))
+        #expect(routes[4].action == .respond(FixedRouteResponse(body: Template("User-agent: *\nDisallow: /\n"))))
         #expect(routes[4].pathType == .exact && routes[4].everyHost)
         #expect(routes[5].behavior.bodyBytes == 64_000_000 && !routes[5].behavior.accessLog)
         #expect(routes[5].paths == ["/admin", "/metrics"] && routes[5].listeners == ["internal"])
         #expect(routes[6].behavior.errors.map(\.statuses) == [500...599])
         #expect(
             routes[7].match
-                == RouteMatch(
+                == RouteMatchConditions(
                     methods: ["POST"], headers: [.init(name: "X-Beta", test: .equal("1"))],
                     query: [.init(name: "preview", test: .present)]))
         #expect(routes[8].behavior.mirror == RouteMirror(upstream: "shadow", percent: 10))

@@ -43,15 +43,15 @@ import Testing
     ]
 
     private static func parameters(
-        _ challenges: [ACMEChallenge.Kind] = [.http, .tls], external: ACMEIssuance.ExternalAccount? = nil
-    ) throws -> ACMEIssuance.Parameters {
-        ACMEIssuance.Parameters(
+        _ challenges: [ACMEChallenge.Kind] = [.http, .tls], external: ACMEIssuanceStateMachine.ExternalAccount? = nil
+    ) throws -> ACMEIssuanceStateMachine.Parameters {
+        ACMEIssuanceStateMachine.Parameters(
             name: "shop.test", directory: try #require(HTTPURL("https://ca.test/directory")), email: "ops@shop.test",
             externalAccount: external, challenges: challenges, accountKey: try .generate(), key: try .generate())
     }
 
     /// Plays the ACME server's side of the script. Returns the steps, other than requests, that the issuance took.
-    private func play(_ run: inout ACMEIssuance, _ script: [ScriptedExchange]) throws -> [String] {
+    private func play(_ run: inout ACMEIssuanceStateMachine, _ script: [ScriptedExchange]) throws -> [String] {
         var (steps, now, nonceCount, currentNonce): ([String], Instant, Int, String?) = ([], .zero, 0, nil)
         var remaining = script[...]
         while true {
@@ -91,10 +91,10 @@ import Testing
         }
     }
 
-    private func play(_ script: [ScriptedExchange], _ parameters: ACMEIssuance.Parameters) throws -> (
-        steps: [String], run: ACMEIssuance
+    private func play(_ script: [ScriptedExchange], _ parameters: ACMEIssuanceStateMachine.Parameters) throws -> (
+        steps: [String], run: ACMEIssuanceStateMachine
     ) {
-        var run = ACMEIssuance(parameters, account: nil, order: nil, at: .zero)
+        var run = ACMEIssuanceStateMachine(parameters, account: nil, order: nil, at: .zero)
         return (try play(&run, script), run)
     }
 
@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test func anotherNodeResumesTheOrder() throws {
-        var run = ACMEIssuance(
+        var run = ACMEIssuanceStateMachine(
             try Self.parameters([.tls]), account: "https://ca.test/acct/1", order: "https://ca.test/order/1", at: .zero)
         let script: [ScriptedExchange] = [
             Self.orderCreation[0], Self.orderCreation[1], ("POST /order/1", 200, [], Self.order("pending")),
@@ -126,13 +126,13 @@ import Testing
 
     @Test func recreatesUnknownAccountAndInvalidOrder() throws {
         let known = ("https://ca.test/acct/0", "https://ca.test/order/0")
-        var run = ACMEIssuance(try Self.parameters(), account: known.0, order: known.1, at: .zero)
+        var run = ACMEIssuanceStateMachine(try Self.parameters(), account: known.0, order: known.1, at: .zero)
         let forgotten: ScriptedExchange = ("POST /order/0", 400, [], Self.problem("accountDoesNotExist"))
         let steps = try play(
             &run,
             [Self.orderCreation[0], Self.orderCreation[1], forgotten, Self.orderCreation[2], Self.orderCreation[3]])
         #expect(steps == ["account acct/1", "order order/1", "asks POST /authz"])
-        var other = ACMEIssuance(try Self.parameters(), account: "https://ca.test/acct/1", order: known.1, at: .zero)
+        var other = ACMEIssuanceStateMachine(try Self.parameters(), account: "https://ca.test/acct/1", order: known.1, at: .zero)
         let expired: ScriptedExchange = ("POST /order/0", 200, [], Self.order("invalid"))
         #expect(
             try play(&other, [Self.orderCreation[0], Self.orderCreation[1], expired, Self.orderCreation[3]]) == [
@@ -161,7 +161,7 @@ import Testing
         let strict = Self.directory.dropLast() + #","meta":{"externalAccountRequired":true}}"#
         let (refused, _) = try play([("GET /directory", 200, [], String(strict))], try Self.parameters())
         #expect(refused == ["failed: the ACME server requires an external account"])
-        let account = ACMEIssuance.ExternalAccount(id: "k1", key: [1, 2, 3])
+        let account = ACMEIssuanceStateMachine.ExternalAccount(id: "k1", key: [1, 2, 3])
         let (bound, _) = try play([("GET /directory", 200, [], String(strict))], try Self.parameters(external: account))
         #expect(bound == ["asks HEAD /nonce"])
         let (html, _) = try play([("GET /directory", 200, [], "<html>")], try Self.parameters())
@@ -175,7 +175,7 @@ import Testing
     }
 
     @Test func timesOutIfOrderStaysProcessing() throws {
-        var run = ACMEIssuance(
+        var run = ACMEIssuanceStateMachine(
             try Self.parameters(), account: "https://ca.test/acct/1", order: "https://ca.test/order/1", at: .zero)
         let waits: [ScriptedExchange] = Array(
             repeating: ("POST /order/1", 200, [("Retry-After", "600")], Self.order("processing")), count: 20)

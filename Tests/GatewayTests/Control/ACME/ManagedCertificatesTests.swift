@@ -12,12 +12,12 @@ import Testing
     private static let directory = "https://ca.test/directory"
     private let sealingKey = SealingKey.random()
 
-    private func change(_ change: CertificateChange.Change, term: UInt64 = 1) -> ClusterCommand {
-        .changeCertificates(CertificateChange(change, term: Term(term), at: Self.timestamp))
+    private func change(_ change: ACMEStateChange.Change, term: UInt64 = 1) -> ClusterStateCommand {
+        .changeCertificates(ACMEStateChange(change, term: Term(term), at: Self.timestamp))
     }
 
-    private func certificate(from start: Int64 = 1000, to end: Int64 = 4000) throws -> ManagedCertificate {
-        ManagedCertificate(
+    private func certificate(from start: Int64 = 1000, to end: Int64 = 4000) throws -> IssuedACMECertificate {
+        IssuedACMECertificate(
             directory: Self.directory, chain: [1, 2], key: try sealingKey.seal([7], for: "certificate a.test"),
             notBeforeSeconds: start, notAfterSeconds: end)
     }
@@ -31,19 +31,19 @@ import Testing
         _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))
         let secret = Array("-----BEGIN PRIVATE KEY-----".utf8)
         let account = ACMEAccount(url: "https://ca.test/1", key: try sealingKey.seal(secret, for: "account"))
-        var order = CertificateOrder(
+        var order = ACMEOrderRecord(
             name: "a.test", directory: Self.directory, url: "https://ca.test/2",
             key: try sealingKey.seal(secret, for: "certificate a.test"))
         order.challenge = ACMEChallenge(kind: .tls, token: "t", keyAuthorization: "t.x")
-        let failure = ManagedCertificates().failureRecord(
-            .timedOut, of: "b.test", revision: Revision(1), at: Self.timestamp)
-        let changes: [CertificateChange.Change] = [
+        let failure = ReplicatedACMEState().failureRecord(
+            .timedOut, of: "b.test", revision: ConfigurationRevision(1), at: Self.timestamp)
+        let changes: [ACMEStateChange.Change] = [
             .account(directory: Self.directory, account), .order(order),
             .failed(name: "b.test", failure, endsOrder: true),
         ]
         for step in changes {
             let command = change(step, term: 2)
-            #expect(try ClusterCommand(decoding: command.encoded()) == command && command.requiredLevel == .second)
+            #expect(try ClusterStateCommand(decoding: command.encoded()) == command && command.requiredLevel == .second)
             #expect(state.apply(command) == .applied)
             #expect(state.apply(command) == .unchanged)
             #expect(try ClusterState(decoding: state.encoded()) == state)
@@ -52,7 +52,7 @@ import Testing
         #expect(state.certificates.sealingKeyID == sealingKey.id)
         let text = String(decoding: state.encoded(), as: UTF8.self)
         #expect(!text.contains("PRIVATE KEY"))
-        let issued = CertificateChange.Change.issued(name: "a.test", try certificate())
+        let issued = ACMEStateChange.Change.issued(name: "a.test", try certificate())
         #expect(
             state.apply(change(issued)) == .refused(.staleTerm(Term(1), current: Term(2))), "a former leader's word")
         #expect(state.apply(change(issued, term: 3)) == .applied)
@@ -60,7 +60,7 @@ import Testing
         #expect(state.journal.entries.last?.event.description == "new certificate for a.test")
         var file = BinaryReader(state.certificates.encoded())
         try file.expectVersion(1)
-        #expect(try file.read(ManagedCertificates.self) == state.certificates && file.isAtEnd)
+        #expect(try file.read(ReplicatedACMEState.self) == state.certificates && file.isAtEnd)
         var restored = ReplicatedState()
         restored.cluster = state
         restored.resetForRestore(with: [NodeID(1)])
@@ -76,7 +76,7 @@ import Testing
             -> String?
         {
             state.certificates.nextDue(
-                of: names, keyID: key ?? sealingKey.id, revision: Revision(revision),
+                of: names, keyID: key ?? sealingKey.id, revision: ConfigurationRevision(revision),
                 at: WallTime(millisecondsSince1970: seconds * 1000))?.name
         }
         #expect(next([managedName("a.test")], atSeconds: 2999) == nil)
@@ -90,7 +90,7 @@ import Testing
         let refusal = ACMEError.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
         for backoff in [300, 600, 1200] as [Int64] {
             let failure = state.certificates.failureRecord(
-                refusal, of: "b.test", revision: Revision(1), at: Self.timestamp)
+                refusal, of: "b.test", revision: ConfigurationRevision(1), at: Self.timestamp)
             _ = state.apply(change(.failed(name: "b.test", failure, endsOrder: true)))
             #expect(next([managedName("b.test")], atSeconds: 999 + backoff) == nil)
             #expect(next([managedName("b.test")], atSeconds: 1000 + backoff) == "b.test")

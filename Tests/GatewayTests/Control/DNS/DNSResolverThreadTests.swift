@@ -17,7 +17,7 @@ import Testing
             let changes = try Mailbox<Void>(capacity: 1)
             self.changes = changes
             service = try DNSResolverThread(
-                DNSSources(servers: [server], resolverFile: "/dev/null", hostsFile: "/dev/null")
+                DNSConfigurationSources(servers: [server], resolverFile: "/dev/null", hostsFile: "/dev/null")
             ) { changes.post(()) }
         }
 

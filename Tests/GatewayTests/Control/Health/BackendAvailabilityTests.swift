@@ -23,8 +23,8 @@ import Testing
 
     /// Returns the backend records after nodes 1, 2 and so on have each reported a verdict on both backends.
     private func records(
-        _ reports: [(HealthVerdict, HealthVerdict)], first mode: BackendMode = .enabled
-    ) -> [BackendKey: BackendRecord] {
+        _ reports: [(HealthVerdict, HealthVerdict)], first mode: BackendAdminMode = .enabled
+    ) -> [BackendKey: ReplicatedBackendState] {
         let timestamp = WallTime(millisecondsSince1970: 0)
         var state = ClusterState()
         _ = state.apply(
@@ -41,7 +41,7 @@ import Testing
     }
 
     private func availability(
-        _ records: [BackendKey: BackendRecord], local: (HealthVerdict, HealthVerdict) = (up, up), hasQuorum: Bool = true
+        _ records: [BackendKey: ReplicatedBackendState], local: (HealthVerdict, HealthVerdict) = (up, up), hasQuorum: Bool = true
     ) -> BackendAvailability {
         BackendAvailability(
             Self.configuration, records, local: [first: local.0, second: local.1], hasQuorum: hasQuorum)
@@ -52,7 +52,7 @@ import Testing
         #expect(availability.usable == [first, second])
     }
 
-    @Test(arguments: [BackendMode.draining, .disabled]) func operatorModeTakesPrecedence(mode: BackendMode) {
+    @Test(arguments: [BackendAdminMode.draining, .disabled]) func operatorModeTakesPrecedence(mode: BackendAdminMode) {
         let availability = availability(records([], first: mode), local: (Self.down, Self.down))
         #expect(availability.usability(of: first) == .unavailable(.mode(mode)))
     }
@@ -83,7 +83,7 @@ import Testing
     }
 
     private static let errorStatus = HealthVerdict(
-        .down, reason: "\(ProbeResult.status(503, isExpected: false))")
+        .down, reason: "\(HealthProbeResult.status(503, isExpected: false))")
 
     @Test func triesAllBackendsWhenAllAreDown() {
         let records = records([(Self.down, Self.down)])
@@ -96,7 +96,7 @@ import Testing
             "down for most nodes")
     }
 
-    @Test(arguments: [BackendMode.draining, .disabled]) func drainingOrDisabledBackendIsNoLastResort(mode: BackendMode)
+    @Test(arguments: [BackendAdminMode.draining, .disabled]) func drainingOrDisabledBackendIsNoLastResort(mode: BackendAdminMode)
     {
         let records = records([(Self.down, Self.down)], first: mode)
         #expect(availability(records, local: (Self.down, Self.down)).usable == [second])

@@ -6,7 +6,7 @@ import Testing
 @Suite struct FinalStatusTests {
     private func status(of text: String) throws(HTTPError) -> Int? {
         var input = Array(text.utf8)
-        return try ResponseParser.finalStatus(in: &input, fields: FieldTable())
+        return try ResponseParser.finalStatus(in: &input, fields: HeaderFieldTable())
     }
 
     @Test(arguments: [

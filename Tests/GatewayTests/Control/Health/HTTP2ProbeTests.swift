@@ -15,11 +15,11 @@ import Waiting
         on backend: TestBackend, _ probe: HealthCheck.Probe, _ version: BackendHTTPVersion = .http2,
         securedBy client: TLSClientContext? = nil
     ) throws -> HealthVerdict? {
-        let results = try Mailbox<HealthObservation>(capacity: 64)
+        let results = try Mailbox<EvaluatedProbeResult>(capacity: 64)
         let prober = try HealthProber(seed: 1) { results.post($0) }
         defer { prober.stop() }
         prober.setTargets([
-            ProbeTarget(
+            HealthProbeTarget(
                 backend: BackendKey(upstream: "a", address: backend.address),
                 check: HealthCheck(probe: probe, interval: .seconds(10), timeout: .seconds(10)),
                 security: client.map { .tls($0) } ?? .plain, version: version)

@@ -6,9 +6,9 @@ import TLS
 import Testing
 
 @Suite struct HealthEvaluatorTests {
-    private static let good = ProbeResult.connected
-    private static let bad = ProbeResult.failed(ECONNREFUSED)
-    private static let inconclusive = ProbeResult.inconclusive(EMFILE)
+    private static let good = HealthProbeResult.connected
+    private static let bad = HealthProbeResult.failed(ECONNREFUSED)
+    private static let inconclusive = HealthProbeResult.inconclusive(EMFILE)
 
     /// In the results, `+` is a success, `-` a failure and `?` inconclusive. The verdict after each is `u` (up), `d`
     /// (down) or `.` (none).
@@ -41,10 +41,10 @@ import Testing
 
     /// For example, a backend may come back after a crash with an expired certificate.
     @Test func updatesReasonWhileBackendStaysDown() {
-        let expired = ProbeResult.tlsFailed(.expired(atSeconds: 1_767_312_000))
+        let expired = HealthProbeResult.tlsFailed(.expired(atSeconds: 1_767_312_000))
         let (refused, expiredReason) = ("connect refused", "its certificate expired on 2026-01-02")
         // A new reason needs two consecutive results. Only inconclusive results may come between them.
-        let steps: [(ProbeResult, changes: Bool, reason: String)] = [
+        let steps: [(HealthProbeResult, changes: Bool, reason: String)] = [
             (.failed(ECONNREFUSED), true, refused), (expired, false, refused), (.failed(ECONNREFUSED), false, refused),
             (expired, false, refused), (.notHTTP, false, refused), (expired, false, refused),
             (.inconclusive(EMFILE), false, refused), (expired, true, expiredReason), (expired, false, expiredReason),
@@ -61,10 +61,10 @@ import Testing
     }
 
     @Test(arguments: [
-        (ProbeResult.connected, "connected"), (.status(503, isExpected: false), "status 503"),
+        (HealthProbeResult.connected, "connected"), (.status(503, isExpected: false), "status 503"),
         (.failed(ECONNREFUSED), "connect refused"), (.failed(ECONNRESET), "connection reset"),
         (.failed(EHOSTUNREACH), "no route to host"), (.timedOut(after: .milliseconds(500)), "timed out after 500 ms"),
         (.closedWithoutResponse, "closed without a response"), (.notHTTP, "no HTTP response"),
     ])
-    func reasonsAreHumanReadable(result: ProbeResult, text: String) { #expect(result.description == text) }
+    func reasonsAreHumanReadable(result: HealthProbeResult, text: String) { #expect(result.description == text) }
 }

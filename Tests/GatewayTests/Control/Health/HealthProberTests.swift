@@ -21,18 +21,18 @@ private func makeBackend(response: String?) throws -> TestBackend {
 
 /// Collects health observations and lets a test wait for a particular one.
 private final class ObservationCollector: Sendable {
-    private let all = Lock<[HealthObservation]>([])
+    private let all = Lock<[EvaluatedProbeResult]>([])
     private let mailbox: Mailbox<Void>
 
     init() throws { mailbox = try Mailbox(capacity: 1) }
 
-    func append(_ observation: HealthObservation) {
+    func append(_ observation: EvaluatedProbeResult) {
         all.withLock { $0.append(observation) }
         mailbox.post(())
     }
 
     /// Waits for an observation that satisfies `condition`, skipping the first `count`. Returns nil after ten seconds.
-    func first(after count: Int = 0, where condition: (HealthObservation) -> Bool) -> HealthObservation? {
+    func first(after count: Int = 0, where condition: (EvaluatedProbeResult) -> Bool) -> EvaluatedProbeResult? {
         let deadline = Instant.now() + .seconds(10)
         while Instant.now() < deadline {
             if let match = all.withLock({ $0.dropFirst(count).first(where: condition) }) { return match }
@@ -48,9 +48,9 @@ private final class ObservationCollector: Sendable {
 
 private func target(
     _ address: SocketAddress, _ probe: HealthCheck.Probe, timeout: Nanoseconds = .seconds(5)
-) -> ProbeTarget {
+) -> HealthProbeTarget {
     let check = HealthCheck(probe: probe, interval: .milliseconds(50), timeout: timeout, rise: 2, fall: 2)
-    return ProbeTarget(backend: BackendKey(upstream: "a", address: address), check: check)
+    return HealthProbeTarget(backend: BackendKey(upstream: "a", address: address), check: check)
 }
 
 @Suite struct HealthProberTests {

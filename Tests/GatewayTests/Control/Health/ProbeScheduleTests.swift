@@ -4,12 +4,12 @@ import Model
 import Posix
 import Testing
 
-private func target(_ number: Int, _ check: HealthCheck = HealthCheck(), of upstream: String = "a") -> ProbeTarget {
+private func target(_ number: Int, _ check: HealthCheck = HealthCheck(), of upstream: String = "a") -> HealthProbeTarget {
     let address = SocketAddress(ip: IPAddress(v4: 0x0a00_0001), port: UInt16(number))
-    return ProbeTarget(backend: BackendKey(upstream: upstream, address: address), check: check)
+    return HealthProbeTarget(backend: BackendKey(upstream: upstream, address: address), check: check)
 }
 
-private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target: ProbeTarget)] {
+private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthProbeID, target: HealthProbeTarget)] {
     actions.compactMap { action in
         switch action {
         case .start(let id, let target): (id, target)
@@ -22,7 +22,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     private let epoch = Instant(nanoseconds: 1_000_000_000_000)
 
     @Test func firstProbesAreSpread() {
-        var schedule = ProbeSchedule(seed: 1)
+        var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets((1...100).map { target($0) }, at: epoch)
         let early = started(schedule.turn(at: epoch + .milliseconds(500))).count
         #expect(30...70 ~= early)
@@ -30,7 +30,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     }
 
     @Test func probesStartEachInterval() {
-        var schedule = ProbeSchedule(seed: 1)
+        var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets([target(1)], at: epoch)
         let first = schedule.nextDeadline
         for round in 0..<5 {
@@ -44,7 +44,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     }
 
     @Test func skipsMissedProbes() {
-        var schedule = ProbeSchedule(seed: 1)
+        var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets([target(1)], at: epoch)
         let late = epoch + .seconds(60)
         let probes = started(schedule.turn(at: late))
@@ -53,20 +53,20 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     }
 
     @Test func timedOutProbeIsAbandonedAndCountsAsFailure() {
-        var schedule = ProbeSchedule(seed: 1)
+        var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets([target(1)], at: epoch)
         let start = epoch + .seconds(1)
         let id = started(schedule.turn(at: start))[0].id
         #expect(schedule.nextDeadline == start + .milliseconds(500))
         let verdict = HealthVerdict(.down, reason: "timed out after 500 ms")
-        let observation = HealthObservation(
+        let observation = EvaluatedProbeResult(
             backend: target(1).backend, verdict: verdict, result: .timedOut(after: .milliseconds(500)), isChange: true)
         #expect(schedule.turn(at: start + .milliseconds(500)) == [.abandon(id), .report(observation)])
         #expect(schedule.finish(id, .connected, at: start + .milliseconds(501)).isEmpty)
     }
 
     @Test func unchangedTargetsKeepTheirVerdictAndOthersDoNot() {
-        var schedule = ProbeSchedule(seed: 1)
+        var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets([target(1), target(2), target(3)], at: epoch)
         for probe in started(schedule.turn(at: epoch + .seconds(1))) {
             _ = schedule.finish(probe.id, .connected, at: epoch + .seconds(1))
@@ -79,7 +79,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     }
 
     @Test func abandonsProbesOfRemovedTargets() {
-        var schedule = ProbeSchedule(seed: 1)
+        var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets([target(1), target(2)], at: epoch)
         let probes = started(schedule.turn(at: epoch + .seconds(1)))
         let removed = probes.first { $0.target == target(2) }!
@@ -88,7 +88,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     }
 
     @Test func upstreamsShareProbesWithSameAddressAndCheck() {
-        var schedule = ProbeSchedule(seed: 1)
+        var schedule = HealthProbeScheduler(seed: 1)
         let other = target(1, HealthCheck(interval: .seconds(5)), of: "c")
         _ = schedule.replaceTargets([target(1), target(1, of: "b"), other], at: epoch)
         let first = started(schedule.turn(at: epoch + .seconds(1)))
@@ -108,12 +108,12 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     }
 
     @Test func limitsConcurrentProbes() {
-        var schedule = ProbeSchedule(seed: 1)
-        let count = ProbeSchedule.maximumRunning + 10
+        var schedule = HealthProbeScheduler(seed: 1)
+        let count = HealthProbeScheduler.maximumRunning + 10
         _ = schedule.replaceTargets((1...count).map { target($0) }, at: epoch)
         let now = epoch + .seconds(1)
         let probes = started(schedule.turn(at: now))
-        #expect(probes.count == ProbeSchedule.maximumRunning)
+        #expect(probes.count == HealthProbeScheduler.maximumRunning)
         #expect(schedule.nextDeadline == now + .milliseconds(500))
         _ = schedule.finish(probes[0].id, .connected, at: now)
         #expect(started(schedule.turn(at: now)).count == 1)
@@ -122,13 +122,13 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
     /// For any order of events, no target has two probes in flight, and each is probed again within its interval.
     @Test(arguments: 0..<20 as Range<UInt64>) func targetsNeverStarve(seed: UInt64) {
         var random = RandomSource(seed: seed)
-        var schedule = ProbeSchedule(seed: seed)
+        var schedule = HealthProbeScheduler(seed: seed)
         let targets = (1...20).map {
             target($0, HealthCheck(interval: .milliseconds(UInt64(50 * $0)), timeout: .milliseconds(40)))
         }
         var now = epoch
         _ = schedule.replaceTargets(targets, at: now)
-        var running: [ProbeID: BackendKey] = [:]
+        var running: [HealthProbeID: BackendKey] = [:]
         var lastStart = Dictionary(uniqueKeysWithValues: targets.map { ($0.backend, now) })
         for _ in 0..<2000 {
             now = now + .milliseconds(UInt64(random.below(20)))
@@ -143,7 +143,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
                 }
             }
             for id in running.keys.sorted(by: { $0.number < $1.number }) where random.below(3) == 0 {
-                let result: ProbeResult = random.below(2) == 0 ? .connected : .failed(ECONNREFUSED)
+                let result: HealthProbeResult = random.below(2) == 0 ? .connected : .failed(ECONNREFUSED)
                 #expect(!schedule.finish(id, result, at: now).isEmpty, "seed \(seed)")
                 running[id] = nil
             }

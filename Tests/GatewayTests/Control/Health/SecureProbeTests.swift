@@ -13,8 +13,8 @@ import Waiting
     private static let name = "api.test"
 
     /// Runs the prober until every target has a verdict, and returns the verdicts by address.
-    private func verdicts(of targets: [ProbeTarget]) throws -> [SocketAddress: HealthVerdict] {
-        let results = try Mailbox<HealthObservation>(capacity: 64)
+    private func verdicts(of targets: [HealthProbeTarget]) throws -> [SocketAddress: HealthVerdict] {
+        let results = try Mailbox<EvaluatedProbeResult>(capacity: 64)
         let prober = try HealthProber(seed: 1) { results.post($0) }
         defer { prober.stop() }
         prober.setTargets(targets)
@@ -40,7 +40,7 @@ import Waiting
         let settings = TLSClientSettings(authority: secrets.authorityFile, serverName: Self.name)
         var configuration = upstream([good] + impostors.map(\.1), settings)
         configuration.upstreams[0].health = HealthCheck(probe: probe, interval: .seconds(5), timeout: .seconds(5))
-        let securities = BackendSecurityTable([settings: .tls(try TLSClientContext(settings))])
+        let securities = UpstreamTLSClientTable([settings: .tls(try TLSClientContext(settings))])
         var targets = configuration.probeTargets(securities)
         for (impostor, backend) in impostors where impostor == .silent {
             let index = try #require(targets.firstIndex { $0.backend.address == backend.address })
@@ -65,9 +65,9 @@ import Waiting
         let settings = TLSClientSettings(authority: secrets.authorityFile)
         let client = try TLSClientContext(settings)
         let named = [Self.name, "other.test"].map { name in
-            (settings.withDefaultServerName(name), BackendSecurity.tls(TLSClientContext(client, serverName: name)))
+            (settings.withDefaultServerName(name), BackendTLSMode.tls(TLSClientContext(client, serverName: name)))
         }
-        let securities = BackendSecurityTable(Dictionary(uniqueKeysWithValues: named))
+        let securities = UpstreamTLSClientTable(Dictionary(uniqueKeysWithValues: named))
         var configuration = upstream([backend], settings)
         configuration.upstreams[0].health = HealthCheck(
             probe: .http(HealthCheck.HTTPProbe()), interval: .seconds(5), timeout: .seconds(5))
@@ -83,7 +83,7 @@ import Waiting
         let settings = TLSClientSettings(authority: "/nowhere/ca.crt")
         var configuration = upstream([backend], settings)
         configuration.upstreams[0].health = .standard
-        let securities = BackendSecurityTable([settings: .unusable("no such file")])
+        let securities = UpstreamTLSClientTable([settings: .unusable("no such file")])
         let verdicts = try verdicts(of: configuration.probeTargets(securities))
         #expect(verdicts[backend.address] == HealthVerdict(.down, reason: "no such file"))
         #expect(backend.connectionCount == 0)

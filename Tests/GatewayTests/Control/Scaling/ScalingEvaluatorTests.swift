@@ -27,7 +27,7 @@ import Testing
             while now < end {
                 if let last = decisions.last, now - last.at >= delay { backends = last.desired }
                 let (active, latency) = load(backends)
-                let observed = ScalingLoad(activeRequests: active, latency: latency, backends: backends)
+                let observed = UpstreamScalingLoad(activeRequests: active, latency: latency, backends: backends)
                 if let decided = evaluator.observe(observed, desired: desired, at: now) {
                     decisions.append((now, decided))
                     desired = decided
@@ -94,7 +94,7 @@ import Testing
 
     @Test func newLeaderRestartsCooldown() {
         var evaluator = ScalingEvaluator(policy, desired: 10, now: Self.start)
-        let load = ScalingLoad(activeRequests: 150, latency: nil, backends: 10)
+        let load = UpstreamScalingLoad(activeRequests: 150, latency: nil, backends: 10)
         for tick in 0..<29 {
             let now = Self.start + .milliseconds(500 * UInt64(tick))
             #expect(evaluator.observe(load, desired: 10, at: now) == nil)
@@ -128,7 +128,7 @@ import Testing
             if random.below(4) == 0 { active = max(0, active + Int(random.below(21)) - 10) }
             let demand = min(max((active + perBackend - 1) / perBackend, policy.minimum), policy.maximum)
             loads.append((now, demand))
-            let load = ScalingLoad(activeRequests: active, latency: nil, backends: 3)
+            let load = UpstreamScalingLoad(activeRequests: active, latency: nil, backends: 3)
             guard let decided = evaluator.observe(load, desired: desired, at: now) else { continue }
             let before = desired ?? 3
             #expect(policy.minimum...policy.maximum ~= decided && decided != before)

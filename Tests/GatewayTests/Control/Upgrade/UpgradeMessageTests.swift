@@ -14,14 +14,14 @@ import VirtualIP
         term: Term(4), last: LogPosition(term: Term(3), index: LogIndex(12)), commit: LogIndex(11),
         releasedThrough: Term(2), leaderState: leaderState, boot: 1 << 60,
         lastHeartbeat: HeartbeatStamp(round: 8, sentAt: Instant(nanoseconds: 3)),
-        borrowed: BorrowedResources(
-            grant: GrantID(term: Term(4), round: 8),
-            resources: [LendableResource(high: 1, low: 2), LendableResource(high: 3, low: 4)],
+        borrowed: LoansFromLeader(
+            grant: LoanGrantID(term: Term(4), round: 8),
+            resources: [LendableResourceID(high: 1, low: 2), LendableResourceID(high: 3, low: 4)],
             validUntil: Instant(nanoseconds: 99)))
 
-    private static let guardSnapshot = GuardSnapshot(
-        sequence: 9, state: GuardReport.State(sequence: 8, fence: .kernel, held: [], holdsUntil: .zero),
-        identity: GuardIdentity(pid: 4712, version: "1.1"))
+    private static let guardSnapshot = VirtualIPGuardUpgradeState(
+        sequence: 9, state: MessageFromVirtualIPGuard.State(sequence: 8, fence: .kernel, held: [], holdsUntil: .zero),
+        identity: GuardPIDAndVersion(pid: 4712, version: "1.1"))
 
     private static let messages: [UpgradeMessage] = [
         .hello(pid: 4711), .prepared(version: "1.2"), .refused("why"), .consensusStarted, .serving, .stable,
@@ -34,7 +34,7 @@ import VirtualIP
     ]
 
     private static func offer(
-        name: String = "gw1", workers: Int = 2, guardVersion: UInt8 = GuardCommand.version, data: String = "/d"
+        name: String = "gw1", workers: Int = 2, guardVersion: UInt8 = MessageToVirtualIPGuard.version, data: String = "/d"
     ) -> UpgradeOffer {
         let peer = NodeConfiguration.Peer(
             id: NodeID(1), name: name, raft: HostPort(host: "127.0.0.1", port: 1),
@@ -58,14 +58,14 @@ import VirtualIP
     }
 
     @Test func spellsProvidersAsReleasedVersionsDo() {
-        func text(_ provider: VirtualAddressProvider) -> String? {
+        func text(_ provider: VirtualIPProviderSettings) -> String? {
             var node = NodeConfiguration(
                 cluster: "c", node: .init(id: NodeID(1), name: "a"), dataDirectory: "/d",
                 admin: .tcp(HostPort(host: "h", port: 2)), peers: [])
             node.virtualAddress = provider
             return UpgradeOffer(node, workers: 1, guardVersion: 0).fixedSettings.last?.value
         }
-        let hook = AddressHookSettings(command: "/x", limits: .init(timeout: .seconds(10), statusInterval: .seconds(5)))
+        let hook = VirtualIPHookSettings(command: "/x", limits: .init(timeout: .seconds(10), statusInterval: .seconds(5)))
         #expect(text(.netlink(interface: "eth0")) == #"netlink(interface: "eth0")"#)
         #expect(
             text(.exec(hook)) == #"exec(VirtualIP.AddressHook(command: "/x", limits: VirtualIP.HookSequence.Limits("#
@@ -77,7 +77,7 @@ import VirtualIP
         #expect(Self.offer().incompatibility(for: Self.offer(name: "other", workers: 3)) == nil)
         #expect(Self.offer().incompatibility(for: Self.offer(data: "/elsewhere"))?.contains("dataDirectory") == true)
         #expect(Self.offer().incompatibility(for: Self.offer(workers: 1))?.contains("workers") == true)
-        let newer = Self.offer(guardVersion: GuardCommand.version + 1)
+        let newer = Self.offer(guardVersion: MessageToVirtualIPGuard.version + 1)
         #expect(newer.incompatibility(for: Self.offer())?.contains("guard") == true)
         #expect(Self.offer(guardVersion: 0).incompatibility(for: Self.offer()) == nil)
     }

@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func floodGuardAllowsSteadyRateAndStopsFloods() {
-        var flood = FloodGuard()
+        var flood = HTTP2FloodDetector()
         let start = Instant(nanoseconds: 10_000_000_000)
         // A client may cancel 200 requests per second indefinitely.
         var isAllowed = true

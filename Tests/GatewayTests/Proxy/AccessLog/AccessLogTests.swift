@@ -221,8 +221,8 @@ import Testing
             #expect(line.contains("\"bytes\":\(count),\"complete\":true") && line.hasSuffix("\"reason\":\(reason)}"))
         }
         let failures = gateway.stats.failures
-        #expect(failures[FailureReason.closedWithoutResponse.rawValue] == 1)
-        #expect(failures[FailureReason.invalidResponse.rawValue] == 1 && failures.reduce(0, +) == 2)
+        #expect(failures[RequestFailureReason.closedWithoutResponse.rawValue] == 1)
+        #expect(failures[RequestFailureReason.invalidResponse.rawValue] == 1 && failures.reduce(0, +) == 2)
     }
 
     @Test func logsClientAddressFromTrustedProxy() throws {
@@ -245,9 +245,9 @@ import Testing
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: RouteBehavior(auth: [.key]))]
         let gateway = try TestGateway(configuration, options: log.options)
-        let key = ConsumerSecret.random()
-        let consumers = Consumers.after([("mobile", .put(groups: [])), ("mobile", .add(key))])
-        gateway.publish(configuration, consumers: ConsumerDirectory(consumers))
+        let key = PlaintextAPIKey.random()
+        let consumers = APIConsumers.after([("mobile", .put(groups: [])), ("mobile", .add(key))])
+        gateway.publish(configuration, consumers: APIConsumerDirectory(consumers))
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         let client = try gateway.connect()
         #expect(try client.get(fields: "apikey: \(key.text)\r\n").status == 200)
@@ -308,7 +308,7 @@ import Testing
     /// The pipe has no reader at first. The gateway does not block on it, and delivers the early lines once a reader
     /// opens it.
     @Test func pipeWithoutReaderDoesNotBlock() throws {
-        let log = try TestLog(AccessLogContent(format: .common), isPipe: true, hasReader: false)
+        let log = try TestLog(AccessLogContentSettings(format: .common), isPipe: true, hasReader: false)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
         #expect(try gateway.connect().get("/early").status == 200)
@@ -325,8 +325,8 @@ import Testing
     }
 
     @Test func samplesSuccessesAndAlwaysLogsErrors() throws {
-        let none = try TestLog(AccessLogContent(format: .json, successPercent: 0))
-        let some = try TestLog(AccessLogContent(format: .common, successPercent: 25))
+        let none = try TestLog(AccessLogContentSettings(format: .json, successPercent: 0))
+        let some = try TestLog(AccessLogContentSettings(format: .common, successPercent: 25))
         let backend = try TestBackend(responding: { request in
             let status = request.startLine.contains("/bad") ? "500 Bad" : "200 OK"
             return "HTTP/1.1 \(status)\r\nContent-Length: 0\r\n\r\n"
@@ -351,10 +351,10 @@ import Testing
     }
 
     @Test func throwsIfFileCannotBeOpened() throws {
-        let options = ProxyOptions(
+        let options = DataPlaneOptions(
             limits: TestGateway.limits,
             accessLog: AccessLogOptions(
-                destination: .file(path: "/nowhere/access.log"), content: AccessLogContent(format: .json)))
+                destination: .file(path: "/nowhere/access.log"), content: AccessLogContentSettings(format: .json)))
         #expect(throws: SystemError.self) { try TestGateway([], options: options) }
     }
 }

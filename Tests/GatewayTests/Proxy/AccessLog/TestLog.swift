@@ -9,16 +9,16 @@ import Testing
 /// An access log destination in its own temporary directory: a file, or a pipe that is never read.
 final class TestLog {
     let path: String
-    let options: ProxyOptions
+    let options: DataPlaneOptions
     private let directory: String
     private let reader: Int32
 
     convenience init(_ format: AccessLogFormat, queueBytes: Int = 1 << 20, isPipe: Bool = false) throws {
-        try self.init(AccessLogContent(format: format), queueBytes: queueBytes, isPipe: isPipe)
+        try self.init(AccessLogContentSettings(format: format), queueBytes: queueBytes, isPipe: isPipe)
     }
 
     init(
-        _ content: AccessLogContent, queueBytes: Int = 1 << 20, isPipe: Bool = false, hasReader: Bool = true
+        _ content: AccessLogContentSettings, queueBytes: Int = 1 << 20, isPipe: Bool = false, hasReader: Bool = true
     ) throws {
         var template = Array("/tmp/gwnode-log-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else { throw SystemError("mkdtemp") }
@@ -26,7 +26,7 @@ final class TestLog {
         path = directory + "/access.log"
         if isPipe { mkfifo(path, 0o600) }
         reader = isPipe && hasReader ? open(path, O_RDONLY | O_NONBLOCK) : -1
-        options = ProxyOptions(
+        options = DataPlaneOptions(
             limits: TestGateway.limits,
             accessLog: AccessLogOptions(destination: .file(path: path), content: content, queueBytes: queueBytes))
     }

@@ -12,8 +12,8 @@ import Testing
 @Suite struct EngineShutdownTests {
     /// The engine is destroyed before it has reported the close. By then the descriptor number may belong to another
     /// file.
-    @Test(arguments: [EngineKind.ioUring, .epoll])
-    func doesNotDoubleCloseDescriptorClosedAfterLastSend(_ engine: EngineKind) throws {
+    @Test(arguments: [IOEngineKind.ioUring, .epoll])
+    func doesNotDoubleCloseDescriptorClosedAfterLastSend(_ engine: IOEngineKind) throws {
         try engine.skipIfUnavailable()
         var ends: [Int32] = [0, 0]
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
@@ -56,7 +56,7 @@ import Testing
         _ type: E.Type, _ descriptor: Int32, _ wake: Int32
     ) -> Bool {
         do {
-            var engine = try E(capacity: 4, clients: 2, wake: wake, memory: MemoryLimits())
+            var engine = try E(capacity: 4, clients: 2, wake: wake, memory: WorkerMemoryLimits())
             try engine.adopt(descriptor, as: ConnectionSlot(0))
             _ = Array("the last".utf8).withUnsafeBytes { engine.send(ConnectionSlot(0), $0) }
             engine.closeWhenSent(ConnectionSlot(0))

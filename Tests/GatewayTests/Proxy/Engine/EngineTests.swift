@@ -13,35 +13,35 @@ import VirtualIP
 @Suite struct EngineTests {
     static let engines = EngineHarness.engines
 
-    @Test(arguments: engines) func deliversDataBeforeEOF(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func deliversDataBeforeEOF(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         peer.write("hello")
         peer.shutdownWrite()
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "hello"))
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .receivedEnd(ConnectionSlot(0)))
     }
 
-    @Test(arguments: engines) func redeliversUnreadBytesImmediately(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func redeliversUnreadBytesImmediately(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         peer.write("one two")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "one two"))
         harness.unread("two", ConnectionSlot(0))
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "two"))
     }
 
     @Test(arguments: engines) func detachedSocketKeepsUnreadBytesAndWorksInAnotherSlot(
-        _ engine: EngineKind
+        _ engine: IOEngineKind
     ) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         peer.write("used and not")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         _ = try harness.waitForEvent()
         harness.unread(" and not", ConnectionSlot(0))
         harness.detach(ConnectionSlot(0))
@@ -50,19 +50,19 @@ import VirtualIP
         #expect(socket.unread == Array(" and not".utf8))
         peer.write("later")
         try harness.adopt(socket.descriptor, as: ConnectionSlot(1))
-        harness.receive(ConnectionSlot(1), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(1), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(1), "later"))
         let next = try harness.adoptPair(as: ConnectionSlot(0))
         next.write("new")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "new"))
     }
 
-    @Test(arguments: engines) func receiveMoreWaitsForNewBytesAndPrependsUnreadOnes(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func receiveMoreWaitsForNewBytesAndPrependsUnreadOnes(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         peer.write("GET /")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         _ = try harness.waitForEvent()
         harness.unread("GET /", ConnectionSlot(0))
         harness.receiveMore(ConnectionSlot(0))
@@ -71,21 +71,21 @@ import VirtualIP
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "GET / HTTP"))
     }
 
-    @Test(arguments: engines) func readsRemainingInputWithoutAnotherEvent(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func readsRemainingInputWithoutAnotherEvent(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
-        peer.write(String(repeating: "x", count: ScratchBuffer.headCapacity + 10))
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        peer.write(String(repeating: "x", count: ReceiveBufferLayout.headCapacity + 10))
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         _ = try harness.waitForEvent()
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), String(repeating: "x", count: 10)))
     }
 
     /// A connection that always has more input must not monopolise the engine.
-    @Test(arguments: engines) func bulkTransferDoesNotStarveOtherConnections(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func bulkTransferDoesNotStarveOtherConnections(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let (long, short) = (try harness.adoptPair(as: ConnectionSlot(0)), try harness.adoptPair(as: ConnectionSlot(1)))
-        harness.receive(ConnectionSlot(1), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(1), limit: ReceiveBufferLayout.headCapacity)
         var parts = 0
         var isReceived = false
         while !isReceived, parts < 500 {
@@ -103,7 +103,7 @@ import VirtualIP
         #expect(parts < 60)
     }
 
-    @Test(arguments: engines) func completesPartialSendLater(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func completesPartialSendLater(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         let block = [UInt8](repeating: 7, count: 200_000)
@@ -116,7 +116,7 @@ import VirtualIP
         #expect(!harness.isSending(ConnectionSlot(0)))
     }
 
-    @Test(arguments: engines) func spliceMovesExactlyTheRequestedBytes(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func spliceMovesExactlyTheRequestedBytes(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let source = try harness.adoptPair(as: ConnectionSlot(0))
         let target = try harness.adoptPair(as: ConnectionSlot(1))
@@ -125,29 +125,29 @@ import VirtualIP
         #expect(target.readAndCount(300_000) { try? harness.drain() } == 300_000)
         #expect(harness.events == [.spliced(ConnectionSlot(0))])
         writer.join()
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "rest"))
     }
 
     /// Bytes that the engine received ahead come first: either the splice moves them, or the splice is declined.
-    @Test(arguments: engines) func splicePreservesBytesReceivedAhead(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func splicePreservesBytesReceivedAhead(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let source = try harness.adoptPair(as: ConnectionSlot(0))
         let target = try harness.adoptPair(as: ConnectionSlot(1))
         source.write("head")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "head"))
         source.write("more")
         for _ in 0..<3 { #expect(try harness.poll() == nil) }
         if harness.splice(ConnectionSlot(0), to: ConnectionSlot(1), count: 4) {
             #expect(target.readAndCount(4) { try? harness.drain() } == 4)
         } else {
-            harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+            harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
             #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "more"))
         }
     }
 
-    @Test(arguments: engines) func spliceReportsEarlyEOFOfItsSource(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func spliceReportsEarlyEOFOfItsSource(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let source = try harness.adoptPair(as: ConnectionSlot(0))
         let target = try harness.adoptPair(as: ConnectionSlot(1))
@@ -158,21 +158,21 @@ import VirtualIP
         #expect(target.readAndCount(9) {} == 9)
     }
 
-    @Test(arguments: engines) func closeIsTheLastCompletionAndFreesTheSlot(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func closeIsTheLastCompletionAndFreesTheSlot(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         peer.write("late")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         harness.close(ConnectionSlot(0), .graceful)
         #expect(try harness.waitForEvent() == .closed(ConnectionSlot(0)))
         #expect(try harness.poll() == nil)
         let next = try harness.adoptPair(as: ConnectionSlot(0))
         next.write("new")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "new"))
     }
 
-    @Test(arguments: engines) func connectionIsAcceptedConnectedAndReset(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func connectionIsAcceptedConnectedAndReset(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         let address = Socket.localAddress(of: listener.raw)!
@@ -186,24 +186,24 @@ import VirtualIP
         }
         try harness.adopt(peer, as: ConnectionSlot(1))
         #expect(harness.isDone(harness.send(Array("hello".utf8), ConnectionSlot(1))))
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "hello"))
         harness.close(ConnectionSlot(1), .reset)
         #expect(try harness.waitForEvent() == .closed(ConnectionSlot(1)))
         #expect(try harness.waitForEvent() == .reset(ConnectionSlot(0)))
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.capacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.capacity)
         #expect(
             try harness.waitForEvent() == .receivedEnd(ConnectionSlot(0))
                 || harness.events.last == .failed(ConnectionSlot(0), ECONNRESET))
     }
 
-    @Test(arguments: engines) func refusedConnectIsReported(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func refusedConnectIsReported(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         try harness.connect(ConnectionSlot(0), to: freeAddress())
         #expect(try harness.waitForEvent() == .failed(ConnectionSlot(0), ECONNREFUSED))
     }
 
-    @Test(arguments: engines) func finishAcceptingDrainsTheBacklog(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func finishAcceptingDrainsTheBacklog(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         let address = Socket.localAddress(of: listener.raw)!
@@ -219,7 +219,7 @@ import VirtualIP
         #expect(try harness.waitForEvent() == .acceptFinished(ListenerID(3)))
     }
 
-    @Test(arguments: engines) func keepsShortMessagesOfTwoConnectionsSeparate(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func keepsShortMessagesOfTwoConnectionsSeparate(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let slots = [ConnectionSlot(0), ConnectionSlot(1)]
         let peer = try slots.map { try harness.adoptPair(as: $0) }
@@ -227,14 +227,14 @@ import VirtualIP
         for number in 0..<1000 {
             let text = "\(number) " + String(repeating: "m", count: number * 7 % 3000)
             peer[number % 2].write(text)
-            harness.receive(slots[number % 2], limit: ScratchBuffer.headCapacity)
+            harness.receive(slots[number % 2], limit: ReceiveBufferLayout.headCapacity)
             var received = ""
             while received.utf8.count < text.utf8.count,
                 case .received(slots[number % 2], let part) = try harness.waitForEvent()
             {
                 received += part
                 if received.utf8.count < text.utf8.count {
-                    harness.receive(slots[number % 2], limit: ScratchBuffer.headCapacity)
+                    harness.receive(slots[number % 2], limit: ReceiveBufferLayout.headCapacity)
                 }
             }
             guard received == text else {
@@ -244,11 +244,11 @@ import VirtualIP
         }
     }
 
-    @Test(arguments: engines) func boundsReadAheadDuringUnrequestedBurst(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func boundsReadAheadDuringUnrequestedBurst(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         peer.write("first")
-        harness.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.headCapacity)
         #expect(try harness.waitForEvent() == .received(ConnectionSlot(0), "first"))
         // This is far more than the engine receives ahead without being asked.
         let count = 32 << 20
@@ -256,7 +256,7 @@ import VirtualIP
         let writer = try Thread(name: "writer") { peer.write(String(repeating: kilobyte, count: count / 1024)) }
         var total = 0
         while total < count {
-            harness.receive(ConnectionSlot(0), limit: ScratchBuffer.capacity)
+            harness.receive(ConnectionSlot(0), limit: ReceiveBufferLayout.capacity)
             guard case .received(_, let text) = try harness.waitForEvent() else {
                 Issue.record("\(total) bytes of \(count)")
                 break
@@ -268,7 +268,7 @@ import VirtualIP
         #expect(total == count)
     }
 
-    @Test(arguments: engines) func sendsOfOneTurnKeepTheirOrder(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func sendsOfOneTurnKeepTheirOrder(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         var sent: [UInt8] = []
@@ -286,7 +286,7 @@ import VirtualIP
     }
 
     /// Makes enough sends to be batched, including one that fails and one that would block.
-    @Test(arguments: engines) func eachBatchedSendHasItsOwnOutcome(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func eachBatchedSendHasItsOwnOutcome(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let slots = (0..<7).map { ConnectionSlot($0) }
         var peer: [SocketPairPeer?] = try slots.map { try harness.adoptPair(as: $0) }
@@ -310,7 +310,7 @@ import VirtualIP
         #expect(!harness.isSending(slots[4]))
     }
 
-    @Test(arguments: engines) func shutdownFollowsBytesSentInTheSameTurn(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func shutdownFollowsBytesSentInTheSameTurn(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         let peer = try harness.adoptPair(as: ConnectionSlot(0))
         #expect(harness.isDone(harness.send(Array("last words".utf8), ConnectionSlot(0))))
@@ -318,7 +318,7 @@ import VirtualIP
         #expect(peer.readToEnd { try? harness.drain() } == "last words")
     }
 
-    @Test(arguments: engines) func failedSendIsReported(_ engine: EngineKind) throws {
+    @Test(arguments: engines) func failedSendIsReported(_ engine: IOEngineKind) throws {
         let harness = try EngineHarness.make(engine)
         do { _ = try harness.adoptPair(as: ConnectionSlot(0)) }
         let outcome = harness.send(Array("nobody reads this".utf8), ConnectionSlot(0))

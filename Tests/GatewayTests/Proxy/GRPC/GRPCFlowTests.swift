@@ -12,7 +12,7 @@ import Testing
         (400, 13), (401, 16), (403, 7), (404, 12), (409, 2), (429, 8), (500, 2), (502, 14), (503, 14), (504, 14),
     ])
     func localErrorsMapToGRPCStatus(status: Int, code: Int) throws {
-        let harness = try RouteHarness([Route(paths: ["/"], action: .respond(RouteResponse(status: status)))])
+        let harness = try RouteHarness([Route(paths: ["/"], action: .respond(FixedRouteResponse(status: status)))])
         let response = try harness.request("/a.B/C", method: "POST", fields: Self.fields)
         #expect(response.status == 200 && response["grpc-status"] == "\(code)")
         #expect(response["Content-Type"] == "application/grpc" && response["Content-Length"] == "0")
@@ -21,7 +21,7 @@ import Testing
     }
 
     @Test func successfulLocalResponseHasNoGRPCStatus() throws {
-        let harness = try RouteHarness([Route(paths: ["/"], action: .respond(RouteResponse(body: .parsed("well"))))])
+        let harness = try RouteHarness([Route(paths: ["/"], action: .respond(FixedRouteResponse(body: .parsed("well"))))])
         let response = try harness.request("/", method: "POST", fields: Self.fields)
         #expect(response.text == "well" && response["grpc-status"] == nil)
     }

@@ -24,7 +24,7 @@ import Testing
         var configuration = TestGateway.configuration([backend.address], retries: retries)
         configuration.upstreams[0].version = version
         configuration.upstreams[0].tls = settings
-        let securities = try settings.map { BackendSecurityTable([$0: .tls(try TLSClientContext($0))]) } ?? .none
+        let securities = try settings.map { UpstreamTLSClientTable([$0: .tls(try TLSClientContext($0))]) } ?? .none
         return try TestGateway(configuration, securities: securities, acceptsHTTP2: true)
     }
 

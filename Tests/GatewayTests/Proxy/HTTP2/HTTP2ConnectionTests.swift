@@ -112,7 +112,7 @@ import Testing
     @Test func slowClientReceivesItsLastResponseCompletely() throws {
         let text = String(repeating: "a", count: 30_000)
         let backend = try TestBackend(responding: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 30000\r\n\r\n\(text)" })
-        let options = ProxyOptions(limits: TestGateway.limits, timings: ProxyTimings(linger: .milliseconds(100)))
+        let options = DataPlaneOptions(limits: TestGateway.limits, timings: DataPlaneTimings(linger: .milliseconds(100)))
         let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
         let goAway = Frame(.goAway, Frame.number(0) + Frame.number(0))
         let (slow, idle) = (try HTTP2TestPeer(gateway, receiveBuffer: 4096), try HTTP2TestPeer(gateway))
@@ -129,9 +129,9 @@ import Testing
     @Test(arguments: [true, false])
     func clientConnectingDuringAMoveGetsGoAwayWhenIdleOrAtTheEnd(goesIdle: Bool) throws {
         let backend = try TestBackend(responding: { _ in "HTTP/1.1 204 No Content\r\n\r\n" })
-        let options = ProxyOptions(
+        let options = DataPlaneOptions(
             limits: TestGateway.limits,
-            timings: ProxyTimings(lateClientIdle: goesIdle ? .milliseconds(1) : .seconds(3600)))
+            timings: DataPlaneTimings(lateClientIdle: goesIdle ? .milliseconds(1) : .seconds(3600)))
         let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
         let early = try HTTP2TestPeer(gateway)
         _ = try early.next(.settings)
@@ -167,7 +167,7 @@ import Testing
         let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
         for (frame, kind) in [
-            (Frame(.settings), FloodKind.settings), (Frame(.data, stream: 1), .emptyFrames),
+            (Frame(.settings), HTTP2FloodKind.settings), (Frame(.data, stream: 1), .emptyFrames),
             (Frame(.ping, [UInt8](repeating: 0, count: 8)), .pings),
         ] {
             let client = try HTTP2TestPeer(gateway)
@@ -183,8 +183,8 @@ import Testing
     }
 
     /// CVE-2023-44487, CVE-2024-27316 and CVE-2019-9511.
-    @Test(arguments: [FloodKind.resets, .continuations, .windows])
-    func streamFloodsCloseTheConnection(kind: FloodKind) throws {
+    @Test(arguments: [HTTP2FloodKind.resets, .continuations, .windows])
+    func streamFloodsCloseTheConnection(kind: HTTP2FloodKind) throws {
         let text = String(repeating: "a", count: 60_000)
         let backend = try TestBackend(responding: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 60000\r\n\r\n\(text)" })
         let gateway = try TestGateway([backend.address], acceptsHTTP2: true)

@@ -6,14 +6,14 @@ import Testing
 @Suite struct OutageProberTests {
     private static func at(_ milliseconds: UInt64) -> Instant { Instant.zero + .milliseconds(milliseconds) }
 
-    private func turn(_ outage: inout OutageProber, _ milliseconds: UInt64, isFirst: Bool = true)
-        -> OutageProber.Decision
+    private func turn(_ outage: inout UpstreamOutageProber, _ milliseconds: UInt64, isFirst: Bool = true)
+        -> UpstreamOutageProber.Decision
     {
         outage.decide(since: .zero, isFirst: isFirst, at: Self.at(milliseconds))
     }
 
     @Test func oneRequestProbesWhileOthersWait() {
-        var outage = OutageProber()
+        var outage = UpstreamOutageProber()
         outage.recordFailure(at: .zero)
         #expect(turn(&outage, 10) == .wait, "it has just failed")
         #expect(turn(&outage, 50) == .probe)
@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test func longOutageFailsFastAndProbesEvery100Milliseconds() {
-        var outage = OutageProber()
+        var outage = UpstreamOutageProber()
         #expect(turn(&outage, 4_999) == .probe && turn(&outage, 4_999) == .wait)
         let turns = (5_000..<6_000).map { turn(&outage, $0) }
         #expect(turns.count { $0 == .probe } == 10)
@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func wakesWaitersOneAtATimeWhileProbesFail() {
-        var outage = OutageProber()
+        var outage = UpstreamOutageProber()
         var woken = 0
         for time in stride(from: UInt64(0), to: 1_000, by: 10) {
             let count = outage.poll(at: Self.at(time))
@@ -47,7 +47,7 @@ import Testing
 
     /// Waiters are woken before any response arrives, because the first request on the connection may take minutes.
     @Test func wakesExponentiallyMoreWaitersOnceConnected() {
-        var outage = OutageProber()
+        var outage = UpstreamOutageProber()
         _ = outage.poll(at: .zero)
         outage.recordConnected()
         let woken = (1...10).map { outage.poll(at: Self.at(50 * $0)) }
@@ -61,9 +61,9 @@ import Testing
     /// A request that waits from the start of the outage sees one more probe after its timeout, which finds a backend
     /// that was down for exactly that long.
     @Test func waiterOutlastsOneProbeAfterItsTimeout() {
-        var outage = OutageProber()
-        let deadline = OutageProber.deadline(of: .seconds(1), from: .zero)
-        #expect(deadline >= Self.at(1_000) + OutageProber.probeInterval)
+        var outage = UpstreamOutageProber()
+        let deadline = UpstreamOutageProber.deadline(of: .seconds(1), from: .zero)
+        #expect(deadline >= Self.at(1_000) + UpstreamOutageProber.probeInterval)
         #expect(!outage.hasExpired(deadline, of: .seconds(1), at: Self.at(1_050)))
         #expect(outage.hasExpired(deadline, of: .seconds(1), at: deadline))
         outage.recordConnected()

@@ -21,7 +21,7 @@ import Testing
         #expect(fail(&detector, 1, 4, at: 100) == nil)
         let ejection = try #require(fail(&detector, 1, 5, at: 100))
         #expect(ejection.until == at(110))
-        let avoidance = BackendAvoidance.ejected(ejection.cause, remaining: .milliseconds(11_200))
+        let avoidance = BackendAvoidanceReason.ejected(ejection.cause, remaining: .milliseconds(11_200))
         #expect("\(avoidance)" == "ejected: 5 consecutive failures, the last: status 503, back in 12 s")
         #expect(fail(&detector, 1, 6, at: 101) == nil, "it is ejected")
     }

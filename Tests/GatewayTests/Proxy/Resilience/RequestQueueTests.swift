@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct RequestQueueTests {
     @Test func fullQueueRejectsWaiters() {
-        var queue = RequestQueue()
+        var queue = UpstreamRequestQueue()
         let entered = (0..<5).map { queue.enqueue(worker: 0, request: RequestSlot($0), limit: 3) != nil }
         #expect(entered == [true, true, true, false, false])
         let none = queue.enqueue(worker: 0, request: RequestSlot(9), limit: 0)
@@ -15,9 +15,9 @@ import Testing
     @Test(arguments: (1...20).map { UInt64($0) * 104_659 })
     func randomOperationsPreserveFIFOOrder(seed: UInt64) throws {
         var random = RandomSource(seed: seed)
-        var queue = RequestQueue()
-        var model: [RequestQueue.Waiter] = []
-        var dequeued: [RequestQueue.Waiter] = []
+        var queue = UpstreamRequestQueue()
+        var model: [UpstreamRequestQueue.Waiter] = []
+        var dequeued: [UpstreamRequestQueue.Waiter] = []
         var tickets: Set<UInt64> = []
         for step in 0..<5_000 {
             switch random.below(7) {

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct StickySessionsTests {
     private let address = SocketAddress("10.0.0.1:80")!
-    private let sticky = StickySessions(cookie: "where", secret: "a secret of sixteen")
+    private let sticky = StickySessionSettings(cookie: "where", secret: "a secret of sixteen")
 
     private func find(_ field: String, name: String = "where") -> StickyToken? {
         let (name, field) = (Array(name.utf8), Array(field.utf8))
@@ -16,7 +16,7 @@ import Testing
         #expect(token == sticky.token(upstream: "app", backend: address))
         #expect(token != sticky.token(upstream: "other", backend: address))
         #expect(token != sticky.token(upstream: "app", backend: SocketAddress("10.0.0.1:81")!))
-        #expect(token != StickySessions(secret: "another secret, as long").token(upstream: "app", backend: address))
+        #expect(token != StickySessionSettings(secret: "another secret, as long").token(upstream: "app", backend: address))
     }
 
     @Test func setCookieHasConfiguredAttributes() {
@@ -24,7 +24,7 @@ import Testing
         #expect(
             sticky.fieldLine(token)
                 == "Set-Cookie: where=000000000000beef; Path=/; HttpOnly; SameSite=Lax\r\n")
-        let strict = StickySessions(
+        let strict = StickySessionSettings(
             cookie: "c", secret: "a secret of sixteen", isSecure: true, sameSite: .strict, maximumAge: .seconds(60))
         #expect(
             strict.fieldLine(token)

@@ -51,10 +51,10 @@ import Testing
     // CORS.
 
     @Test func preflightCannotMatchRouteByNamingASecretHeader() throws {
-        let secret = RouteMatch(headers: [.init(name: "X-Secret", test: .equal("sesame"))])
+        let secret = RouteMatchConditions(headers: [.init(name: "X-Secret", test: .equal("sesame"))])
         let harness = try RouteHarness([
             Route(paths: ["/"], match: secret, action: .upstream("main")),
-            Route(paths: ["/"], action: .respond(RouteResponse(status: 403))),
+            Route(paths: ["/"], action: .respond(FixedRouteResponse(status: 403))),
         ])
         let fields = [
             "Origin: https://a.test", "Access-Control-Request-Method: GET", "Access-Control-Request-Headers: x-secret",

@@ -6,7 +6,7 @@ import Testing
 @testable import GatewayTestKit
 
 extension CacheFlowTests {
-    @Test(arguments: EngineHarness.engines) func servesLargeCachedBodyComplete(engine: EngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func servesLargeCachedBodyComplete(engine: IOEngineKind) throws {
         let body = [UInt8].counting(by: 3, count: 900_000)
         let backend = try TestBackend { socket, backend in
             backend.record(try socket.readMessage())

@@ -45,7 +45,7 @@ import Testing
     ) throws -> TestGateway {
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior.cache = policy
-        let options = ProxyOptions(workers: workers, limits: TestGateway.limits, cache: cache)
+        let options = DataPlaneOptions(workers: workers, limits: TestGateway.limits, cache: cache)
         return try TestGateway(configuration, options: options)
     }
 
@@ -269,7 +269,7 @@ import Testing
     @Test func refetchesPurgedResponses() throws {
         let harness = try Self.harness("Cache-Control: max-age=60\r\nCache-Tag: news, a\r\nSurrogate-Key: b c\r\n")
         let targets = ["/img", "/img/a?b", "/imgs", "/%69mg/b"]
-        func refetched(after purge: CachePurge) throws -> [String] {
+        func refetched(after purge: CachePurgeSelector) throws -> [String] {
             for target in targets { _ = try harness.request(target) }
             let before = harness.backend.requests.count
             harness.gateway.pool.cache.purge(purge)

@@ -24,11 +24,11 @@ import Testing
         let settings = JWTSettings(keys: .inline(TestIssuer().keys), algorithms: [.hs256])
         configuration.authProviders = [AuthProvider(name: "id", .jwt(settings))]
         let gateway = try TestGateway(configuration)
-        let (one, two) = (ConsumerSecret.random(), ConsumerSecret.random())
-        let consumers = Consumers.after([
+        let (one, two) = (PlaintextAPIKey.random(), PlaintextAPIKey.random())
+        let consumers = APIConsumers.after([
             ("one", .put(groups: [])), ("one", .add(one)), ("two", .put(groups: [])), ("two", .add(two)),
         ])
-        gateway.publish(configuration, consumers: ConsumerDirectory(consumers))
+        gateway.publish(configuration, consumers: APIConsumerDirectory(consumers))
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         var fields = ["one": "apikey: \(one.text)", "two": "apikey: \(two.text)"]
         for name in ["a", "b"] {

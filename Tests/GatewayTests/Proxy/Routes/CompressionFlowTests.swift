@@ -125,7 +125,7 @@ import Testing
     }()
 
     @Test(arguments: ContentCoding.allCases, EngineHarness.engines)
-    func largeBodiesArriveComplete(coding: ContentCoding, engine: EngineKind) throws {
+    func largeBodiesArriveComplete(coding: ContentCoding, engine: IOEngineKind) throws {
         for framing in Framing.allCases {
             let backend = try TestBackend { socket, _ in
                 _ = try socket.readMessage()
@@ -143,7 +143,7 @@ import Testing
                 }
                 if framing == .chunks { try socket.send("0\r\nX-Sum: 7\r\n\r\n") }
             }
-            var options = ProxyOptions(limits: TestGateway.limits)
+            var options = DataPlaneOptions(limits: TestGateway.limits)
             options.engine = engine
             let gateway = try TestGateway(Self.configuration(backend), options: options)
             let client = try gateway.connect(receiveBuffer: 4096)
@@ -220,7 +220,7 @@ import Testing
             if request.startLine.contains("/slow"), !backend.waitForRelease() { return }
             try socket.send(String(Self.page.dropFirst(1000)))
         }
-        var options = ProxyOptions(limits: TestGateway.limits)
+        var options = DataPlaneOptions(limits: TestGateway.limits)
         options.memory.maxCompressors = 1
         let gateway = try TestGateway(Self.configuration(backend), options: options)
         let slow = try gateway.connect()

@@ -9,11 +9,11 @@ import Testing
 
 /// Routes that authenticate consumers by API key or password.
 @Suite struct ConsumerFlowTests {
-    private let keys = (mobile: ConsumerSecret.random(), web: ConsumerSecret.random())
+    private let keys = (mobile: PlaintextAPIKey.random(), web: PlaintextAPIKey.random())
 
     private static let password = PasswordHash(of: "pass:wörd")!
 
-    private func directory() -> Consumers {
+    private func directory() -> APIConsumers {
         .after([
             ("mobile", .put(groups: ["partners", "apps"])), ("mobile", .add(keys.mobile)),
             ("mobile", .setPassword(Self.password)), ("web", .put(groups: [])), ("web", .add(keys.web)),
@@ -29,7 +29,7 @@ import Testing
         configuration.rateLimits = limits
         configuration.authProviders = providers
         let gateway = try TestGateway(configuration)
-        gateway.publish(configuration, consumers: ConsumerDirectory(directory()))
+        gateway.publish(configuration, consumers: APIConsumerDirectory(directory()))
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         return (gateway, backend)
     }
@@ -64,11 +64,11 @@ import Testing
         var configuration = TestGateway.configuration([backend.address])
         let actions: [(String, RouteAction)] = [
             ("/", .upstream("main")), ("/me", .redirect(RouteRedirect(to: .parsed("/users/{consumer}{rest}")))),
-            ("/name", .respond(RouteResponse(body: .parsed("I am {consumer}")))),
+            ("/name", .respond(FixedRouteResponse(body: .parsed("I am {consumer}")))),
         ]
         configuration.routes = actions.map { Route(paths: [$0], action: $1, behavior: behavior) }
         let gateway = try TestGateway(configuration)
-        gateway.publish(configuration, consumers: ConsumerDirectory(directory()))
+        gateway.publish(configuration, consumers: APIConsumerDirectory(directory()))
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         let client = try gateway.connect()
         let fields = "apikey: \(keys.mobile.text)\r\n"
@@ -136,11 +136,11 @@ import Testing
         let client = try gateway.connect()
         #expect(try client.get(fields: basic("mobile:pass:wörd")).status == 200)
         let other = PasswordHash(of: "another one")!
-        for change in [ConsumerChange.Change.setPassword(other), .removePassword, .remove] {
-            let consumers = Consumers.after([
+        for change in [APIConsumerChange.Change.setPassword(other), .removePassword, .remove] {
+            let consumers = APIConsumers.after([
                 ("mobile", .put(groups: [])), ("mobile", .setPassword(Self.password)), ("mobile", change),
             ])
-            gateway.publish(configuration, consumers: ConsumerDirectory(consumers))
+            gateway.publish(configuration, consumers: APIConsumerDirectory(consumers))
             #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
             #expect(try client.get(fields: basic("mobile:pass:wörd")).status == 401)
         }

@@ -79,7 +79,7 @@ import Testing
 
     @Test func fallsBackToAuthServerWhenOtherCredentialsFail() throws {
         let (gateway, _, authServer) = try gateway("401 No", auth: [.key, .basic, .provider("sso")])
-        let secret = ConsumerSecret.random()
+        let secret = PlaintextAPIKey.random()
         let client = try gateway.connect()
         #expect(try client.get(fields: "apikey: \(secret.text)\r\n").status == 401)
         #expect(try client.get(fields: "Authorization: Basic YTpi\r\n").status == 401)

@@ -75,9 +75,9 @@ import Testing
         let settings = JWTSettings(keys: .inline(TestIssuer().keys), algorithms: [.hs256])
         configuration.authProviders = [AuthProvider(name: "accounts", .jwt(settings))]
         let gateway = try TestGateway(configuration)
-        let key = ConsumerSecret.random()
-        let consumers = Consumers.after([("web", .put(groups: [])), ("web", .add(key))])
-        gateway.publish(configuration, consumers: ConsumerDirectory(consumers))
+        let key = PlaintextAPIKey.random()
+        let consumers = APIConsumers.after([("web", .put(groups: [])), ("web", .add(key))])
+        gateway.publish(configuration, consumers: APIConsumerDirectory(consumers))
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         let client = try gateway.connect()
         #expect(try sendRequest(client, "a.b.c", "apikey: \(key.text)\r\n").status == 200)

@@ -42,12 +42,12 @@ import Testing
     }
 
     @Test func routesServeStaticResponses() throws {
-        let robots = RouteResponse(body: .parsed("User-agent: *\nDisallow: {path}\n"))
-        let page = RouteResponse(status: 503, body: .parsed("<p>{path}{query}</p>"), type: "text/html")
+        let robots = FixedRouteResponse(body: .parsed("User-agent: *\nDisallow: {path}\n"))
+        let page = FixedRouteResponse(status: 503, body: .parsed("<p>{path}{query}</p>"), type: "text/html")
         let harness = try RouteHarness([
             Route(paths: ["/robots.txt"], action: .respond(robots)), Route(paths: ["/page"], action: .respond(page)),
-            Route(paths: ["/gone"], action: .respond(RouteResponse(status: 410))),
-            Route(paths: ["/empty"], action: .respond(RouteResponse(status: 204))),
+            Route(paths: ["/gone"], action: .respond(FixedRouteResponse(status: 410))),
+            Route(paths: ["/empty"], action: .respond(FixedRouteResponse(status: 204))),
         ])
         let text = try harness.request("/robots.txt")
         #expect(text.status == 200 && text["Content-Type"] == "text/plain; charset=utf-8")
@@ -67,7 +67,7 @@ import Testing
     @Test func largeStaticBodyArrivesComplete() throws {
         let text = String(repeating: "0123456789abcdef", count: 4096)
         let harness = try RouteHarness([
-            Route(paths: ["/"], action: .respond(RouteResponse(body: Template(text), type: "text/css")))
+            Route(paths: ["/"], action: .respond(FixedRouteResponse(body: Template(text), type: "text/css")))
         ])
         for _ in 0..<20 { #expect(try harness.request("/").text == text) }
     }

@@ -25,10 +25,10 @@ import Testing
             self.isOpen = Lock(isOpen)
             try acceptor.serve { [self] connection in
                 while !self.isOpen.withLock({ $0 }) { _ = poll(nil, 0, 1) }
-                var preamble = [UInt8](repeating: 0, count: HostConnectionPreface.byteCount)
+                var preamble = [UInt8](repeating: 0, count: NonRaftConnectionPreface.byteCount)
                 _ = recv(connection, &preamble, preamble.count, Int32(MSG_WAITALL))
                 _ = fcntl(connection, F_SETFL, O_NONBLOCK)
-                pool.servePeer(on: connection, listener: HostConnectionPreface.tag(in: preamble) ?? 0)
+                pool.servePeer(on: connection, listener: NonRaftConnectionPreface.tag(in: preamble) ?? 0)
             }
         }
 
@@ -54,9 +54,9 @@ import Testing
             handshakeTimeout: Nanoseconds = .seconds(60)
         ) throws {
             self.configuration = configuration
-            let options = ProxyOptions(
+            let options = DataPlaneOptions(
                 limits: TestGateway.limits,
-                timings: ProxyTimings(
+                timings: DataPlaneTimings(
                     peerFirstResponse: peerTimeout, peerIdle: .seconds(20), peerHandshake: handshakeTimeout),
                 peerCacheServer: try TLSServerContext(secret))
             gateway = try TestGateway(configuration, options: options, pki: nil, listener: "web")
@@ -240,7 +240,7 @@ import Testing
 
     @Test func routeCanDisablePeerFetches() throws {
         let backend = try Self.countingBackend()
-        let configuration = Self.configuration(backend) { $0.cache = CachePolicy(askOtherNodes: false) }
+        let configuration = Self.configuration(backend) { $0.cache = CachePolicy(allowsPeerFetch: false) }
         let (one, two) = try Self.afterPurge(configuration, backend)
         let client = try one.gateway.connect()
         for path in Self.paths { #expect(try !Self.isFromPeer(client.get(path))) }
@@ -334,8 +334,8 @@ import Testing
 
     /// The first peer fetch takes three round trips: TCP, TLS and the request itself.
     @Test func wanPeerTimeoutAllowsForConnectionSetup() {
-        #expect(ProxyTimings(amongNodesWith: .wan).peerFirstResponse > .milliseconds(3 * 150))
-        #expect(ProxyTimings(amongNodesWith: .fast).peerFirstResponse == ProxyTimings().peerFirstResponse)
+        #expect(DataPlaneTimings(amongNodesWith: .wan).peerFirstResponse > .milliseconds(3 * 150))
+        #expect(DataPlaneTimings(amongNodesWith: .fast).peerFirstResponse == DataPlaneTimings().peerFirstResponse)
     }
 
     // Access to the peer port.
@@ -344,14 +344,14 @@ import Testing
         let backend = try Self.countingBackend()
         let node = try Node(Self.configuration(backend))
         let plain = try TestSocket(to: node.peerPort.address)
-        try plain.send(HostConnectionPreface.bytes(0))
+        try plain.send(NonRaftConnectionPreface.bytes(0))
         try plain.send(TestSocket.get)
         #expect(try plain.readMessage().status == 400, "it has to speak TLS")
         let wrongSecret = try TestSocket(to: node.peerPort.address)
-        try wrongSecret.send(HostConnectionPreface.bytes(0))
+        try wrongSecret.send(NonRaftConnectionPreface.bytes(0))
         #expect(throws: (any Error).self) { try wrongSecret.startTLS(TLSTestPeer(TLSClientContext(.random()))) }
         let withCertificate = try TestSocket(to: node.peerPort.address)
-        try withCertificate.send(HostConnectionPreface.bytes(0))
+        try withCertificate.send(NonRaftConnectionPreface.bytes(0))
         #expect(throws: (any Error).self) { try withCertificate.startTLS(TLSTestPeer(try TestPKI().client())) }
         // A client that sends the peer header is still treated as an ordinary client.
         let client = try node.gateway.connect()
@@ -364,7 +364,7 @@ import Testing
         let backend = try Self.countingBackend()
         let node = try Node(Self.configuration(backend), handshakeTimeout: .milliseconds(50))
         let silent = try TestSocket(to: node.peerPort.address)
-        try silent.send(HostConnectionPreface.bytes(0))
+        try silent.send(NonRaftConnectionPreface.bytes(0))
         #expect(silent.hasInput(withinMilliseconds: 30_000), "its end comes")
         withExtendedLifetime(node) {}
     }
@@ -375,7 +375,7 @@ import Testing
         for hasCache in [false, true] {
             let node = try Node(Self.configuration(backend) { if !hasCache { $0.cache = nil } })
             let socket = try TestSocket(to: node.peerPort.address)
-            try socket.send(HostConnectionPreface.bytes(0))
+            try socket.send(NonRaftConnectionPreface.bytes(0))
             try socket.startTLS(TLSTestPeer(node.client()))
             for fields in ["", "Gwnode-Cache: 0123456789abcdef0000000000000000\r\n", "Gwnode-Cache: a\r\n"] {
                 #expect(try socket.get(fields: fields).status == 421)

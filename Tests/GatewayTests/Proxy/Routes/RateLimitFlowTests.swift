@@ -13,7 +13,7 @@ import Waiting
     private static let hourly = RateLimit(name: "hourly", rate: RateLimit.Rate(requests: 2, period: .seconds(3600)))
 
     private func makeGateway(
-        _ limits: [RateLimit], _ routes: [Route], options: ProxyOptions = ProxyOptions(limits: TestGateway.limits)
+        _ limits: [RateLimit], _ routes: [Route], options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits)
     ) throws -> (gateway: TestGateway, backend: TestBackend) {
         let backend = try TestBackend(named: "one")
         let proxies = ClientPolicy(trustedProxies: [IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!])
@@ -143,11 +143,11 @@ import Waiting
         }
 
         /// Waits for the gateway's next quota request to the owner.
-        func nextQuotaRequest() throws -> QuotaRequest {
-            let quotaRequest = eventually(every: 1) { () -> QuotaRequest? in
+        func nextQuotaRequest() throws -> RateLimitQuotaRequest {
+            let quotaRequest = eventually(every: 1) { () -> RateLimitQuotaRequest? in
                 now = Instant.now()
                 for case .check(let check) in events.drain() { coordinator.check(check, at: now) }
-                for case .send(.quotaRequests(let quotaRequests), _) in coordinator.turn(at: now) {
+                for case .send(.quotaRequests(let quotaRequests), _) in coordinator.advance(at: now) {
                     if let quotaRequest = quotaRequests.first(where: { $0.waitingRequests > 0 }) { return quotaRequest }
                 }
                 return nil
@@ -155,15 +155,15 @@ import Waiting
             return try #require(quotaRequest, "nobody asks")
         }
 
-        func respond(_ response: QuotaResponse, _ pool: WorkerPool) {
+        func respond(_ response: RateLimitQuotaResponse, _ pool: WorkerPool) {
             coordinator.handle(.quotaResponses([response]), from: NodeID(2), at: now)
-            for case .decided(let request, let decision) in coordinator.turn(at: now) { pool.resume(request, decision) }
+            for case .decided(let request, let decision) in coordinator.advance(at: now) { pool.resume(request, decision) }
         }
     }
 
     @Test func requestsWaitForTheNodeThatOwnsTheCounters() throws {
         let owner = try FakeLimitOwner()
-        let options = ProxyOptions(limits: TestGateway.limits, limiter: owner.limiter)
+        let options = DataPlaneOptions(limits: TestGateway.limits, limiter: owner.limiter)
         let (gateway, backend) = try makeGateway([Self.hourly], [route("/", ["hourly"])], options: options)
         let client = try gateway.connect()
         let body = String(repeating: "long ", count: 20_000)
@@ -172,14 +172,14 @@ import Waiting
         )
         let first = try owner.nextQuotaRequest()
         #expect(backend.requests.isEmpty && first.waitingRequests == 1)
-        owner.respond(QuotaResponse(key: first.key, lent: 1, retryAfter: .zero), gateway.pool)
+        owner.respond(RateLimitQuotaResponse(key: first.key, lent: 1, retryAfter: .zero), gateway.pool)
         #expect(try client.readMessage().text == "one")
         let received = try #require(backend.requests.last)
         #expect(received.startLine == "POST /b%41 HTTP/1.1" && received["X-A"] == "1" && received.text == body)
 
         try client.send(TestSocket.get)
         let second = try owner.nextQuotaRequest()
-        owner.respond(QuotaResponse(key: second.key, lent: 0, retryAfter: .seconds(30)), gateway.pool)
+        owner.respond(RateLimitQuotaResponse(key: second.key, lent: 0, retryAfter: .seconds(30)), gateway.pool)
         let refused = try client.readMessage()
         #expect(refused.status == 429 && refused["Retry-After"] == "30")
         #expect(try client.get().status == 429, "nobody is asked while there can be nothing")
@@ -187,9 +187,9 @@ import Waiting
 
     @Test func dropsWaitingRequestWhenClientDisconnects() throws {
         let owner = try FakeLimitOwner()
-        let options = ProxyOptions(limits: TestGateway.limits, limiter: owner.limiter)
+        let options = DataPlaneOptions(limits: TestGateway.limits, limiter: owner.limiter)
         let (gateway, backend) = try makeGateway([Self.hourly], [route("/", ["hourly"])], options: options)
-        let quotaRequest: QuotaRequest
+        let quotaRequest: RateLimitQuotaRequest
         do {
             let impatient = try gateway.connect()
             try impatient.send(TestSocket.get)
@@ -197,11 +197,11 @@ import Waiting
             impatient.resetOnClose()
         }
         #expect(gateway.wait { gateway.pool.statistics.activeRequests == 0 })
-        owner.respond(QuotaResponse(key: quotaRequest.key, lent: 1, retryAfter: .zero), gateway.pool)
+        owner.respond(RateLimitQuotaResponse(key: quotaRequest.key, lent: 1, retryAfter: .zero), gateway.pool)
         let client = try gateway.connect()
         try client.send(TestSocket.get)
         let next = try owner.nextQuotaRequest()
-        owner.respond(QuotaResponse(key: next.key, lent: 1, retryAfter: .zero), gateway.pool)
+        owner.respond(RateLimitQuotaResponse(key: next.key, lent: 1, retryAfter: .zero), gateway.pool)
         #expect(try client.readMessage().text == "one" && backend.requests.count == 1)
     }
 }

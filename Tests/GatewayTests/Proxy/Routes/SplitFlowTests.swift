@@ -67,7 +67,7 @@ import Testing
     @Test func recordsStatsPerRoute() throws {
         let routes = [
             Route(name: "named", paths: ["/a"], action: .upstream("main")),
-            Route(paths: ["/b"], action: .respond(RouteResponse(status: 404))),
+            Route(paths: ["/b"], action: .respond(FixedRouteResponse(status: 404))),
         ]
         let harness = try RouteHarness(routes)
         for target in ["/a", "/a/x", "/b"] { _ = try harness.request(target) }

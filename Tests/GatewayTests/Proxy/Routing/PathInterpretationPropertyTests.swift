@@ -68,7 +68,7 @@ import Testing
                 consumers: protection == .oneConsumer ? ["ann"] : [], pathReadings: interpretations)
             return Route(
                 paths: [path.joined()], pathType: isExact ? .exact : .prefix,
-                action: protection == .closed ? .respond(RouteResponse(status: 403)) : .upstream("a"),
+                action: protection == .closed ? .respond(FixedRouteResponse(status: 403)) : .upstream("a"),
                 behavior: behavior)
         }
 
@@ -123,7 +123,7 @@ import Testing
         var (rejected, served) = (0, 0)
         for _ in 0..<60 {
             let routes = makeRoutes(&random)
-            let finder = RouteFinder(routes.map(\.route))
+            let finder = StandaloneRouteMatcher(routes.map(\.route))
             for _ in 0..<20 {
                 let path = makePath(&random)
                 guard let request = try? SyntheticRequest(method: "GET", url: "http://a" + path.joined()) else {

@@ -20,7 +20,7 @@ import Testing
     {
         let gateway = try read(routes, rest)
         let request = try SyntheticRequest(method: method, url: "http://a.test\(target)")
-        let match = try #require(RouteFinder(gateway.routes, rateLimits: gateway.rateLimits).find(request))
+        let match = try #require(StandaloneRouteMatcher(gateway.routes, rateLimits: gateway.rateLimits).find(request))
         return match.conflict != nil
     }
 
@@ -78,7 +78,7 @@ import Testing
         let gateway = try read(
             "{ path: '/', upstream: 'a'\(matched) }, { path: '/login', upstream: 'a', auth: ['key'] }")
         let request = try SyntheticRequest(method: "GET", url: "http://a.test/login;jsessionid=1A2B")
-        let match = try #require(RouteFinder(gateway.routes).find(request))
+        let match = try #require(StandaloneRouteMatcher(gateway.routes).find(request))
         #expect((match.conflict == nil ? match.route : nil) == expectedRoute)
     }
 

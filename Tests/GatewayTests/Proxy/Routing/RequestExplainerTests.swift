@@ -93,7 +93,7 @@ import Testing
                 requestHeaders: { set: { "X-Who": "{consumer}" } } }] }
             """
         let hash = PasswordHash(text: "$y$hash")
-        let consumers = Consumers.after([
+        let consumers = APIConsumers.after([
             ("anna", .put(groups: [])), ("anna", .setPassword(hash)), ("bob", .put(groups: ["staff"])),
             ("bob", .setPassword(hash)), ("eve", .put(groups: [])),
         ])

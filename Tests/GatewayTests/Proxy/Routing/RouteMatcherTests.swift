@@ -9,7 +9,7 @@ import Testing
         _ routes: [Route], _ address: String, method: String = "GET", headers: [String] = [], listener: String = "web"
     ) throws -> String? {
         let request = try SyntheticRequest(method: method, url: address, headers: headers)
-        return RouteFinder(routes).find(request, listener: listener).map { routes[$0.route].upstreams[0] }
+        return StandaloneRouteMatcher(routes).find(request, listener: listener).map { routes[$0.route].upstreams[0] }
     }
 
     private let anyHost = ["/", "/api", "/api/v2", "/round-robin"].map { Route(path: $0, upstream: $0) }
@@ -60,20 +60,20 @@ import Testing
         #expect(try find(exact, "http://a" + path) == expected)
     }
 
-    private static func matched(_ upstream: String, _ match: RouteMatch, path: String = "/a") -> Route {
+    private static func matched(_ upstream: String, _ match: RouteMatchConditions, path: String = "/a") -> Route {
         Route(paths: [path], match: match, action: .upstream(upstream))
     }
 
     private let matches = [
         Route(path: "/", upstream: "all"),
-        matched("post", RouteMatch(methods: ["POST", "PURGE"])), matched("get", RouteMatch(methods: ["GET"])),
-        matched("beta", RouteMatch(methods: ["POST"], headers: [.init(name: "X-Beta", test: .equal("1"))])),
-        matched("german", RouteMatch(headers: [.init(name: "Accept-Language", test: .prefix("de"))])),
-        matched("page", RouteMatch(query: [.init(name: "page", test: .regex("[0-9]+"))])),
-        matched("two words", RouteMatch(query: [.init(name: "a b", test: .equal("c&d"))])),
-        matched("user", RouteMatch(path: "/a/users/[0-9]+"), path: "/a/users"),
-        matched("no key", RouteMatch(headers: [.init(name: "X-Key", test: .absent)]), path: "/key"),
-        matched("key", RouteMatch(headers: [.init(name: "X-Key", test: .present)]), path: "/key"),
+        matched("post", RouteMatchConditions(methods: ["POST", "PURGE"])), matched("get", RouteMatchConditions(methods: ["GET"])),
+        matched("beta", RouteMatchConditions(methods: ["POST"], headers: [.init(name: "X-Beta", test: .equal("1"))])),
+        matched("german", RouteMatchConditions(headers: [.init(name: "Accept-Language", test: .prefix("de"))])),
+        matched("page", RouteMatchConditions(query: [.init(name: "page", test: .regex("[0-9]+"))])),
+        matched("two words", RouteMatchConditions(query: [.init(name: "a b", test: .equal("c&d"))])),
+        matched("user", RouteMatchConditions(path: "/a/users/[0-9]+"), path: "/a/users"),
+        matched("no key", RouteMatchConditions(headers: [.init(name: "X-Key", test: .absent)]), path: "/key"),
+        matched("key", RouteMatchConditions(headers: [.init(name: "X-Key", test: .present)]), path: "/key"),
     ]
 
     @Test(arguments: [
@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test func aPreflightCannotLeaveItsRouteForABackend() throws {
-        var options = Self.matched("options", RouteMatch(methods: ["OPTIONS"]))
+        var options = Self.matched("options", RouteMatchConditions(methods: ["OPTIONS"]))
         options.behavior.cors = CORSPolicy()
         let headers = [Self.originField, "Access-Control-Request-Method: PUT"]
         #expect(try find(matches + [options], "http://a/a", method: "OPTIONS", headers: headers) == "options")

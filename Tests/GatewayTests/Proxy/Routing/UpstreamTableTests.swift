@@ -6,7 +6,7 @@ import Testing
 
 /// Builds routing tables as the control thread does, and picks backends from them as a worker does.
 private struct BalancerHarness: ~Copyable {
-    var registry = RuntimeRegistry(roundRobinOffset: 0, workers: 1)
+    var registry = CrossReloadStateRegistry(roundRobinOffset: 0, workers: 1)
     var random = RandomSource(seed: 42)
     var generation: UInt64 = 0
 
@@ -142,7 +142,7 @@ private struct BalancerHarness: ~Copyable {
         let table = harness.table(.roundRobin, weights: [1, 1, 1], backups: [2]) { $0 != 1 }
         let upstream = table.upstreams[0]
         let (primary, backup) = (upstream.backends[0].counters, upstream.backends[2].counters)
-        func fallback(tried: [Int32] = []) -> BackendFallback {
+        func fallback(tried: [Int32] = []) -> BackendPickFallback {
             var attempts = TriedBackends()
             for backend in tried { attempts.insert(backend) }
             return upstream.fallback(from: 7, tried: attempts)

@@ -4,26 +4,26 @@ import Testing
 
 @Suite struct KeyValueStoreTests {
     private let timestamp = WallTime(millisecondsSince1970: 1_000)
-    private let lock = KeyName("deploy/lock")!
+    private let lock = KeyValueKey("deploy/lock")!
 
-    private func put(_ key: KeyName, _ value: [UInt8], _ condition: KeyChange.Condition = .any) -> KeyChange {
-        KeyChange(key: key, value: value, condition: condition, at: timestamp)
+    private func put(_ key: KeyValueKey, _ value: [UInt8], _ condition: KeyValueChange.Condition = .any) -> KeyValueChange {
+        KeyValueChange(key: key, value: value, condition: condition, at: timestamp)
     }
 
-    private func delete(_ key: KeyName, _ condition: KeyChange.Condition = .any) -> KeyChange {
-        KeyChange(key: key, value: nil, condition: condition, at: timestamp)
+    private func delete(_ key: KeyValueKey, _ condition: KeyValueChange.Condition = .any) -> KeyValueChange {
+        KeyValueChange(key: key, value: nil, condition: condition, at: timestamp)
     }
 
     @Test func everyChangeHasItsRevision() {
         var keys = KeyValueStore()
-        #expect(keys.apply(put(lock, [1])) == .keyChanged(KeyRevision(1)))
-        #expect(keys.apply(put(KeyName("flag")!, [])) == .keyChanged(KeyRevision(2)))
-        #expect(keys.apply(put(lock, [1])) == .keyChanged(KeyRevision(3)))
-        #expect(keys.records[lock] == KeyRecord(value: [1], revision: KeyRevision(3), at: timestamp))
+        #expect(keys.apply(put(lock, [1])) == .keyChanged(KeyValueRevision(1)))
+        #expect(keys.apply(put(KeyValueKey("flag")!, [])) == .keyChanged(KeyValueRevision(2)))
+        #expect(keys.apply(put(lock, [1])) == .keyChanged(KeyValueRevision(3)))
+        #expect(keys.records[lock] == KeyValueRecord(value: [1], revision: KeyValueRevision(3), at: timestamp))
         #expect(keys.bytes == 11 + 1 + 4)
-        #expect(keys.apply(delete(lock)) == .keyChanged(KeyRevision(4)))
+        #expect(keys.apply(delete(lock)) == .keyChanged(KeyValueRevision(4)))
         #expect(keys.apply(delete(lock)) == .unchanged)
-        #expect(keys.revision == KeyRevision(4))
+        #expect(keys.revision == KeyValueRevision(4))
         #expect(keys.bytes == 4)
     }
 
@@ -31,34 +31,34 @@ import Testing
     @Test func conditionsCompareAndSet() {
         var keys = KeyValueStore()
         #expect(keys.apply(delete(lock, .present)) == .refused(.keyConflict(lock, current: nil)))
-        #expect(keys.apply(put(lock, [1], .absent)) == .keyChanged(KeyRevision(1)))
+        #expect(keys.apply(put(lock, [1], .absent)) == .keyChanged(KeyValueRevision(1)))
         let held = keys
         for conflicting in [
-            put(lock, [2], .absent), put(lock, [2], .unchangedSince(KeyRevision(7))),
+            put(lock, [2], .absent), put(lock, [2], .unchangedSince(KeyValueRevision(7))),
             delete(lock, .absent), delete(lock, .unchangedSince(.none)),
         ] {
-            #expect(keys.apply(conflicting) == .refused(.keyConflict(lock, current: KeyRevision(1))))
+            #expect(keys.apply(conflicting) == .refused(.keyConflict(lock, current: KeyValueRevision(1))))
             #expect(keys == held)
         }
-        #expect(keys.apply(put(lock, [3], .unchangedSince(KeyRevision(1)))) == .keyChanged(KeyRevision(2)))
-        #expect(keys.apply(delete(lock, .unchangedSince(KeyRevision(2)))) == .keyChanged(KeyRevision(3)))
+        #expect(keys.apply(put(lock, [3], .unchangedSince(KeyValueRevision(1)))) == .keyChanged(KeyValueRevision(2)))
+        #expect(keys.apply(delete(lock, .unchangedSince(KeyValueRevision(2)))) == .keyChanged(KeyValueRevision(3)))
     }
 
     @Test func keysAndBytesAreBounded() {
         var keys = KeyValueStore()
-        for number in 0..<KeyValueStore.Limit.keys { _ = keys.apply(put(KeyName("k\(number)")!, [])) }
+        for number in 0..<KeyValueStore.Limit.keys { _ = keys.apply(put(KeyValueKey("k\(number)")!, [])) }
         let full = keys
-        let refusal = CommandOutcome.refused(.tooMany(what: "keys", limit: KeyValueStore.Limit.keys))
+        let refusal = StateCommandOutcome.refused(.tooMany(what: "keys", limit: KeyValueStore.Limit.keys))
         #expect(keys.apply(put(lock, [1])) == refusal)
         #expect(keys == full)
-        #expect(keys.apply(put(KeyName("k7")!, [1])) == .keyChanged(full.revision.next))
+        #expect(keys.apply(put(KeyValueKey("k7")!, [1])) == .keyChanged(full.revision.next))
 
         var large = KeyValueStore()
         let value = [UInt8](repeating: 7, count: KeyValueStore.Limit.valueBytes)
-        var outcome = CommandOutcome.applied
+        var outcome = StateCommandOutcome.applied
         var count = 0
         while count < KeyValueStore.Limit.keys {
-            outcome = large.apply(put(KeyName("k\(count)")!, value))
+            outcome = large.apply(put(KeyValueKey("k\(count)")!, value))
             if case .refused = outcome { break }
             count += 1
         }
@@ -67,25 +67,25 @@ import Testing
         #expect(
             large.bytes > KeyValueStore.Limit.totalBytes - KeyValueStore.Limit.valueBytes
                 - KeyValueStore.Limit.nameBytes)
-        #expect(large.apply(put(KeyName("k0")!, value)) == .keyChanged(large.revision))
+        #expect(large.apply(put(KeyValueKey("k0")!, value)) == .keyChanged(large.revision))
     }
 
     @Test(arguments: ["a", "deploy/lock", "A-Z_0.9", "a..b/.c", String(repeating: "k", count: 128)])
-    func acceptsValidNames(text: String) { #expect(KeyName(text)?.text == text) }
+    func acceptsValidNames(text: String) { #expect(KeyValueKey(text)?.text == text) }
 
     @Test(arguments: [
         "", "/", "/a", "a/", "a//b", ".", "..", "a/../b", "a b", "a?b", "a%2fb", "\u{e9}", "a\n",
         String(repeating: "k", count: 129),
     ])
-    func rejectsInvalidNames(text: String) { #expect(KeyName(text) == nil) }
+    func rejectsInvalidNames(text: String) { #expect(KeyValueKey(text) == nil) }
 
     @Test func listingIsByPrefixAndInOrder() {
         var keys = KeyValueStore()
-        for name in ["b/2", "a", "b/1", "c"] { _ = keys.apply(put(KeyName(name)!, [])) }
+        for name in ["b/2", "a", "b/1", "c"] { _ = keys.apply(put(KeyValueKey(name)!, [])) }
         #expect(keys.listing(prefix: "b/").entries.map(\.key.text) == ["b/1", "b/2"])
         #expect(keys.listing(prefix: "").entries.count == 4)
         #expect(keys.listing(prefix: "x").entries.isEmpty)
-        #expect(keys.listing(prefix: "").revision == KeyRevision(4))
+        #expect(keys.listing(prefix: "").revision == KeyValueRevision(4))
     }
 }
 
@@ -93,11 +93,11 @@ import Testing
     private let timestamp = WallTime(millisecondsSince1970: 1_000)
 
     private var changes: [ReplicatedState.Change] {
-        let lock = KeyName("deploy/lock")!
-        let conditions: [KeyChange.Condition] = [.any, .absent, .present, .unchangedSince(KeyRevision(3))]
+        let lock = KeyValueKey("deploy/lock")!
+        let conditions: [KeyValueChange.Condition] = [.any, .absent, .present, .unchangedSince(KeyValueRevision(3))]
         return conditions.flatMap { condition in
             [[UInt8](), [1, 2, 3], nil].map { value in
-                .key(KeyChange(key: lock, value: value, condition: condition, at: timestamp))
+                .key(KeyValueChange(key: lock, value: value, condition: condition, at: timestamp))
             }
         } + [.cluster(.removeHealthReports(of: [], at: timestamp))]
     }
@@ -120,7 +120,7 @@ import Testing
     @Test func snapshotHoldsBothParts() throws {
         var state = ReplicatedState()
         for change in changes { _ = state.apply(change) }
-        let last = KeyChange(key: KeyName("flag")!, value: [9], condition: .any, at: timestamp)
+        let last = KeyValueChange(key: KeyValueKey("flag")!, value: [9], condition: .any, at: timestamp)
         #expect(state.apply(.key(last)) == .keyChanged(state.keys.revision))
         let restored = try ReplicatedState(decoding: state.encoded())
         #expect(restored == state)

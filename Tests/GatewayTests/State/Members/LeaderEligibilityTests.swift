@@ -16,24 +16,24 @@ private func cluster(_ nodes: NodeCapabilities?..., hasAddresses: Bool = true) -
     return LeaderEligibility(known, level: 2, hasAddresses: hasAddresses)
 }
 
-private func state(_ requests: MemberChange.Request...) -> ClusterState {
+private func state(_ requests: MemberChangeCommand.Request...) -> ClusterState {
     var state = ClusterState()
     let time = WallTime(millisecondsSince1970: 0)
     for id in [one, two, three] {
         let record = MemberRecord(id: id, name: "gw\(id)", raft: "10.0.0.\(id):1", admin: "10.0.0.\(id):2", version: "")
         _ = state.apply(.describeMember(record, at: time))
     }
-    for request in requests { _ = state.apply(.changeMember(MemberChange(request, author: "eva", at: time))) }
+    for request in requests { _ = state.apply(.changeMember(MemberChangeCommand(request, author: "eva", at: time))) }
     return state
 }
 
 /// Returns the Raft status of node 1.
 private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreStatus {
-    let recovered = RecoveredState(initialMembership: Membership(voters: [one, two, three]))
+    let recovered = RecoveredRaftState(initialMembership: Membership(voters: [one, two, three]))
     var status = Raft(RaftSettings(id: one, seed: 1), recovered: recovered, at: .zero).status
     (status.leader, status.role) = (leader, leader == one ? .leader : .follower)
     status.peers = zip([two, three], matched).map {
-        PeerStatus(id: $0, matched: LogIndex($1), lastContact: .zero, isReceivingSnapshot: false)
+        PeerReplicationStatus(id: $0, matched: LogIndex($1), lastContact: .zero, isReceivingSnapshot: false)
     }
     return status
 }
@@ -105,8 +105,8 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
 
     @Test(arguments: [witness, outdated])
     func plannedHandoverSkipsIneligibleNode(second: NodeCapabilities) {
-        func step(_ state: ClusterState, able: Set<NodeID> = [two, three]) -> MembershipStep? {
-            MembershipStep.next(
+        func step(_ state: ClusterState, able: Set<NodeID> = [two, three]) -> MembershipReconcileStep? {
+            MembershipReconcileStep.next(
                 for: state, leader: raft(), reachable: able, eligibility: cluster(gateway, second, gateway))
         }
         #expect(step(state(.drain(one))) == .handOver(to: three))

@@ -14,21 +14,21 @@ private func record(_ number: UInt64) -> MemberRecord {
         id: id(number), name: "gw\(number)", raft: "10.0.0.\(number):1", admin: "10.0.0.\(number):2", version: "")
 }
 
-private func state(_ requests: MemberChange.Request...) -> ClusterState {
+private func state(_ requests: MemberChangeCommand.Request...) -> ClusterState {
     var state = ClusterState()
     for number in UInt64(1)...3 { _ = state.apply(.describeMember(record(number), at: timestamp)) }
-    for request in requests { _ = state.apply(.changeMember(MemberChange(request, author: "eva", at: timestamp))) }
+    for request in requests { _ = state.apply(.changeMember(MemberChangeCommand(request, author: "eva", at: timestamp))) }
     return state
 }
 
 /// Returns the status of node 1 as the leader of `membership`, derived from a real Raft core.
 private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -> RaftCoreStatus {
     let core = Raft(
-        RaftSettings(id: id(1), seed: 1), recovered: RecoveredState(initialMembership: membership), at: .zero)
+        RaftSettings(id: id(1), seed: 1), recovered: RecoveredRaftState(initialMembership: membership), at: .zero)
     var status = core.status
     status.role = .leader
     status.peers = membership.allMembers.filter { $0 != id(1) }.map {
-        PeerStatus(
+        PeerReplicationStatus(
             id: $0, matched: LogIndex(matched[$0.number] ?? 0), lastContact: .zero, isReceivingSnapshot: false)
     }
     return status
@@ -37,8 +37,8 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
 @Suite struct MembershipStepTests {
     private let three = Membership(voters: [id(1), id(2), id(3)])
 
-    private func next(_ state: ClusterState, _ status: RaftCoreStatus, able: [UInt64] = [2, 3, 4]) -> MembershipStep? {
-        MembershipStep.next(for: state, leader: status, reachable: Set(able.map(id)), eligibility: LeaderEligibility())
+    private func next(_ state: ClusterState, _ status: RaftCoreStatus, able: [UInt64] = [2, 3, 4]) -> MembershipReconcileStep? {
+        MembershipReconcileStep.next(for: state, leader: status, reachable: Set(able.map(id)), eligibility: LeaderEligibility())
     }
 
     @Test func drainedLeaderHandsOverToMostUpToDateEligibleNode() {
@@ -113,9 +113,9 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
 }
 
 @Suite struct MemberRequestTests {
-    private func apply(_ request: MemberChange.Request, to state: ClusterState) -> CommandOutcome {
+    private func apply(_ request: MemberChangeCommand.Request, to state: ClusterState) -> StateCommandOutcome {
         var state = state
-        return state.apply(.changeMember(MemberChange(request, author: "eva", at: timestamp)))
+        return state.apply(.changeMember(MemberChangeCommand(request, author: "eva", at: timestamp)))
     }
 
     @Test func rejectsInvalidRequests() {
@@ -140,7 +140,7 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
         #expect(apply(.drain(id(2)), to: drained) == .unchanged)
         #expect(apply(.undrain(id(3)), to: drained) == .unchanged)
         #expect((try? ClusterState(decoding: drained.encoded())) == drained)
-        #expect(drained.apply(.changeMember(MemberChange(.remove(id(2)), author: "eva", at: timestamp))) == .applied)
+        #expect(drained.apply(.changeMember(MemberChangeCommand(.remove(id(2)), author: "eva", at: timestamp))) == .applied)
         #expect(drained.drained.isEmpty)
         #expect(apply(.drain(id(2)), to: drained) == .refused(.member(.previouslyRemoved(id(2)))))
     }
@@ -149,7 +149,7 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
         var removed = state(.remove(id(2)))
         #expect(removed.apply(.cleanUpMembers([id(2), id(3)], at: timestamp)) == .applied)
         #expect(removed.members.keys.sorted() == [id(1), id(3)])
-        let refusal = CommandOutcome.refused(.member(.previouslyRemoved(id(2))))
+        let refusal = StateCommandOutcome.refused(.member(.previouslyRemoved(id(2))))
         #expect(apply(.add(record(2), votes: true), to: removed) == refusal)
         #expect(apply(.promote(id(2)), to: removed) == refusal)
         #expect(removed.apply(.describeMember(record(2), at: timestamp)) == refusal)

@@ -27,19 +27,19 @@ import VirtualIP
 
     /// For each kind of sample, a function that decodes the bytes and encodes them again.
     private static let formats: [String: @Sendable ([UInt8]) throws -> [UInt8]] = [
-        "command": { try ClusterCommand(decoding: $0).encoded() },
+        "command": { try ClusterStateCommand(decoding: $0).encoded() },
         "change": { try ReplicatedState.Change(decoding: $0).encoded() },
         "state": { try ReplicatedState(decoding: $0).encoded() },
         "report": { try NodeReport(decoding: $0).encoded() },
-        "note": { try MigrationMessage(decoding: $0).encoded() },
-        "records": { try ConnectionRecordBatch(decoding: $0).encoded() },
-        "legacy": { try OrphanList(decoding: $0).encoded() },
-        "order": { try GuardCommand(decoding: $0).encoded() },
-        "guard-report": { try GuardReport(decoding: $0).encoded() },
+        "note": { try ConnectionMigrationMessage(decoding: $0).encoded() },
+        "records": { try ConnectionRebuildRecordBatch(decoding: $0).encoded() },
+        "legacy": { try OrphanConnectionList(decoding: $0).encoded() },
+        "order": { try MessageToVirtualIPGuard(decoding: $0).encoded() },
+        "guard-report": { try MessageFromVirtualIPGuard(decoding: $0).encoded() },
         "upgrade": { try UpgradeMessage(decoding: $0).encoded() },
         "notice": { bytes in
-            let key = NoticeSigningKey(first: 1, second: 2)
-            return try #require(AddressReleaseNotice(bytes) { _ in key }).encoded(key: key)
+            let key = ReleaseNoticeSigningKey(first: 1, second: 2)
+            return try #require(VirtualIPReleaseNotice(bytes) { _ in key }).encoded(key: key)
         },
         "frame": { bytes in
             var parser = PeerFrameParser()
@@ -58,7 +58,7 @@ import VirtualIP
 
     @Test func releasedStateKeepsItsMeaning() throws {
         let state = try ReplicatedState(decoding: try #require(Self.samples.first { $0.kind == "state" }?.bytes))
-        #expect(state.keys.records[KeyName("deploy/lock")!]?.value == [1, 2, 0xff])
+        #expect(state.keys.records[KeyValueKey("deploy/lock")!]?.value == [1, 2, 0xff])
         #expect(state.cluster.configuration?.source == "{}")
         #expect(state.cluster.history.first?.author == "eva")
         #expect(state.cluster.level == .released)
@@ -68,9 +68,9 @@ import VirtualIP
     @Test func replaysReleasedLog() throws {
         let directory = try ReleasedFiles.unpack("cluster.tar.xz")
         defer { _ = try? ChildProcess("/bin/rm", ["-r", directory]).wait() }
-        var recovered = NodeStorage<FileSystem>.Recovered()
+        var recovered = NodeStorage<PosixFileSystem>.Recovered()
         _ = try NodeStorage.open(
-            "\(directory)/data/gw1", disk: FileSystem(),
+            "\(directory)/data/gw1", disk: PosixFileSystem(),
             owner: .init(cluster: "three-node", node: NodeID(1), newIncarnation: 1, created: "now"), options: .init(),
             into: &recovered)
         var state = ReplicatedState()
@@ -80,7 +80,7 @@ import VirtualIP
         }
         let expectedSource = try readFile(ReleasedFiles.path("config-shown.json5"), limit: 1 << 20)
         #expect(state.cluster.configuration.map { Array($0.source.utf8) } == expectedSource)
-        #expect(state.keys.records[KeyName("flags/checkout")!]?.value == Array("on".utf8))
+        #expect(state.keys.records[KeyValueKey("flags/checkout")!]?.value == Array("on".utf8))
         #expect(state.cluster.backends.values.count { $0.mode == .draining } == 1)
     }
 }

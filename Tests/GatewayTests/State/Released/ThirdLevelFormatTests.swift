@@ -6,7 +6,7 @@ import Testing
 /// Checks the formats that version 0.2.0 introduced, byte for byte.
 @Suite struct ThirdLevelFormatTests {
     @Test func encodesRaiseLevelCommandAndResultingState() throws {
-        let command = ClusterCommand.raiseLevel(.third, author: "a", at: WallTime(millisecondsSince1970: 7))
+        let command = ClusterStateCommand.raiseLevel(.third, author: "a", at: WallTime(millisecondsSince1970: 7))
         #expect(command.encoded() == [5, 18, 3, 1, 0, 0, 0, 97, 7, 0, 0, 0, 0, 0, 0, 0])
         var state = ClusterState()
         _ = state.apply(command)
@@ -22,9 +22,9 @@ import Testing
         let directory = try ReleasedFiles.unpack("cluster.tar.xz")
         defer { _ = try? ChildProcess("/bin/rm", ["-r", directory]).wait() }
         func commit() throws -> LogPosition? {
-            var recovered = NodeStorage<FileSystem>.Recovered()
+            var recovered = NodeStorage<PosixFileSystem>.Recovered()
             _ = try NodeStorage.open(
-                "\(directory)/data/gw1", disk: FileSystem(),
+                "\(directory)/data/gw1", disk: PosixFileSystem(),
                 owner: .init(cluster: "three-node", node: NodeID(1), newIncarnation: 1, created: "now"),
                 into: &recovered)
             return recovered.commit

@@ -6,7 +6,7 @@ private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!
 
 @Suite struct AddressOwnershipTrackerTests {
     @Test func reportsNewlyGainedAddresses() {
-        var tracker = AddressOwnershipTracker()
+        var tracker = VirtualIPOwnershipTracker()
         #expect(tracker.setHeld([first]) == [first])
         #expect(tracker.setHeld([first, second]) == [second])
         #expect(tracker.setHeld([second]) == [])
@@ -16,7 +16,7 @@ private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!
 
     /// Connections are dropped only once, and not before another node holds the address.
     @Test func lostAddressIsConcededOnce() {
-        var tracker = AddressOwnershipTracker()
+        var tracker = VirtualIPOwnershipTracker()
         _ = tracker.setHeld([first, second])
         #expect(tracker.concede([first]) == [], "it is here")
         _ = tracker.setHeld([second])
@@ -26,7 +26,7 @@ private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!
     }
 
     @Test func regainedAddressIsNotConceded() {
-        var tracker = AddressOwnershipTracker()
+        var tracker = VirtualIPOwnershipTracker()
         _ = tracker.setHeld([first, second])
         _ = tracker.setHeld([])
         _ = tracker.setHeld([first])

@@ -4,8 +4,8 @@ import VirtualIP
 
 private let service = IPAddress("10.0.0.100")!
 
-private func record(_ number: UInt16, timestamp: UInt32? = nil) -> ConnectionRecord {
-    ConnectionRecord(
+private func record(_ number: UInt16, timestamp: UInt32? = nil) -> ConnectionRebuildRecord {
+    ConnectionRebuildRecord(
         slot: UInt32(number), local: SocketAddress(ip: service, port: 80),
         peer: SocketAddress(ip: IPAddress("192.0.2.7")!, port: number),
         idleState: .init(
@@ -16,23 +16,23 @@ private func record(_ number: UInt16, timestamp: UInt32? = nil) -> ConnectionRec
             sendSequence: .max - 2, receiveSequence: .max - 4))
 }
 
-private func busy(_ number: UInt16) -> ConnectionRecord {
+private func busy(_ number: UInt16) -> ConnectionRebuildRecord {
     var record = record(number)
     record.idleState = nil
     return record
 }
 
-extension ConnectionRecord {
+extension ConnectionRebuildRecord {
     fileprivate var sendSequence: UInt32 { idleState?.sendSequence ?? 0 }
     fileprivate var receiveSequence: UInt32 { idleState?.receiveSequence ?? 0 }
 }
 
 private func response(
-    _ record: ConnectionRecord, extraSent: Int32 = 0, extraReceived: Int32 = 0,
-    flags: TCPSegment.Flags = .acknowledgement,
-    timestamps: TCPSegment.Timestamps? = nil, payload: Int = 0
-) -> TCPSegment {
-    TCPSegment(
+    _ record: ConnectionRebuildRecord, extraSent: Int32 = 0, extraReceived: Int32 = 0,
+    flags: TCPSegmentHeader.Flags = .acknowledgement,
+    timestamps: TCPSegmentHeader.Timestamps? = nil, payload: Int = 0
+) -> TCPSegmentHeader {
+    TCPSegmentHeader(
         from: record.peer.port, to: 80, sequence: record.receiveSequence &+ UInt32(bitPattern: extraSent),
         acknowledgement: record.sendSequence &+ UInt32(bitPattern: extraReceived), flags: flags, window: 500,
         timestamps: timestamps, payloadLength: payload)
@@ -41,15 +41,15 @@ private func response(
 @Suite struct ConnectionRebuildTests {
     private let start = Instant.zero + .seconds(100)
 
-    private func deliver(_ rebuild: inout ConnectionRebuild, _ segment: TCPSegment, of record: ConnectionRecord)
-        -> ConnectionRebuild.Action?
+    private func deliver(_ rebuild: inout ConnectionRebuildStateMachine, _ segment: TCPSegmentHeader, of record: ConnectionRebuildRecord)
+        -> ConnectionRebuildStateMachine.Action?
     {
         rebuild.handleSegment(segment, at: record.local.ip, from: record.peer.ip)
     }
 
     @Test func clientThatMatchesItsRecordIsRestored() {
         let one = record(1, timestamp: 50)
-        var rebuild = ConnectionRebuild([one], at: start)
+        var rebuild = ConnectionRebuildStateMachine([one], at: start)
         #expect(rebuild.turn(at: start) == [.probe(one)])
         let action = deliver(&rebuild, response(one, timestamps: .init(value: 9, echo: 777)), of: one)
         guard case .restore(let image, unacknowledged: 0) = action else {
@@ -68,7 +68,7 @@ private func response(
 
     @Test func clientThatSentMoreIsRestoredAwaitingRetransmission() {
         let one = record(1)
-        var rebuild = ConnectionRebuild([one], at: start)
+        var rebuild = ConnectionRebuildStateMachine([one], at: start)
         _ = rebuild.turn(at: start)
         #expect(
             deliver(&rebuild, response(one, extraSent: 30, payload: 20), of: one) == nil, "says nothing of the rest")
@@ -80,12 +80,12 @@ private func response(
 
     /// Restoring in any of these cases would lose bytes or process them twice.
     @Test(arguments: [
-        (0, 1), (0, -1), (50, 1), (-1, 0), (RetransmittedRequest.maxBytes + 1, 0), (Int(Int32.max), 0),
+        (0, 1), (0, -1), (50, 1), (-1, 0), (RetransmittedRequestCheck.maxBytes + 1, 0), (Int(Int32.max), 0),
         (Int(Int32.min), 0),
     ])
     func clientWithMismatchedSequenceNumbersIsReset(extraSent: Int, extraReceived: Int) {
         let one = record(1)
-        var rebuild = ConnectionRebuild([one], at: start)
+        var rebuild = ConnectionRebuildStateMachine([one], at: start)
         _ = rebuild.turn(at: start)
         #expect(
             deliver(&rebuild, response(one, extraSent: Int32(extraSent), extraReceived: Int32(extraReceived)), of: one)
@@ -96,13 +96,13 @@ private func response(
 
     @Test func busyConnectionsAreReset() {
         let (first, second) = (busy(1), busy(2))
-        var alone = ConnectionRebuild([first, second], at: start)
+        var alone = ConnectionRebuildStateMachine([first, second], at: start)
         #expect(alone.turn(at: start) == [.allowResets(ending: [first, second])])
         #expect(alone.isFinished && alone.outcome.ended == 2)
         #expect(deliver(&alone, response(first), of: first) == nil)
 
         let idle = record(3)
-        var mixed = ConnectionRebuild([first, idle], at: start)
+        var mixed = ConnectionRebuildStateMachine([first, idle], at: start)
         #expect(mixed.turn(at: start) == [.probe(idle)])
         #expect(deliver(&mixed, response(first), of: first) == nil, "nobody asked")
         #expect(deliver(&mixed, response(idle), of: idle) != nil)
@@ -112,7 +112,7 @@ private func response(
 
     @Test func missingTimestampOrFINCausesAReset() {
         let records = [record(1, timestamp: 5), record(2)]
-        var rebuild = ConnectionRebuild(records, at: start)
+        var rebuild = ConnectionRebuildStateMachine(records, at: start)
         _ = rebuild.turn(at: start)
         #expect(deliver(&rebuild, response(records[0]), of: records[0]) == nil)
         #expect(deliver(&rebuild, response(records[1], flags: [.acknowledgement, .fin]), of: records[1]) == nil)
@@ -122,7 +122,7 @@ private func response(
 
     @Test func clientWithoutTheConnectionIsLeftAlone() {
         let records = [record(1), record(2)]
-        var rebuild = ConnectionRebuild(records, at: start)
+        var rebuild = ConnectionRebuildStateMachine(records, at: start)
         _ = rebuild.turn(at: start)
         #expect(deliver(&rebuild, response(records[0], flags: [.acknowledgement, .reset]), of: records[0]) == nil)
         #expect(deliver(&rebuild, response(records[1], flags: .syn), of: records[1]) == nil)
@@ -132,12 +132,12 @@ private func response(
 
     @Test func silentClientIsProbedAgainAndThenReset() {
         let one = record(1)
-        var rebuild = ConnectionRebuild([one], at: start)
+        var rebuild = ConnectionRebuildStateMachine([one], at: start)
         var now = start
-        for _ in 0..<ConnectionRebuild.Limit.maxProbes {
+        for _ in 0..<ConnectionRebuildStateMachine.Limit.maxProbes {
             #expect(rebuild.turn(at: now) == [.probe(one)])
-            #expect(rebuild.nextDeadline == now + ConnectionRebuild.Limit.probeTimeout)
-            now = now + ConnectionRebuild.Limit.probeTimeout
+            #expect(rebuild.nextDeadline == now + ConnectionRebuildStateMachine.Limit.probeTimeout)
+            now = now + ConnectionRebuildStateMachine.Limit.probeTimeout
         }
         #expect(rebuild.turn(at: now) == [.allowResets(ending: [one])])
         #expect(rebuild.outcome.ended == 1)
@@ -146,7 +146,7 @@ private func response(
 
     @Test func unsolicitedAndDuplicateResponsesAreIgnored() {
         let one = record(1)
-        var rebuild = ConnectionRebuild([one], at: start)
+        var rebuild = ConnectionRebuildStateMachine([one], at: start)
         #expect(deliver(&rebuild, response(one), of: one) == nil)
         _ = rebuild.turn(at: start)
         #expect(deliver(&rebuild, response(one), of: one) != nil)
@@ -161,13 +161,13 @@ private func response(
         var random = RandomSource(seed: seed)
         let count = 1 + random.below(600)
         let records = (0..<count).map { random.below(8) == 0 ? busy(UInt16($0 + 1)) : record(UInt16($0 + 1)) }
-        var rebuild = ConnectionRebuild(records, at: start)
+        var rebuild = ConnectionRebuildStateMachine(records, at: start)
         var now = start
-        var restored: Set<ConnectionRecord.Flow> = []
-        var ended: Set<ConnectionRecord.Flow> = []
+        var restored: Set<ConnectionRebuildRecord.Flow> = []
+        var ended: Set<ConnectionRebuildRecord.Flow> = []
         while !rebuild.isFinished {
             let actions = rebuild.turn(at: now)
-            #expect(actions.count <= max(2 * Int(count) + 1, ConnectionRebuild.Limit.burstSize))
+            #expect(actions.count <= max(2 * Int(count) + 1, ConnectionRebuildStateMachine.Limit.burstSize))
             for action in actions {
                 switch action {
                 case .probe(let record): #expect(record.idleState != nil, "seed \(seed)")
@@ -179,7 +179,7 @@ private func response(
                 let one = records[Int(random.below(count))]
                 let extraSent = random.below(2) == 0 ? 0 : Int32(bitPattern: random.below(.max))
                 let extraReceived = random.below(2) == 0 ? 0 : Int32(random.below(3)) - 1
-                let flags = TCPSegment.Flags(rawValue: random.below(3) == 0 ? UInt8(random.below(32)) : 0x10)
+                let flags = TCPSegmentHeader.Flags(rawValue: random.below(3) == 0 ? UInt8(random.below(32)) : 0x10)
                 let segment = response(
                     one, extraSent: extraSent, extraReceived: extraReceived, flags: flags, payload: Int(random.below(2))
                 )
@@ -209,7 +209,7 @@ private func response(
         "", "P", "POST / HTTP/1.1\r\nHost: a\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r",
     ])
     func idempotentOrIncompleteRequestIsSafe(_ text: String) {
-        #expect(RetransmittedRequest.isSafeToProcess(Array(text.utf8)))
+        #expect(RetransmittedRequestCheck.isSafeToProcess(Array(text.utf8)))
     }
 
     @Test(arguments: [
@@ -220,5 +220,5 @@ private func response(
         "GET / HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r\nG",
         "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nab",
     ])
-    func otherRequestsAreUnsafe(_ text: String) { #expect(!RetransmittedRequest.isSafeToProcess(Array(text.utf8))) }
+    func otherRequestsAreUnsafe(_ text: String) { #expect(!RetransmittedRequestCheck.isSafeToProcess(Array(text.utf8))) }
 }

@@ -6,9 +6,9 @@ import VirtualIP
 private let ipv4 = IPAddress("10.0.0.100")!
 private let ipv6 = IPAddress("fd00::100")!
 
-private func record(_ slot: UInt32, to address: IPAddress = ipv4, send: UInt32 = 1) -> ConnectionRecord {
+private func record(_ slot: UInt32, to address: IPAddress = ipv4, send: UInt32 = 1) -> ConnectionRebuildRecord {
     let peer = address.isIPv4 ? IPAddress("192.0.2.7")! : IPAddress("fd00::9")!
-    return ConnectionRecord(
+    return ConnectionRebuildRecord(
         slot: slot, local: SocketAddress(ip: address, port: 80),
         peer: SocketAddress(ip: peer, port: UInt16(slot % 60_000)),
         idleState: .init(
@@ -18,7 +18,7 @@ private func record(_ slot: UInt32, to address: IPAddress = ipv4, send: UInt32 =
             sendSequence: send, receiveSequence: .max))
 }
 
-private func busy(_ slot: UInt32) -> ConnectionRecord {
+private func busy(_ slot: UInt32) -> ConnectionRebuildRecord {
     var record = record(slot)
     record.idleState = nil
     return record
@@ -28,7 +28,7 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
     private let start = Instant.zero + .seconds(100)
 
     @Test func latestRecordForASlotWins() {
-        var table = ConnectionRecordTable()
+        var table = ConnectionRebuildRecordTable()
         #expect(table.insert([record(1), record(2)], from: NodeID(1), at: start) == 0)
         #expect(table.insert([record(1, send: 5)], from: NodeID(1), at: start + .seconds(1)) == 0)
         #expect(table.count == 2 && table.addresses == [ipv4])
@@ -38,7 +38,7 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
     }
 
     @Test func latestRecordAcrossNodesWins() {
-        var table = ConnectionRecordTable()
+        var table = ConnectionRebuildRecordTable()
         _ = table.insert([record(1, send: 9)], from: NodeID(2), at: start + .seconds(1))
         _ = table.insert([record(1)], from: NodeID(1), at: start)
         #expect(table.takeRecords(for: [ipv4], at: start + .seconds(2)).records == [record(1, send: 9)])
@@ -46,7 +46,7 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
 
     /// The latest record of each connection decides whether it counts as idle.
     @Test func countsRebuildableConnections() {
-        var table = ConnectionRecordTable()
+        var table = ConnectionRebuildRecordTable()
         _ = table.insert([record(1), busy(2), record(3, to: ipv6)], from: NodeID(1), at: start)
         _ = table.insert([record(4)], from: NodeID(2), at: start)
         #expect(table.count == 4 && table.idleCount == 3)
@@ -61,28 +61,28 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
         _ = table.insert([record(5), record(6, to: ipv6)], from: NodeID(1), at: start)
         _ = table.takeRecords(for: [ipv4], at: start)
         #expect(table.count == 1 && table.idleCount == 1)
-        _ = table.insert([], from: NodeID(1), at: start + ConnectionRecordTable.lifetime)
+        _ = table.insert([], from: NodeID(1), at: start + ConnectionRebuildRecordTable.lifetime)
         #expect(table.count == 0 && table.idleCount == 0)
     }
 
     @Test func takesOnlyRecordsForTheGivenAddresses() {
-        var table = ConnectionRecordTable()
+        var table = ConnectionRebuildRecordTable()
         _ = table.insert([record(1), record(2, to: ipv6)], from: NodeID(1), at: start)
         #expect(table.takeRecords(for: [ipv6], at: start).records == [record(2, to: ipv6)])
         #expect(table.count == 1)
     }
 
     @Test func recordsExpireUnlessRenewed() {
-        var table = ConnectionRecordTable()
+        var table = ConnectionRebuildRecordTable()
         _ = table.insert([record(1)], from: NodeID(1), at: start)
-        let later = start + ConnectionRecordTable.lifetime
+        let later = start + ConnectionRebuildRecordTable.lifetime
         #expect(table.insert([record(2)], from: NodeID(1), at: later) == 0)
         #expect(table.count == 1)
-        #expect(table.takeRecords(for: [ipv4], at: later + ConnectionRecordTable.lifetime).records == [])
+        #expect(table.takeRecords(for: [ipv4], at: later + ConnectionRebuildRecordTable.lifetime).records == [])
     }
 
     @Test func removesAllRecordsForAMovedAddress() {
-        var table = ConnectionRecordTable()
+        var table = ConnectionRebuildRecordTable()
         _ = table.insert([record(1), record(2, to: ipv6)], from: NodeID(1), at: start)
         // Node 2 held the address before node 1.
         _ = table.insert([record(1), record(3)], from: NodeID(2), at: start)
@@ -91,7 +91,7 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
     }
 
     @Test func orphanedRecordsAreReturnedSeparately() {
-        var table = ConnectionRecordTable()
+        var table = ConnectionRebuildRecordTable()
         _ = table.insert([record(1), record(3)], from: NodeID(1), at: start)
         _ = table.insert([record(2)], from: NodeID(2), at: start)
         table.markOrphaned(from: NodeID(1))
@@ -104,40 +104,40 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
     }
 
     @Test func memoryIsBounded() {
-        var table = ConnectionRecordTable()
-        let all = (0..<UInt32(ConnectionRecordTable.capacity)).map { record($0) }
+        var table = ConnectionRebuildRecordTable()
+        let all = (0..<UInt32(ConnectionRebuildRecordTable.capacity)).map { record($0) }
         #expect(table.insert(all, from: NodeID(1), at: start) == 0)
         #expect(table.insert([record(1), record(2)], from: NodeID(2), at: start) == 2)
         #expect(table.insert([record(7, send: 3)], from: NodeID(1), at: start) == 0, "in place of another")
-        #expect(table.count == ConnectionRecordTable.capacity)
+        #expect(table.count == ConnectionRebuildRecordTable.capacity)
     }
 }
 
 @Suite struct ConnectionRecordTests {
-    private let records = ConnectionRecordBatch((0..<30).map { record($0, to: $0 % 2 == 0 ? ipv4 : ipv6) } + [busy(31)])
+    private let records = ConnectionRebuildRecordBatch((0..<30).map { record($0, to: $0 % 2 == 0 ? ipv4 : ipv6) } + [busy(31)])
 
     @Test func roundTripsAndFitsInOneMessage() throws {
-        #expect(try ConnectionRecordBatch(decoding: records.encoded()) == records)
-        let many = ConnectionRecordBatch((0..<UInt32(ConnectionRecordBatch.maxRecords)).map { record($0) })
-        let message = MigrationMessage.shared(many.encoded())
+        #expect(try ConnectionRebuildRecordBatch(decoding: records.encoded()) == records)
+        let many = ConnectionRebuildRecordBatch((0..<UInt32(ConnectionRebuildRecordBatch.maxRecords)).map { record($0) })
+        let message = ConnectionMigrationMessage.shared(many.encoded())
         #expect(message.encoded().count <= 1 << 20)
-        guard case .shared(let bytes) = try MigrationMessage(decoding: message.encoded()) else {
+        guard case .shared(let bytes) = try ConnectionMigrationMessage(decoding: message.encoded()) else {
             Issue.record("another note")
             return
         }
-        #expect(try ConnectionRecordBatch(decoding: bytes) == many)
+        #expect(try ConnectionRebuildRecordBatch(decoding: bytes) == many)
     }
 
     @Test func malformedBatchesAreRejected() throws {
         let bytes = records.encoded()
         for length in 0..<bytes.count {
             #expect(throws: BinaryDecodingError.self) {
-                try ConnectionRecordBatch(decoding: Array(bytes.prefix(length)))
+                try ConnectionRebuildRecordBatch(decoding: Array(bytes.prefix(length)))
             }
         }
-        #expect(throws: BinaryDecodingError.self) { try ConnectionRecordBatch(decoding: bytes + [0]) }
-        let tooMany = ConnectionRecordBatch((0...UInt32(ConnectionRecordBatch.maxRecords)).map { record($0) })
-        #expect(throws: BinaryDecodingError.self) { try ConnectionRecordBatch(decoding: tooMany.encoded()) }
+        #expect(throws: BinaryDecodingError.self) { try ConnectionRebuildRecordBatch(decoding: bytes + [0]) }
+        let tooMany = ConnectionRebuildRecordBatch((0...UInt32(ConnectionRebuildRecordBatch.maxRecords)).map { record($0) })
+        #expect(throws: BinaryDecodingError.self) { try ConnectionRebuildRecordBatch(decoding: tooMany.encoded()) }
     }
 
     @Test(arguments: UInt64(1)...300)
@@ -145,7 +145,7 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
         var random = RandomSource(seed: seed)
         var bytes = records.encoded()
         for _ in 0..<4 { bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(random.below(256)) }
-        guard let decoded = try? ConnectionRecordBatch(decoding: bytes) else { return }
+        guard let decoded = try? ConnectionRebuildRecordBatch(decoding: bytes) else { return }
         for record in decoded.records {
             #expect(record.local.ip.isIPv4 == record.peer.ip.isIPv4, "seed \(seed)")
             #expect((record.idleState?.options.windowScales?.sending ?? 0) <= 14, "seed \(seed)")
@@ -155,20 +155,20 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
 
 @Suite struct TCPSegmentTests {
     @Test func roundTrip() throws {
-        for timestamps in [nil, TCPSegment.Timestamps(value: 0x0102_0304, echo: .max)] {
-            let segment = TCPSegment(
+        for timestamps in [nil, TCPSegmentHeader.Timestamps(value: 0x0102_0304, echo: .max)] {
+            let segment = TCPSegmentHeader(
                 from: 80, to: 40_001, sequence: 0x8000_0001, acknowledgement: 7, flags: [.acknowledgement, .fin],
                 window: 9,
                 timestamps: timestamps, payloadLength: 3)
             let bytes = segment.encoded(from: ipv4, to: IPAddress("192.0.2.7")!)
-            #expect(TCPSegment(parsing: bytes[...], total: bytes.count) == segment)
+            #expect(TCPSegmentHeader(parsing: bytes[...], total: bytes.count) == segment)
         }
     }
 
     /// The checksum of data that includes a correct checksum is zero (RFC 1071).
     @Test(arguments: [ipv4, ipv6], 0...1)
     func checksumIsValid(_ address: IPAddress, payload: Int) {
-        let segment = TCPSegment(
+        let segment = TCPSegmentHeader(
             from: 80, to: 40_001, sequence: 0x8000_0001, acknowledgement: 7, window: 9, payloadLength: payload)
         let bytes = segment.encoded(from: address, to: address)
         let pseudoHeader = address.networkBytes + address.networkBytes + [0, 6, 0, UInt8(bytes.count)]
@@ -177,15 +177,15 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
 
     @Test func probeResendsOneAcknowledgedByte() {
         let one = record(10)
-        let probe = TCPSegment(probing: one)
+        let probe = TCPSegmentHeader(probing: one)
         #expect(probe.sequence == one.idleState.map { $0.sendSequence &- 1 } && probe.payloadLength == 1)
         #expect(probe.timestamps?.value == 10)
-        #expect(TCPSegment(probing: record(1)).timestamps == nil)
+        #expect(TCPSegmentHeader(probing: record(1)).timestamps == nil)
     }
 
     /// The client could mistake a payload byte with a guessed sequence number for real data.
     @Test func probeWithoutSequenceNumbersIsASYN() {
-        let probe = TCPSegment(probing: busy(10))
+        let probe = TCPSegmentHeader(probing: busy(10))
         #expect(probe.flags == .syn && probe.payloadLength == 0)
         #expect(probe.sourcePort == 80 && probe.destinationPort == 10)
     }
@@ -194,7 +194,7 @@ private func busy(_ slot: UInt32) -> ConnectionRecord {
     func arbitraryBytesDecodeSafely(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let bytes = (0..<random.below(80)).map { _ in UInt8(random.below(256)) }
-        guard let segment = TCPSegment(parsing: bytes[...], total: Int(random.below(1600))) else { return }
+        guard let segment = TCPSegmentHeader(parsing: bytes[...], total: Int(random.below(1600))) else { return }
         #expect(segment.payloadLength >= 0, "seed \(seed)")
     }
 }

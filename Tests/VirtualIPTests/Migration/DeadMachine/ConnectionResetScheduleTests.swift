@@ -2,9 +2,9 @@ import Posix
 import Testing
 import VirtualIP
 
-private func records(_ count: Int, to address: String = "10.0.0.100") -> [ConnectionRecord] {
+private func records(_ count: Int, to address: String = "10.0.0.100") -> [ConnectionRebuildRecord] {
     (0..<count).map {
-        ConnectionRecord(
+        ConnectionRebuildRecord(
             slot: UInt32($0), local: SocketAddress(ip: IPAddress(address)!, port: 80),
             peer: SocketAddress(ip: IPAddress("192.0.2.7")!, port: UInt16($0)), idleState: nil)
     }
@@ -81,7 +81,7 @@ private func records(_ count: Int, to address: String = "10.0.0.100") -> [Connec
         #expect(schedule.count == limit)
         schedule.add(records(1, to: "10.0.0.101"), at: start)
         #expect(schedule.count <= limit)
-        var last: ConnectionRecord?
+        var last: ConnectionRebuildRecord?
         while let now = schedule.nextDeadline, last == nil {
             last = schedule.turn(at: now).first { $0.local.ip == IPAddress("10.0.0.101") }
         }

@@ -26,7 +26,7 @@ import Waiting
         let endpoint = try gatewayStore.connect()
         let descriptors = endpoint.descriptors.map { dup($0) }
         guardStore = try GuardDescriptorStore(
-            channel: GuardChannel(owning: descriptors[0]),
+            channel: VirtualIPGuardChannel(owning: descriptors[0]),
             table: DescriptorStoreTable(memory: FileDescriptor(owning: descriptors[1])))
     }
 
@@ -37,7 +37,7 @@ import Waiting
         try send("the next one", connection)
         let server = connection.server.raw
         #expect(becomesTrue { clinux_consumed_bytes(server) == 9 })
-        let idle = guardStore.takeIdleConnections([Self.localIP]).idle
+        let idle = guardStore.takeIdleAndResetOthers([Self.localIP]).idle
         #expect(idle.count == 1)
         var bytes = [UInt8](repeating: 0, count: 100)
         let count = idle.first.map { recv($0, &bytes, bytes.count, 0) } ?? -1
@@ -52,7 +52,7 @@ import Waiting
         storeIdle(connection, at: 0, generation: 1)
         try send("the next one", connection)
         try readAtServer(count, connection)
-        #expect(guardStore.takeIdleConnections([Self.localIP]).idle == [])
+        #expect(guardStore.takeIdleAndResetOthers([Self.localIP]).idle == [])
         let wasReset = isReset(connection)
         #expect(wasReset)
     }
@@ -64,9 +64,9 @@ import Waiting
         try readAtServer("a request".utf8.count, connection)
         let ends = [connection.server.raw, connection.client.raw].compactMap(Socket.localAddress)
         try #require(ends.count == 2)
-        let (idle, all) = guardStore.takeIdleConnections([Self.localIP])
+        let (idle, all) = guardStore.takeIdleAndResetOthers([Self.localIP])
         #expect(idle == [])
-        #expect(all == [ConnectionRecord.Flow(local: ends[0], peer: ends[1])])
+        #expect(all == [ConnectionRebuildRecord.Flow(local: ends[0], peer: ends[1])])
     }
 
     /// This also applies between sending a response and the next scan for idle connections.
@@ -74,7 +74,7 @@ import Waiting
         let connection = try openConnection("a request")
         storeIdle(connection, at: 0, generation: 1)
         try readAtServer("a request".utf8.count, connection)
-        #expect(guardStore.takeIdleConnections([Self.localIP]).idle == [])
+        #expect(guardStore.takeIdleAndResetOthers([Self.localIP]).idle == [])
         let wasReset = isReset(connection)
         #expect(wasReset)
     }
@@ -84,7 +84,7 @@ import Waiting
         let connection = try openConnection("")
         storeIdle(connection, at: 0, generation: 1)
         gatewayStore.table.clear(0)
-        #expect(guardStore.takeIdleConnections([Self.localIP]).idle == [])
+        #expect(guardStore.takeIdleAndResetOthers([Self.localIP]).idle == [])
         try send("hello", connection)
         try readAtServer(5, connection)
     }
@@ -95,7 +95,7 @@ import Waiting
         storeIdle(previous, at: 0, generation: 1)
         let next = try openConnection("")
         gatewayStore.table.markIdle(0, generation: 2, consumed: 0)
-        #expect(guardStore.takeIdleConnections([Self.localIP]).idle == [])
+        #expect(guardStore.takeIdleAndResetOthers([Self.localIP]).idle == [])
         try send("hello", next)
         try readAtServer(5, next)
         withExtendedLifetime(previous.client.raw) {}

@@ -13,7 +13,7 @@ private func image(_ port: UInt16) -> TCPConnectionImage {
 }
 
 @Suite struct OrphanListTests {
-    private let list = OrphanList([image(1), image(2)], open: Set([1, 2, 3, 4].map { image($0).flow }))
+    private let list = OrphanConnectionList([image(1), image(2)], open: Set([1, 2, 3, 4].map { image($0).flow }))
 
     @Test func flowsThatAreNotResumedAreReset() {
         #expect(Set(list.ended.map(\.peer.port)) == [3, 4])
@@ -22,20 +22,20 @@ private func image(_ port: UInt16) -> TCPConnectionImage {
     }
 
     @Test func listOfEndedFlowsIsCapped() {
-        let many = (0...ConnectionRecordTable.capacity).map { number in
-            ConnectionRecord.Flow(
+        let many = (0...ConnectionRebuildRecordTable.capacity).map { number in
+            ConnectionRebuildRecord.Flow(
                 local: SocketAddress(ip: IPAddress("10.0.0.100")!, port: number > 60_000 ? 81 : 80),
                 peer: SocketAddress(ip: IPAddress("192.0.2.7")!, port: UInt16(number % 60_001)))
         }
-        #expect(OrphanList([], open: Set(many)).ended.count == ConnectionRecordTable.capacity)
+        #expect(OrphanConnectionList([], open: Set(many)).ended.count == ConnectionRebuildRecordTable.capacity)
     }
 
     @Test func roundTripsAndRejectsWrongLengths() throws {
         let bytes = list.encoded()
-        #expect(try OrphanList(decoding: bytes) == list)
-        #expect(throws: BinaryDecodingError.self) { try OrphanList(decoding: bytes + [0]) }
+        #expect(try OrphanConnectionList(decoding: bytes) == list)
+        #expect(throws: BinaryDecodingError.self) { try OrphanConnectionList(decoding: bytes + [0]) }
         for count in bytes.indices {
-            #expect(throws: BinaryDecodingError.self) { try OrphanList(decoding: Array(bytes.prefix(count))) }
+            #expect(throws: BinaryDecodingError.self) { try OrphanConnectionList(decoding: Array(bytes.prefix(count))) }
         }
     }
 }

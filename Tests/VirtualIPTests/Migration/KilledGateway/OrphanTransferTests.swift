@@ -6,39 +6,39 @@ import VirtualIP
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 
 @Suite struct OrphanMessageTests {
-    private let key = NoticeSigningKey(first: 1, second: 2)
-    private let messages: [OrphanMessage] = [
-        OrphanMessage(
+    private let key = ReleaseNoticeSigningKey(first: 1, second: 2)
+    private let messages: [OrphanConnectionMessage] = [
+        OrphanConnectionMessage(
             node: NodeID(1), term: Term(4), .request(holder: NodeID(2), term: Term(5), offset: 2400, count: 64)),
-        OrphanMessage(node: NodeID(1), term: Term(4), .chunk(offset: 1200, total: 1203, [1, 2, 3])),
-        OrphanMessage(node: NodeID(1), term: Term(4), .acknowledgement(holder: NodeID(2))),
+        OrphanConnectionMessage(node: NodeID(1), term: Term(4), .chunk(offset: 1200, total: 1203, [1, 2, 3])),
+        OrphanConnectionMessage(node: NodeID(1), term: Term(4), .acknowledgement(holder: NodeID(2))),
     ]
 
     @Test func signedMessagesRoundTrip() {
         for message in messages {
-            #expect(OrphanMessage(message.encoded(key: key)) { $0 == NodeID(1) ? key : nil } == message)
+            #expect(OrphanConnectionMessage(message.encoded(key: key)) { $0 == NodeID(1) ? key : nil } == message)
         }
     }
 
     @Test func forgedOrTruncatedMessagesAreRejected() {
         for message in messages {
             let bytes = message.encoded(key: key)
-            #expect(OrphanMessage(bytes) { _ in nil } == nil)
-            #expect(OrphanMessage(bytes) { _ in NoticeSigningKey(first: 1, second: 3) } == nil)
-            #expect(OrphanMessage(bytes + [0]) { _ in key } == nil)
+            #expect(OrphanConnectionMessage(bytes) { _ in nil } == nil)
+            #expect(OrphanConnectionMessage(bytes) { _ in ReleaseNoticeSigningKey(first: 1, second: 3) } == nil)
+            #expect(OrphanConnectionMessage(bytes + [0]) { _ in key } == nil)
             for offset in bytes.indices {
                 var forged = bytes
                 forged[offset] ^= 1
-                #expect(OrphanMessage(forged) { _ in key } == nil)
-                #expect(OrphanMessage(Array(bytes.prefix(offset))) { _ in key } == nil)
+                #expect(OrphanConnectionMessage(forged) { _ in key } == nil)
+                #expect(OrphanConnectionMessage(Array(bytes.prefix(offset))) { _ in key } == nil)
             }
         }
     }
 
     @Test func chunkFitsInOneDatagram() {
-        let chunk = [UInt8](repeating: 0, count: OrphanMessage.chunkBytes)
-        let message = OrphanMessage(node: NodeID(1), term: Term(1), .chunk(offset: 0, total: .max, chunk))
-        #expect(message.encoded(key: key).count <= OrphanMessage.maxDatagramBytes)
+        let chunk = [UInt8](repeating: 0, count: OrphanConnectionMessage.chunkBytes)
+        let message = OrphanConnectionMessage(node: NodeID(1), term: Term(1), .chunk(offset: 0, total: .max, chunk))
+        #expect(message.encoded(key: key).count <= OrphanConnectionMessage.maxDatagramBytes)
     }
 }
 
@@ -46,16 +46,16 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     private static let encodedList = (0..<200_001).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
     private let encodedList = Self.encodedList
 
-    private func chunks(of request: OrphanListReassembler.ChunkRequest) -> [(offset: UInt32, bytes: [UInt8])] {
+    private func chunks(of request: OrphanConnectionReassembler.ChunkRequest) -> [(offset: UInt32, bytes: [UInt8])] {
         (0..<Int(request.count)).compactMap { index in
-            let offset = Int(request.offset) + index * OrphanMessage.chunkBytes
+            let offset = Int(request.offset) + index * OrphanConnectionMessage.chunkBytes
             guard offset < encodedList.count else { return nil }
-            return (UInt32(offset), Array(encodedList[offset...].prefix(OrphanMessage.chunkBytes)))
+            return (UInt32(offset), Array(encodedList[offset...].prefix(OrphanConnectionMessage.chunkBytes)))
         }
     }
 
     @Test func losslessTransferNeedsNoRetryDelay() throws {
-        var reassembler = OrphanListReassembler(at: at(0))
+        var reassembler = OrphanConnectionReassembler(at: at(0))
         var requestCount = 0
         while reassembler.completeList == nil {
             let next = reassembler.nextRequest(at: at(0))
@@ -74,7 +74,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     @Test(arguments: UInt64(1)...50)
     func toleratesLostDuplicatedAndReorderedChunks(seed: UInt64) {
         var random = RandomSource(seed: seed)
-        var reassembler = OrphanListReassembler(at: at(0))
+        var reassembler = OrphanConnectionReassembler(at: at(0))
         var now: UInt64 = 0
         while reassembler.completeList == nil, now < 10_000 {
             now += 1
@@ -92,7 +92,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     }
 
     @Test func inconsistentChunksAreIgnored() {
-        var reassembler = OrphanListReassembler(at: at(0))
+        var reassembler = OrphanConnectionReassembler(at: at(0))
         reassembler.insert(offset: 0, total: .max, [1], at: at(0))
         reassembler.insert(offset: 0, total: 0, [], at: at(0))
         #expect(reassembler.completeList == nil)

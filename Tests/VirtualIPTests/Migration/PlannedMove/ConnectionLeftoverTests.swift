@@ -23,12 +23,12 @@ struct LeftoversAsRoot {
         try Self.ip("address", "add", "10.9.0.9/32", "dev", "lo")
         let localIP = try #require(IPAddress("10.9.0.9"))
         let client: FileDescriptor
-        let flow: ConnectionRecord.Flow
+        let flow: ConnectionRebuildRecord.Flow
         do {
             let listener = try Socket.listen(on: SocketAddress(ip: localIP, port: 0))
             let address = try #require(Socket.localAddress(of: listener.raw))
             client = try Socket.startConnecting(to: address)
-            flow = ConnectionRecord.Flow(local: address, peer: try #require(Socket.localAddress(of: client.raw)))
+            flow = ConnectionRebuildRecord.Flow(local: address, peer: try #require(Socket.localAddress(of: client.raw)))
             var pollFD = pollfd(fd: listener.raw, events: Int16(POLLIN), revents: 0)
             try #require(poll(&pollFD, 1, 20_000) == 1)
             let accepted = FileDescriptor(owning: Glibc.accept(listener.raw, nil, nil))
@@ -57,7 +57,7 @@ struct LeftoversAsRoot {
         #expect(outcome.succeeded, "ip \(arguments): \(outcome.output)")
     }
 
-    private static func states(of flow: ConnectionRecord.Flow) throws -> String {
+    private static func states(of flow: ConnectionRebuildRecord.Flow) throws -> String {
         try Program.run("ss", ["-tan", "sport = :\(flow.local.port)"]).output
     }
 }

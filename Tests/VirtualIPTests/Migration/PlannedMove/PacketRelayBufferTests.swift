@@ -10,7 +10,7 @@ private let ipv4 = IPAddress("10.0.0.100")!
 private let ipv6 = IPAddress("fd00::100")!
 
 @Suite struct PacketRelayBufferTests {
-    private var buffer = PacketRelayBuffer(localMAC: localMAC, mtu: 1500)
+    private var buffer = HandoverPacketRelayBuffer(localMAC: localMAC, mtu: 1500)
 
     init() { buffer.addresses = [ipv4, ipv6] }
 
@@ -29,11 +29,11 @@ private let ipv6 = IPAddress("fd00::100")!
         return [0x60, 0, 0, 0, 0, 20, 6, 64] + source + destination.networkBytes + tcp(flags: 0x02)
     }
 
-    private mutating func receive(_ packet: [UInt8]) -> [PacketRelayBuffer.Forward] {
+    private mutating func receive(_ packet: [UInt8]) -> [HandoverPacketRelayBuffer.Forward] {
         buffer.handlePacket(packet, protocolNumber: ETH_P_IP, from: client)
     }
 
-    private mutating func announce(_ address: IPAddress, by mac: [UInt8]) -> [PacketRelayBuffer.Forward] {
+    private mutating func announce(_ address: IPAddress, by mac: [UInt8]) -> [HandoverPacketRelayBuffer.Forward] {
         guard address.isIPv4 else {
             let packet = NeighbourPacket.neighbourAdvertisement(address, mac: mac)
             return buffer.handlePacket(packet, protocolNumber: ETH_P_IPV6, from: mac)
@@ -58,12 +58,12 @@ private let ipv6 = IPAddress("fd00::100")!
         buffer.awaitsConnections = true
         let (first, later) = (Self.packet4(ipv4), Self.packet4(ipv4, flags: 0x18))
         #expect(receive(first).isEmpty && receive(later).isEmpty)
-        #expect(buffer.connectionsRestored().isEmpty, "nobody has the address")
+        #expect(buffer.didRestoreConnections().isEmpty, "nobody has the address")
         buffer.awaitsConnections = true
         #expect(announce(ipv4, by: nextHolder).map { $0.packet.bytes[33] } == [0x02])
         #expect(receive(first).count == 1 && receive(later).isEmpty)
-        #expect(buffer.connectionsRestored().map { $0.packet.bytes[33] } == [0x18, 0x18])
-        #expect(buffer.connectionsRestored().isEmpty)
+        #expect(buffer.didRestoreConnections().map { $0.packet.bytes[33] } == [0x18, 0x18])
+        #expect(buffer.didRestoreConnections().isEmpty)
         #expect(receive(later).count == 1)
     }
 
@@ -112,8 +112,8 @@ private let ipv6 = IPAddress("fd00::100")!
     }
 
     @Test mutating func bufferedPacketCountIsBounded() {
-        for _ in 0...PacketRelayBuffer.Limit.maxPackets { _ = receive(Self.packet4(ipv4)) }
-        #expect(announce(ipv4, by: nextHolder).count == PacketRelayBuffer.Limit.maxPackets)
+        for _ in 0...HandoverPacketRelayBuffer.Limit.maxPackets { _ = receive(Self.packet4(ipv4)) }
+        #expect(announce(ipv4, by: nextHolder).count == HandoverPacketRelayBuffer.Limit.maxPackets)
     }
 
     /// Builds an IPv4 packet whose TCP header has 12 bytes of options, followed by `payload`.
@@ -161,11 +161,11 @@ private let ipv6 = IPAddress("fd00::100")!
     @Test mutating func bufferedBytesAreBounded() {
         buffer.scope = .everything
         let payload = 60_000
-        for _ in 0..<PacketRelayBuffer.Limit.maxBytes / payload + 10 {
+        for _ in 0..<HandoverPacketRelayBuffer.Limit.maxBytes / payload + 10 {
             _ = receive(Self.data4([UInt8](repeating: 1, count: payload)))
         }
         let bufferedBytes = announce(ipv4, by: nextHolder).reduce(0) { $0 + $1.packet.bytes.count - 52 }
-        #expect(bufferedBytes / payload == PacketRelayBuffer.Limit.maxBytes / (payload + 52))
+        #expect(bufferedBytes / payload == HandoverPacketRelayBuffer.Limit.maxBytes / (payload + 52))
     }
 
     @Test mutating func corruptedPacketsDoNotCrash() {

@@ -14,7 +14,7 @@ import VirtualIP
         let client = try Socket.startConnecting(to: local)
         var pollFD = pollfd(fd: client.raw, events: Int16(POLLOUT), revents: 0)
         try #require(poll(&pollFD, 1, 20_000) == 1)
-        let flow = ConnectionRecord.Flow(local: local, peer: try #require(Socket.localAddress(of: client.raw)))
+        let flow = ConnectionRebuildRecord.Flow(local: local, peer: try #require(Socket.localAddress(of: client.raw)))
         let diagnostics = try SocketDiagnostics()
         #expect(try diagnostics.flows(to: [local.ip]).contains(flow))
         #expect(try diagnostics.connectionCount(to: [local.ip]) >= 2)

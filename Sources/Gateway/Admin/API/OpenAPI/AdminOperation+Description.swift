@@ -2,7 +2,7 @@ import Model
 import State
 
 extension AdminOperation {
-    var description: OperationDescription {
+    var description: OpenAPIOperation {
         switch self {
         case .getDashboard:
             .init(tag: .node, summary: "The web dashboard.", response: .text("text/html; charset=utf-8"))
@@ -38,16 +38,16 @@ extension AdminOperation {
                 tag: .cluster, summary: "Transfers leadership and the virtual addresses to another voter.",
                 body: .document(LeadershipMoveDocument.self, isRequired: false),
                 response: .document(AcceptedDocument.self, status: 202),
-                errorStatuses: OperationDescription.writeErrorStatuses + [409])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [409])
         case .listEvents:
             .readOperation(
                 .cluster, "The most recent cluster events, oldest first.", EventsDocument.self,
-                [.query("after", "Only events after this sequence number.", OperationDescription.Parameter.number)])
+                [.query("after", "Only events after this sequence number.", OpenAPIOperation.Parameter.number)])
         case .getSnapshot:
             .init(
                 tag: .cluster, summary: "A backup of the replicated state, for `gwnode snapshot restore`.",
                 parameters: [.stale], response: .text("application/octet-stream"),
-                errorStatuses: OperationDescription.readErrorStatuses)
+                errorStatuses: OpenAPIOperation.readErrorStatuses)
         case .listConsumers: .readOperation(.consumers, "All consumers, without their keys.", ConsumersDocument.self)
         case .putConsumer:
             .consumerChange(
@@ -59,7 +59,7 @@ extension AdminOperation {
                 tag: .consumers, summary: "Creates an API key, which is revealed only in this response.",
                 parameters: [.consumer],
                 response: .document(NewKeyDocument.self),
-                errorStatuses: OperationDescription.writeErrorStatuses + [404, 409])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404, 409])
         case .removeConsumerKey:
             .consumerChange("Revokes an API key immediately.", [.consumer, .consumerKey])
         case .putConsumerPassword:
@@ -71,7 +71,7 @@ extension AdminOperation {
             .init(
                 tag: .routes, summary: "Purges cached responses on all nodes: by path, by tag, or all.",
                 body: .document(CachePurgeDocument.self), response: .document(AcceptedDocument.self),
-                errorStatuses: OperationDescription.writeErrorStatuses + [409])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [409])
         case .getLive:
             .init(
                 tag: .cluster, summary: "Rates and latencies of the last second, by node and upstream.",
@@ -86,7 +86,7 @@ extension AdminOperation {
                 tag: .configuration, summary: "Applies the text of an earlier revision as a new revision.",
                 parameters: [.ifMatch], body: .document(RollbackDocument.self, isRequired: false),
                 response: .document(RestoredDocument.self),
-                errorStatuses: OperationDescription.writeErrorStatuses + [404, 412, 422])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404, 412, 422])
         case .listUpstreams, .listBackends:
             .readOperation(.upstreams, "All upstreams and their backends.", BackendsDocument.self)
         case .getUpstream:
@@ -98,7 +98,7 @@ extension AdminOperation {
                 tag: .upstreams, summary: "Enables, drains or disables a backend.",
                 parameters: [.upstream, .address], body: .document(BackendModeDocument.self),
                 response: .document(BackendModeDocument.self),
-                errorStatuses: OperationDescription.writeErrorStatuses + [404])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404])
         case .putBackend:
             .backendEdit(
                 "Adds a backend to the configuration, or changes its weight. The rest of the text is preserved.",
@@ -112,7 +112,7 @@ extension AdminOperation {
                     "Changes an upstream's weight in a route's traffic split. The rest of the text is preserved.",
                 parameters: [.route, .upstream, .ifMatch], body: .document(RouteWeightDocument.self),
                 response: .document(RevisionDocument.self),
-                errorStatuses: OperationDescription.writeErrorStatuses + [404, 409, 412, 422])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404, 409, 412, 422])
         case .listRegistrations:
             .readOperation(
                 .upstreams, "The upstream's self-registered backends.", RegistrationsDocument.self, [.upstream],
@@ -124,12 +124,12 @@ extension AdminOperation {
                     "Registers a backend, or renews its registration, which otherwise expires after ttlSeconds.",
                 parameters: [.upstream, .registration], body: .document(RegistrationDocument.self),
                 response: .document(RegisteredDocument.self),
-                errorStatuses: OperationDescription.writeErrorStatuses + [404, 409])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404, 409])
         case .deleteRegistration:
             .init(
                 tag: .upstreams, summary: "Deregisters a backend immediately.",
                 parameters: [.upstream, .registration], response: .document(AcceptedDocument.self),
-                errorStatuses: OperationDescription.writeErrorStatuses + [404])
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404])
         case .listMembers: .readOperation(.members, "All members, including unreachable ones.", MembersDocument.self)
         case .addMember:
             .memberChange("Adds a node to the running cluster.", body: .document(NewMemberDocument.self))
@@ -157,9 +157,9 @@ extension AdminOperation {
     }
 }
 
-extension OperationDescription.Body {
+extension OpenAPIOperation.Body {
     fileprivate static func document(_ type: any Decodable.Type, isRequired: Bool = true) -> Self {
-        Self(schema: DocumentSchema.reference(to: type), isRequired: isRequired)
+        Self(schema: JSONSchemaDeriver.reference(to: type), isRequired: isRequired)
     }
 
     fileprivate static func bytes(limit: Int) -> Self {
@@ -167,7 +167,7 @@ extension OperationDescription.Body {
     }
 }
 
-extension OperationDescription {
+extension OpenAPIOperation {
     /// Returns the OpenAPI description of a read operation that is linearizable by default and accepts the `stale`
     /// parameter.
     fileprivate static func readOperation(
@@ -235,7 +235,7 @@ extension OperationDescription {
         ],
         body: Body(
             contentType: "application/json5",
-            schema: ["type": "string", "maxLength": .integer(ClusterCommand.Limit.sourceBytes)]),
+            schema: ["type": "string", "maxLength": .integer(ClusterStateCommand.Limit.sourceBytes)]),
         response: .document(RevisionDocument.self), errorStatuses: writeErrorStatuses + [412, 422])
 
     fileprivate static let diff = Self(

@@ -22,11 +22,11 @@ package enum OpenAPIDocument {
                 "license": ["name": "Apache-2.0", "identifier": "Apache-2.0"],
             ],
             "servers": [["url": "/"]],
-            "tags": .array(OperationDescription.Tag.allCases.map { ["name": .string($0.rawValue)] }),
+            "tags": .array(OpenAPIOperation.Tag.allCases.map { ["name": .string($0.rawValue)] }),
             "security": [["token": []], [:]],
             "paths": .object(paths),
             "components": [
-                "schemas": .object(DocumentSchema.all),
+                "schemas": .object(JSONSchemaDeriver.all),
                 "securitySchemes": ["token": ["type": "http", "scheme": "bearer"]],
             ],
         ]
@@ -50,7 +50,7 @@ package enum OpenAPIDocument {
         return .object(members)
     }
 
-    private static func describe(_ parameter: OperationDescription.Parameter) -> JSONValue {
+    private static func describe(_ parameter: OpenAPIOperation.Parameter) -> JSONValue {
         [
             "name": .string(parameter.name), "in": .string(parameter.location.rawValue),
             "description": .string(parameter.summary), "required": .boolean(parameter.location == .path),
@@ -58,7 +58,7 @@ package enum OpenAPIDocument {
         ]
     }
 
-    private static func responses(_ description: OperationDescription) -> JSONValue {
+    private static func responses(_ description: OpenAPIOperation) -> JSONValue {
         let response = description.response
         var success: JSONValue = [
             "description": .string(AdminResponse.reasonPhrase(response.status)),
@@ -69,17 +69,17 @@ package enum OpenAPIDocument {
             success = success.with(["headers": ["ETag": tag]])
         }
         var responses = ["\(response.status)": success]
-        for status in OperationDescription.commonErrorStatuses + description.errorStatuses {
+        for status in OpenAPIOperation.commonErrorStatuses + description.errorStatuses {
             responses["\(status)"] = [
                 "description": .string(AdminResponse.reasonPhrase(status)),
-                "content": ["application/problem+json": ["schema": DocumentSchema.reference(to: ProblemDetails.self)]],
+                "content": ["application/problem+json": ["schema": JSONSchemaDeriver.reference(to: ProblemDetails.self)]],
             ]
         }
         return .object(responses)
     }
 }
 
-extension DocumentSchema {
+extension JSONSchemaDeriver {
     /// A schema that is listed by name under `components/schemas` in the OpenAPI document.
     private struct NamedSchema {
         let name: String

@@ -16,7 +16,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         removeConsumerPassword
     case purgeCache
 
-    package var endpoint: AdminEndpoint {
+    package var endpoint: AdminRouteTemplate {
         switch self {
         case .getDashboard: .init(.get, "/")
         case .getLiveness: .init(.get, "/livez")
@@ -79,7 +79,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     /// response if none matches.
     package static func find(
         _ request: AdminRequest
-    ) throws(AdminAction.Rejection) -> (operation: AdminOperation, parameters: [String: String]) {
+    ) throws(ParsedAdminOperation.Rejection) -> (operation: AdminOperation, parameters: [String: String]) {
         var methods: [HTTPMethod] = []
         for (operation, endpoint) in table {
             guard let parameters = endpoint.parameters(of: request.path) else { continue }
@@ -87,19 +87,19 @@ package enum AdminOperation: String, CaseIterable, Sendable {
             methods += endpoint.method == .get ? [.get, .head] : [endpoint.method]
         }
         if methods.isEmpty {
-            throw AdminAction.rejection(404, "no such path", "see GET /v1/openapi.json for all paths")
+            throw ParsedAdminOperation.rejection(404, "no such path", "see GET /v1/openapi.json for all paths")
         }
         let allowed = methods.map { "\($0)".uppercased() }.joined(separator: ", ")
         var response = AdminResponse.problem(405, "method not allowed", hint: "use \(allowed)")
         response.allow = allowed
-        throw AdminAction.Rejection(response: response)
+        throw ParsedAdminOperation.Rejection(response: response)
     }
 
     private static let table = allCases.map { ($0, $0.endpoint) }
 }
 
 /// An HTTP method and a path template whose parameters are in braces.
-package struct AdminEndpoint: Sendable {
+package struct AdminRouteTemplate: Sendable {
     private enum Segment: Sendable {
         case literal(String)
         case parameter(String)

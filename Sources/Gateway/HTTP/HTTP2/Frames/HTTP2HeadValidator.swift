@@ -53,7 +53,7 @@ public struct HTTP2HeadValidator {
         case .method:
             if field.value.equalsExactly("CONNECT") { seen.insert(.connect) }
             if field.value.equalsExactly("OPTIONS") { seen.insert(.options) }
-            return field.value.allSatisfy { ByteSet.token.contains($0) } ? .forward : .malformed
+            return field.value.allSatisfy { ASCIICharacterSet.token.contains($0) } ? .forward : .malformed
         case .path:
             if field.value.equalsExactly("*") { seen.insert(.asterisk) }
             return Self.hasNoWhitespace(field.value) ? .forward : .malformed

@@ -3,7 +3,7 @@ import Glibc
 /// Translates the HTTP/1.1 request head that a worker wrote into HTTP/2 fields (RFC 9113 section 8.3.1).
 /// Connection-specific fields are dropped, except for `TE: trailers`, without which some gRPC servers do not respond.
 public struct HTTP1ToHTTP2Request {
-    public private(set) var body = OutboundBodyState.complete
+    public private(set) var body = HTTP2StreamWritePhase.complete
     public private(set) var byteCount = 0
     public private(set) var isHead = false
 

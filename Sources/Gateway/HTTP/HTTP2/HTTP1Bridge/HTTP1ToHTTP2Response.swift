@@ -1,7 +1,7 @@
 import Glibc
 
 /// The part of an HTTP/1.1 message that a worker will write next on an HTTP/2 stream.
-public enum OutboundBodyState {
+public enum HTTP2StreamWritePhase {
     /// The request head or the final response head has not been written yet.
     case awaitingHead
     case fixedLength(UInt64)
@@ -15,7 +15,7 @@ public enum OutboundBodyState {
 /// Connection-specific fields are dropped.
 public struct HTTP1ToHTTP2Response {
     private(set) var status: UInt16 = 0
-    public private(set) var body = OutboundBodyState.complete
+    public private(set) var body = HTTP2StreamWritePhase.complete
     public private(set) var byteCount = 0
     private var length: UInt64?
     private var isChunked = false

@@ -17,7 +17,7 @@ public struct HTTP2ToHTTP1Response {
             status = value.reduce(0) { $0 &* 10 &+ UInt16($1 &- 0x30) }
             return false
         case 12 where name.equalsExactly("content-type"):
-            isGRPC = GRPCCall.isGRPCContentType(ByteSlice(offset: 0, count: value.count), of: value)
+            isGRPC = GRPCRequestInfo.isGRPCContentType(HeadByteRange(offset: 0, count: value.count), of: value)
         case 14 where name.equalsExactly("content-length"):
             contentLength = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) }
             return false

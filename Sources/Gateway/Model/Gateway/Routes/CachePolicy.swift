@@ -23,18 +23,18 @@ package struct CachePolicy: Hashable, Sendable {
     package var ignoreCookies: Bool
     /// Whether a cache miss is fetched through the cluster node that is responsible for caching its URL, instead of
     /// directly from a backend.
-    package var askOtherNodes: Bool
+    package var allowsPeerFetch: Bool
 
     package init(
         objectBytes: Int = CachePolicy.defaultObjectBytes, lifetime: Nanoseconds = .zero,
         key: Key = Key(),
-        ignoreCookies: Bool = false, askOtherNodes: Bool = true
+        ignoreCookies: Bool = false, allowsPeerFetch: Bool = true
     ) {
         self.objectBytes = objectBytes
         self.lifetime = lifetime
         self.key = key
         self.ignoreCookies = ignoreCookies
-        self.askOtherNodes = askOtherNodes
+        self.allowsPeerFetch = allowsPeerFetch
     }
 
     package static let defaultObjectBytes = 1 << 20

@@ -19,7 +19,7 @@ package struct Route: Hashable, Sendable {
     /// exact paths may end with one.
     package var paths: [String]
     package var pathType: PathType
-    package var match: RouteMatch
+    package var match: RouteMatchConditions
     /// The names of the listeners that the route applies to. An empty list means all listeners.
     package var listeners: [String]
     /// Whether this catch-all route also competes with the routes of specific hosts. If false, it only gets requests
@@ -34,7 +34,7 @@ package struct Route: Hashable, Sendable {
 
     package init(
         name: String? = nil, hosts: [HostPattern] = [.any], paths: [String], pathType: PathType = .prefix,
-        match: RouteMatch = .all, listeners: [String] = [], everyHost: Bool = false, action: RouteAction,
+        match: RouteMatchConditions = .all, listeners: [String] = [], everyHost: Bool = false, action: RouteAction,
         policy: RouteUpstreamOverrides = .none, behavior: RouteBehavior = .none
     ) {
         self.name = name

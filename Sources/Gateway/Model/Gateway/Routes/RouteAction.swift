@@ -6,7 +6,7 @@ package enum RouteAction: Hashable, Sendable {
     /// weights change.
     case split([WeightedUpstream])
     case redirect(RouteRedirect)
-    case respond(RouteResponse)
+    case respond(FixedRouteResponse)
 }
 
 package struct WeightedUpstream: Hashable, Sendable {
@@ -36,7 +36,7 @@ package struct RouteRedirect: Hashable, Sendable {
 }
 
 /// The local response that a route with `respond` sends without contacting a backend.
-package struct RouteResponse: Hashable, Sendable {
+package struct FixedRouteResponse: Hashable, Sendable {
     package var status: Int
     /// The response body. If nil, an error status gets the gateway's built-in error page and any other status gets an
     /// empty body.
@@ -44,7 +44,7 @@ package struct RouteResponse: Hashable, Sendable {
     /// The `Content-Type` header of the route's fixed response.
     package var type: String
 
-    package init(status: Int = 200, body: Template? = nil, type: String = RouteResponse.defaultType) {
+    package init(status: Int = 200, body: Template? = nil, type: String = FixedRouteResponse.defaultType) {
         self.status = status
         self.body = body
         self.type = type

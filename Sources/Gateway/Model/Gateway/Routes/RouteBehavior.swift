@@ -126,7 +126,7 @@ package struct ErrorPage: Hashable, Sendable {
     package var replacesBackendErrors: Bool
 
     package init(
-        statuses: ClosedRange<Int>, body: Template, type: String = RouteResponse.defaultType,
+        statuses: ClosedRange<Int>, body: Template, type: String = FixedRouteResponse.defaultType,
         replacesBackendErrors: Bool = false
     ) {
         self.statuses = statuses

@@ -50,7 +50,7 @@ package struct EjectionPolicy: Equatable, Sendable {
 }
 
 package enum EjectionCause: Equatable, Sendable, CustomStringConvertible {
-    case consecutiveFailures(Int, last: PassiveFailure)
+    case consecutiveFailures(Int, last: PassiveHealthFailure)
     /// The backend failed `percent` % of its `requests`, while the other backends failed `others` % of theirs.
     case excess(percent: Int, others: Int, requests: Int)
 

@@ -19,11 +19,11 @@ package struct Upstream: Equatable, Sendable {
     package var retries: Int
     package var retry: RetryPolicy
     package var ejection: EjectionPolicy
-    package var limits: LoadLimits
+    package var limits: UpstreamConcurrencyLimits
     /// The time over which a recovered backend ramps up to its full share of requests. Zero disables slow start.
     package var slowStart: Nanoseconds
     /// The sticky session settings. If nil, the balancing algorithm alone picks the backend for each request.
-    package var sticky: StickySessions?
+    package var sticky: StickySessionSettings?
     /// The autoscaling policy, or nil if autoscaling is off.
     package var scaling: ScalingPolicy?
     /// The version of the PROXY header to send to backends, or nil to send none.
@@ -36,8 +36,8 @@ package struct Upstream: Equatable, Sendable {
         name: String, algorithm: BalancingAlgorithm = .roundRobin, backends: [Backend],
         health: HealthCheck? = .standard, timeouts: UpstreamTimeouts = .standard,
         retries: Int = Upstream.defaultRetries, retry: RetryPolicy = .standard, ejection: EjectionPolicy = .standard,
-        limits: LoadLimits = .standard, slowStart: Nanoseconds = .zero,
-        sticky: StickySessions? = nil, scaling: ScalingPolicy? = nil, proxyProtocol: ProxyHeaderVersion? = nil,
+        limits: UpstreamConcurrencyLimits = .standard, slowStart: Nanoseconds = .zero,
+        sticky: StickySessionSettings? = nil, scaling: ScalingPolicy? = nil, proxyProtocol: ProxyHeaderVersion? = nil,
         tls: TLSClientSettings? = nil, version: BackendHTTPVersion = .http1, names: [BackendDNSName] = []
     ) {
         self.name = name
@@ -60,9 +60,9 @@ package struct Upstream: Equatable, Sendable {
 
     /// Creates an upstream from the gateway file's backend list, in which IP addresses and DNS names are mixed.
     package init(
-        name: String, algorithm: BalancingAlgorithm, entries: [BackendEntry], health: HealthCheck?,
-        timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy, limits: LoadLimits,
-        slowStart: Nanoseconds, sticky: StickySessions?, scaling: ScalingPolicy?, proxyProtocol: ProxyHeaderVersion?,
+        name: String, algorithm: BalancingAlgorithm, entries: [BackendAddressOrDNSName], health: HealthCheck?,
+        timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy, limits: UpstreamConcurrencyLimits,
+        slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?, proxyProtocol: ProxyHeaderVersion?,
         tls: TLSClientSettings?, version: BackendHTTPVersion
     ) {
         self.init(
@@ -150,20 +150,20 @@ package struct UpstreamTimeouts: Equatable, Sendable {
 }
 
 /// One element of an upstream's `backends`: an IP address or a DNS name.
-package enum BackendEntry: Sendable {
+package enum BackendAddressOrDNSName: Sendable {
     case address(Backend)
     case name(BackendDNSName)
 }
 
 extension Upstream {
-    static func names(in entries: [BackendEntry]) -> [BackendDNSName] {
+    static func names(in entries: [BackendAddressOrDNSName]) -> [BackendDNSName] {
         entries.compactMap { entry in
             guard case .name(let name) = entry else { return nil }
             return name
         }
     }
 
-    static func addresses(in entries: [BackendEntry]) -> [Backend] {
+    static func addresses(in entries: [BackendAddressOrDNSName]) -> [Backend] {
         entries.compactMap { entry in
             guard case .address(let backend) = entry else { return nil }
             return backend

@@ -17,19 +17,19 @@ struct CacheDirectives {
     static let maxDeltaSeconds = Int64(1) << 31
 
     /// Adds the directives of one `Cache-Control` field value. If a directive is repeated, its first value wins.
-    mutating func parse(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
+    mutating func parse(_ list: HeadByteRange, of source: UnsafeRawBufferPointer) {
         let bytes = source.bytes
         var position = list.start
         while let element = CommaSeparatedList.next(bytes, at: &position, to: list.end) {
             let equalsSign = source[element.range].firstIndex(of: UInt8(ascii: "=")) ?? element.end
-            let name = ByteSlice(from: element.start, to: equalsSign)
-            let value = equalsSign < element.end ? ByteSlice(from: equalsSign + 1, to: element.end) : .empty
+            let name = HeadByteRange(from: element.start, to: equalsSign)
+            let value = equalsSign < element.end ? HeadByteRange(from: equalsSign + 1, to: element.end) : .empty
             parseDirective(name, value, source)
         }
     }
 
     private mutating func parseDirective(
-        _ name: ByteSlice, _ value: ByteSlice, _ source: UnsafeRawBufferPointer
+        _ name: HeadByteRange, _ value: HeadByteRange, _ source: UnsafeRawBufferPointer
     ) {
         switch name.count {
         case 6 where source.equalsIgnoringCase(name, "public"): isPublic = true
@@ -52,7 +52,7 @@ struct CacheDirectives {
 
     /// Parses a delta-seconds value. An invalid value counts as zero, so that a response is never cached for longer
     /// than intended.
-    static func deltaSeconds(_ value: ByteSlice, _ source: UnsafeRawBufferPointer) -> Int64 {
+    static func deltaSeconds(_ value: HeadByteRange, _ source: UnsafeRawBufferPointer) -> Int64 {
         var text = source[value.range]
         if text.count > 1, text.first == UInt8(ascii: "\""), text.last == UInt8(ascii: "\"") {
             text = text.dropFirst().dropLast()

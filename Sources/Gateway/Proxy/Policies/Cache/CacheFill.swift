@@ -10,7 +10,7 @@ package final class CacheFill: @unchecked Sendable {
     /// themselves.
     static var lockTimeout: Nanoseconds { .seconds(5) }
 
-    let resource: CachedResource
+    let resource: CachedURLEntry
     let scope: UInt64
     private let forwardedURL: [UInt8]
     let coding: ContentCoding?
@@ -29,7 +29,7 @@ package final class CacheFill: @unchecked Sendable {
     private let varyFields: [VaryField]
     /// The requests that are waiting for this response to be fetched into the cache. The cache shard's lock protects
     /// the list.
-    var waiters: [SuspendedRequest] = []
+    var waiters: [SuspendedRequestHandle] = []
     /// Whether the URL was purged or a newer response was cached while this response was being fetched, so that it must
     /// not be stored.
     var isInvalidated = false
@@ -39,7 +39,7 @@ package final class CacheFill: @unchecked Sendable {
     var reservedBytes = 0
 
     init(
-        _ lookup: CacheLookup, of resource: CachedResource, requestHead: UnsafeRawBufferPointer, isFromPeer: Bool,
+        _ lookup: CacheLookupRequest, of resource: CachedURLEntry, requestHead: UnsafeRawBufferPointer, isFromPeer: Bool,
         at now: Instant
     ) {
         lockExpiresAt = now + Self.lockTimeout
@@ -59,7 +59,7 @@ package final class CacheFill: @unchecked Sendable {
     /// Whether the response that is being fetched into the cache is likely to match the request of `lookup` too, so
     /// that this request can wait for it.
     func mayServe(
-        _ lookup: CacheLookup, _ headers: inout BackendHeaders, _ fields: borrowing FieldTable
+        _ lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable
     ) -> Bool {
         guard scope == lookup.scope, coding == lookup.coding, forwardedURL.elementsEqual(lookup.forwardedURL)
         else { return false }
@@ -74,9 +74,9 @@ package final class CacheFill: @unchecked Sendable {
     ///   - maxInitialAge: An older response is rejected, because this node already has a newer one.
     ///   - keepsLength: Whether the body is stored as received, so that `Content-Length` gives its size.
     func acceptHead(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        using settings: CacheStorageSettings,
-        _ compression: CompressionEffect = .none, at seconds: Int64, maxInitialAge: Int64 = .max,
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        using settings: RouteCacheStorageSettings,
+        _ compression: ResponseCompressionDecision = .none, at seconds: Int64, maxInitialAge: Int64 = .max,
         keepsLength: Bool = true
     ) -> Bool {
         let length = Int(clamping: head.contentLength ?? 0)
@@ -87,7 +87,7 @@ package final class CacheFill: @unchecked Sendable {
             head.byteCount <= Self.maxHeadBytes,
             head.fieldCount + CachedResponse.addedFields <= HeadLimits.maximumFields
         else { return false }
-        var names = CachedHead.varyFieldNames(settings.keyHeaders, head, source, fields)
+        var names = CachedHeadCodec.varyFieldNames(settings.keyHeaders, head, source, fields)
         // Authentication strips the credential header before forwarding, so a cached response that varied on it alone
         // would be shared by all clients. Vary on the headers that identify the consumer too.
         if names.contains(where: settings.credentialHeaders.contains) { names += settings.identityHeaders }
@@ -98,7 +98,7 @@ package final class CacheFill: @unchecked Sendable {
         }
         if isAmbiguous { return false }
         pending = PendingCachedResponse(
-            head: CachedHead.serialize(head, source, fields), status: head.traits.status,
+            head: CachedHeadCodec.serialize(head, source, fields), status: head.traits.status,
             body: CachedBodyBuilder(expecting: keepsLength ? length : 0), freshness: freshness,
             varyFields: requestHead.withUnsafeBytes { head in names.map { VaryField($0, inHead: head) } },
             compression: compression)
@@ -124,7 +124,7 @@ package final class CacheFill: @unchecked Sendable {
 }
 
 /// The settings of a route that determine whether and how a response is stored.
-struct CacheStorageSettings {
+struct RouteCacheStorageSettings {
     var maxObjectBytes: Int
     /// The freshness lifetime, in seconds, of a response that does not state one.
     var defaultLifetime: Int64
@@ -143,5 +143,5 @@ struct PendingCachedResponse {
     var body: CachedBodyBuilder
     var freshness: CacheFreshness
     var varyFields: [VaryField]
-    var compression: CompressionEffect
+    var compression: ResponseCompressionDecision
 }

@@ -26,7 +26,7 @@ package struct CacheFreshness: Equatable {
     ///   - now: The current time in seconds since the Unix epoch.
     /// - Returns: Nil if the response must not be stored or is already stale.
     static func evaluate(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         hasCredentials: Bool,
         defaultLifetime: Int64, now: Int64
     ) -> CacheFreshness? {

@@ -3,7 +3,7 @@ import Model
 import Posix
 
 /// The cache entry for one URL: its stored response variants and the fetches that are in flight for it.
-final class CachedResource: @unchecked Sendable {
+final class CachedURLEntry: @unchecked Sendable {
     /// The maximum number of responses stored for one URL. The oldest is evicted first.
     private static let maxVariants = 32
 
@@ -31,7 +31,7 @@ final class CachedResource: @unchecked Sendable {
     /// The position of this cached URL in its shard's `resourceList`, for removal in constant time.
     fileprivate var index = 0
 
-    fileprivate init(_ lookup: CacheLookup) {
+    fileprivate init(_ lookup: CacheLookupRequest) {
         key = Array(lookup.key)
         hash = lookup.hash
         path = Array(lookup.path)
@@ -59,15 +59,15 @@ final class CachedResource: @unchecked Sendable {
 
 /// One shard of the response cache, with its own lock.
 struct CacheShard: @unchecked Sendable {
-    private var resources: [UInt64: CachedResource] = [:]
-    private var resourceList: [CachedResource] = []
+    private var resources: [UInt64: CachedURLEntry] = [:]
+    private var resourceList: [CachedURLEntry] = []
     private(set) var responseCount = 0
     private(set) var byteCount = 0
 
     mutating func lookUp(
-        _ lookup: CacheLookup, _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, at now: Instant
+        _ lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable, at now: Instant
     ) -> CacheLookupResult {
-        guard let resource = resource(for: lookup) else { return .pass }
+        guard let resource = findOrCreateResource(for: lookup) else { return .pass }
         resource.lastUsed = now
         let cached = matchingResponse(in: resource, to: lookup, &headers, fields)
         if let cached, cached.remainingFreshness(at: now) > 0 { return .hit(cached) }
@@ -99,10 +99,10 @@ struct CacheShard: @unchecked Sendable {
         return node.map { .fetchFromPeer(fill, cached, node: $0) } ?? .fetchFromBackend(fill, cached)
     }
 
-    /// Returns the index in `CacheOwners` of the node that should fetch the response, or nil if the request goes to the
+    /// Returns the index in `CacheOwnerMap` of the node that should fetch the response, or nil if the request goes to the
     /// backend.
     private func peerToFetchFrom(
-        for lookup: CacheLookup, of resource: CachedResource, _ stale: CachedResponse?, at now: Instant
+        for lookup: CacheLookupRequest, of resource: CachedURLEntry, _ stale: CachedResponse?, at now: Instant
     ) -> Int? {
         guard resource.wasCacheable, resource.skipPeersUntil <= now, !lookup.hasCredentials else { return nil }
         if lookup.allowsPeerFetch,
@@ -118,12 +118,12 @@ struct CacheShard: @unchecked Sendable {
 
     /// Finds or creates the cache entry for the URL of a lookup. Returns nil on a hash collision, or if there is no
     /// entry and the request cannot fill the cache.
-    private mutating func resource(for lookup: CacheLookup) -> CachedResource? {
+    private mutating func findOrCreateResource(for lookup: CacheLookupRequest) -> CachedURLEntry? {
         if let existing = resources[lookup.hash] {
             return existing.key.withUnsafeBytes { $0.equalsExactly(lookup.key) } ? existing : nil
         }
         guard lookup.mayFill else { return nil }
-        let resource = CachedResource(lookup)
+        let resource = CachedURLEntry(lookup)
         resource.index = resourceList.count
         resourceList.append(resource)
         resources[lookup.hash] = resource
@@ -132,8 +132,8 @@ struct CacheShard: @unchecked Sendable {
     }
 
     private func matchingResponse(
-        in resource: CachedResource, to lookup: CacheLookup, _ headers: inout BackendHeaders,
-        _ fields: borrowing FieldTable
+        in resource: CachedURLEntry, to lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders,
+        _ fields: borrowing HeaderFieldTable
     ) -> CachedResponse? {
         for response in resource.responses {
             guard response.scope == lookup.scope, response.freshness.isExplicitlyShared || !lookup.hasCredentials,
@@ -148,8 +148,8 @@ struct CacheShard: @unchecked Sendable {
     }
 
     private func joinableFill(
-        in resource: CachedResource, for lookup: CacheLookup, _ headers: inout BackendHeaders,
-        _ fields: borrowing FieldTable, at now: Instant
+        in resource: CachedURLEntry, for lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders,
+        _ fields: borrowing HeaderFieldTable, at now: Instant
     ) -> CacheFill? {
         for fill in resource.fills where !fill.hasCredentials && !fill.isInvalidated && now < fill.lockExpiresAt {
             // A request from another node must not wait for a cache fill that itself comes from a node: two nodes that
@@ -172,7 +172,7 @@ struct CacheShard: @unchecked Sendable {
         _ fill: CacheFill, with response: CachedResponse?, passDuration: Nanoseconds, backendFailed: Bool,
         skipPeersDuration: Nanoseconds,
         at now: Instant
-    ) -> [SuspendedRequest] {
+    ) -> [SuspendedRequestHandle] {
         let resource = fill.resource
         resource.skipPeersUntil = max(resource.skipPeersUntil, now + skipPeersDuration)
         if backendFailed { resource.staleIfErrorUntil = now + passDuration }
@@ -195,7 +195,7 @@ struct CacheShard: @unchecked Sendable {
         return fill.waiters
     }
 
-    private mutating func update(_ resource: CachedResource, _ body: (CachedResource) -> Void) {
+    private mutating func update(_ resource: CachedURLEntry, _ body: (CachedURLEntry) -> Void) {
         let (bytes, count) = (resource.byteCount, resource.responses.count)
         body(resource)
         byteCount += resource.byteCount - bytes
@@ -212,7 +212,7 @@ struct CacheShard: @unchecked Sendable {
         update(resource) { $0.removeResponses { _ in true } }
     }
 
-    private mutating func remove(_ resource: CachedResource) {
+    private mutating func remove(_ resource: CachedURLEntry) {
         byteCount -= resource.byteCount
         responseCount -= resource.responses.count
         resources[resource.hash] = nil
@@ -222,7 +222,7 @@ struct CacheShard: @unchecked Sendable {
         last.index = resource.index
     }
 
-    mutating func purge(_ purge: CachePurge) {
+    mutating func purge(_ purge: CachePurgeSelector) {
         var prefix: [UInt8] = []
         // Cache entries store normalized paths, so normalize the path prefix of the purge too.
         if case .path(let path, _) = purge, !path.isEmpty { prefix = PathNormalizer.normalizedForm(of: path) }
@@ -261,7 +261,7 @@ struct CacheShard: @unchecked Sendable {
     }
 }
 
-extension CachedResource {
+extension CachedURLEntry {
     /// Whether the path of this cached URL starts with `prefix` at a segment boundary.
     fileprivate func hasPathPrefix(_ prefix: [UInt8]) -> Bool {
         guard path.starts(with: prefix) else { return false }

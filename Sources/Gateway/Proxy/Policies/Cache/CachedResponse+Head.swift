@@ -10,13 +10,13 @@ extension CachedResponse {
     ///
     /// - Parameter reason: The `Cache-Status` parameters, such as `hit` (RFC 9211).
     func writeHead(
-        of part: CachedResponsePart, cacheStatus reason: StaticString, at now: Instant, _ fields: borrowing FieldTable,
+        of part: CachedResponseSelection, cacheStatus reason: StaticString, at now: Instant, _ fields: borrowing HeaderFieldTable,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> ResponseHead? {
         var (result, output) = (ResponseHead(), HeadWriter(buffer))
         let linesStart = parsedFields.first?.name.start ?? head.count
         result.traits.status = writeStatus(of: part, upTo: linesStart, to: &output)
-        result.reason = ByteSlice(from: 4, to: output.end - 2)
+        result.reason = HeadByteRange(from: 4, to: output.end - 2)
         let shift = UInt32(truncatingIfNeeded: output.end - linesStart)
         output.write(linesStart..<head.count, of: head)
         for var field in parsedFields {
@@ -47,7 +47,7 @@ extension CachedResponse {
         return result
     }
 
-    private func writeStatus(of part: CachedResponsePart, upTo end: Int, to output: inout HeadWriter) -> UInt16 {
+    private func writeStatus(of part: CachedResponseSelection, upTo end: Int, to output: inout HeadWriter) -> UInt16 {
         switch part {
         case .full:
             output.write(0..<end, of: head)
@@ -64,7 +64,7 @@ extension CachedResponse {
         }
     }
 
-    private func writeContentRange(of part: CachedResponsePart, to output: inout HeadWriter) -> HeaderField? {
+    private func writeContentRange(of part: CachedResponseSelection, to output: inout HeadWriter) -> HeaderField? {
         switch part {
         case .full, .notModified: nil
         case .range(let range):
@@ -88,12 +88,12 @@ extension CachedResponse {
 extension HeadWriter {
     @inline(__always)
     fileprivate mutating func writeField(_ name: StaticString, _ value: (inout HeadWriter) -> Void) -> HeaderField {
-        let nameSlice = ByteSlice(offset: end, count: name.utf8CodeUnitCount)
+        let nameSlice = HeadByteRange(offset: end, count: name.utf8CodeUnitCount)
         write(name)
         write(": ")
         let start = end
         value(&self)
         defer { write("\r\n") }
-        return HeaderField(name: nameSlice, value: ByteSlice(from: start, to: end), known: .unknown)
+        return HeaderField(name: nameSlice, value: HeadByteRange(from: start, to: end), known: .unknown)
     }
 }

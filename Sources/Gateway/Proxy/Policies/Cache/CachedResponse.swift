@@ -61,26 +61,26 @@ package final class CachedResponse: @unchecked Sendable {
     package let body: CachedBody
     let freshness: CacheFreshness
     private let arrivedAt: Instant
-    /// Identifies the route and upstream that the response came from; see `CacheRules.scope`.
+    /// Identifies the route and upstream that the response came from; see `CompiledCachePolicy.scope`.
     let scope: UInt64
     let forwardedURL: [UInt8]
     let coding: ContentCoding?
     let varyFields: [VaryField]
     /// The compression that was applied to the body before it was stored.
-    let compression: CompressionEffect
+    let compression: ResponseCompressionDecision
     /// Whether the response was fetched from another node's cache instead of from the backend.
     let isFromPeer: Bool
 
     package init(
         head: [UInt8], status: UInt16, body: CachedBody, freshness: CacheFreshness, at now: Instant, scope: UInt64 = 0,
         forwardedURL: [UInt8] = [], coding: ContentCoding? = nil, varyFields: [VaryField] = [],
-        compression: CompressionEffect = .none,
+        compression: ResponseCompressionDecision = .none,
         isFromPeer: Bool = false
     ) {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: head.count, alignment: 1)
         copy.copyBytes(from: head)
         self.head = UnsafeRawBufferPointer(copy)
-        parsedFields = CachedHead.parseFields(of: self.head)
+        parsedFields = CachedHeadCodec.parseFields(of: self.head)
         self.status = status
         self.body = body
         self.freshness = freshness
@@ -118,7 +118,7 @@ package final class CachedResponse: @unchecked Sendable {
     /// Returns the first value of a field. `name` must include the colon.
     func value(of name: StaticString) -> UnsafeRawBufferPointer? {
         let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
-        let value = HeadLines.values(of: name, in: head).first { _ in true }
+        let value = HeadLineIterator.values(of: name, in: head).first { _ in true }
         return value.map { UnsafeRawBufferPointer(rebasing: head[$0.range]) }
     }
 
@@ -127,7 +127,7 @@ package final class CachedResponse: @unchecked Sendable {
         let names: [StaticString] = ["cache-tag:", "surrogate-key:"]
         return names.contains { name in
             let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
-            return HeadLines.values(of: name, in: head).contains { value in
+            return HeadLineIterator.values(of: name, in: head).contains { value in
                 head[value.range].split { $0 == .comma || $0.isWhitespace }.contains {
                     $0.elementsEqual(tag)
                 }

@@ -58,7 +58,7 @@ package final class ResponseCache: @unchecked Sendable {
     }
 
     package func lookUp(
-        _ lookup: CacheLookup, _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, at now: Instant
+        _ lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable, at now: Instant
     ) -> CacheLookupResult {
         let result = withShard(of: lookup.hash) { $0.lookUp(lookup, &headers, fields, at: now) }
         if isFull { evictToLimit() }
@@ -71,7 +71,7 @@ package final class ResponseCache: @unchecked Sendable {
         _ fill: CacheFill, with response: CachedResponse? = nil, passDuration: Nanoseconds = .zero,
         backendFailed: Bool = false,
         skipPeersDuration: Nanoseconds = .zero, at now: Instant
-    ) -> [SuspendedRequest] {
+    ) -> [SuspendedRequestHandle] {
         pendingBytes.subtract(fill.reservedBytes, ordering: .relaxed)
         fill.reservedBytes = 0
         let waiters = withShard(of: fill.resource.hash) {
@@ -99,14 +99,14 @@ package final class ResponseCache: @unchecked Sendable {
         withShard(of: hash) { $0.invalidate(hash, key, at: now) }
     }
 
-    package func purge(_ purge: CachePurge) {
+    package func purge(_ purge: CachePurgeSelector) {
         for shard in 0..<Self.shardCount { withShard(of: UInt64(shard)) { $0.purge(purge) } }
     }
 
     /// Applies purges from the replicated log to this node's cache.
     ///
     /// - Parameter count: The total number of purges in the cluster so far, including these.
-    package func applyPurges(_ purges: [CachePurge], count: UInt64) {
+    package func applyPurges(_ purges: [CachePurgeSelector], count: UInt64) {
         // Publish the purge count before purging, so that any fetch from another node's cache that starts from now on
         // demands a response from after these purges.
         knownPurges.store(count, ordering: .sequentiallyConsistent)
@@ -115,13 +115,13 @@ package final class ResponseCache: @unchecked Sendable {
     }
 
     /// Returns the conditions that another node must meet to serve this node's request from its cache.
-    func peerFetchRequirements(in scope: UInt64) -> PeerFetchRequirements {
-        PeerFetchRequirements(scope: scope, purgeCount: knownPurges.load(ordering: .sequentiallyConsistent))
+    func peerFetchRequirements(in scope: UInt64) -> PeerCacheFetchConditions {
+        PeerCacheFetchConditions(scope: scope, purgeCount: knownPurges.load(ordering: .sequentiallyConsistent))
     }
 
     /// Whether this node may serve another node's request from its cache: it computes the same cache scope for the
     /// request, and has applied at least as many purges.
-    func satisfies(_ requirements: PeerFetchRequirements, in scope: UInt64) -> Bool {
+    func satisfies(_ requirements: PeerCacheFetchConditions, in scope: UInt64) -> Bool {
         requirements.scope == scope && requirements.purgeCount <= appliedPurges.load(ordering: .sequentiallyConsistent)
     }
 

@@ -22,7 +22,7 @@ package struct VaryField: Equatable, Sendable {
         var (text, isPresent) = ([UInt8](), false)
         var preferences = AcceptEncodingPreferences()
         self.name.withUnsafeBytes { name in
-            HeadLines.forEachValue(of: name, in: head) { value in
+            HeadLineIterator.forEachValue(of: name, in: head) { value in
                 if isPresent { text += VaryField.separator }
                 text += head[value.range]
                 isPresent = true
@@ -38,7 +38,7 @@ package struct VaryField: Equatable, Sendable {
 
     /// Whether the request has a field that only some backends treat as `name`, such as `X_Tenant` for `X-Tenant`.
     static func hasAmbiguousSpelling(_ name: [UInt8], inHead head: UnsafeRawBufferPointer) -> Bool {
-        HeadLines(head).contains { (line: ByteSlice) -> Bool in
+        HeadLineIterator(head).contains { (line: HeadByteRange) -> Bool in
             guard Int(line.count) > name.count, head[line.start + name.count] == UInt8.colon else { return false }
             let written = head[line.start..<line.start + name.count]
             if written.elementsEqual(name, by: { $0.lowercased == $1 }) { return false }
@@ -57,7 +57,7 @@ package struct VaryField: Equatable, Sendable {
 
     /// Whether another request would give the backend the same value for this `Vary` field, so that the cached response
     /// may serve it.
-    func matches(_ headers: inout BackendHeaders, _ fields: borrowing FieldTable) -> Bool {
+    func matches(_ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable) -> Bool {
         name.withUnsafeBytes { name in
             switch content {
             case .codings(let accepted):

@@ -10,10 +10,10 @@ struct AcceptEncodingPreferences {
     private var wildcard = -1
 
     /// Adds the preferences in one `Accept-Encoding` field value.
-    mutating func parse(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
+    mutating func parse(_ list: HeadByteRange, of source: UnsafeRawBufferPointer) {
         let bytes = source.bytes
         var position = list.start
-        while let element = WeightedListElement.next(bytes, at: &position, to: list.end) {
+        while let element = QValueListElement.next(bytes, at: &position, to: list.end) {
             if ContentCoding.gzip.matches(element.name, in: source) {
                 gzip = element.quality
             } else if ContentCoding.br.matches(element.name, in: source) {

@@ -83,7 +83,7 @@ struct BodyCompressor {
     }
 
     /// Compresses all of `input`. Returns false on an error, after which the body cannot be completed.
-    func encode(_ input: UnsafeRawBufferPointer, _ mode: FlushMode, into output: inout FilterOutputBuffer) -> Bool {
+    func encode(_ input: UnsafeRawBufferPointer, _ mode: FlushMode, into output: inout BodyFilterOutputBuffer) -> Bool {
         if input.isEmpty, mode == .process { return true }
         switch library {
         case .zstd(let context): return Self.encodeZstandard(context, input, mode, &output)
@@ -93,7 +93,7 @@ struct BodyCompressor {
     }
 
     private static func encodeZstandard(
-        _ context: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout FilterOutputBuffer
+        _ context: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout BodyFilterOutputBuffer
     ) -> Bool {
         let directive =
             switch mode {
@@ -113,7 +113,7 @@ struct BodyCompressor {
     }
 
     private static func encodeBrotli(
-        _ state: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout FilterOutputBuffer
+        _ state: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout BodyFilterOutputBuffer
     ) -> Bool {
         let operation =
             switch mode {
@@ -137,7 +137,7 @@ struct BodyCompressor {
 
     private static func encodeGzip(
         _ stream: UnsafeMutablePointer<z_stream>, _ input: UnsafeRawBufferPointer, _ mode: FlushMode,
-        _ output: inout FilterOutputBuffer
+        _ output: inout BodyFilterOutputBuffer
     ) -> Bool {
         let flush =
             switch mode {

@@ -16,14 +16,14 @@ struct FieldNameSet {
     private static func bit(_ length: Int) -> UInt64 { 1 << UInt64(min(length, 63)) }
 
     /// Whether the set contains `name`, compared as CGI-style backends do: `X_Env` and `X-Env` are the same name.
-    func contains(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
+    func contains(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
         guard lengthMask & FieldNameSet.bit(Int(name.count)) != 0 else { return false }
         let name = UnsafeRawBufferPointer(rebasing: source[name.range])
         return names.contains { FieldNameSet.areEquivalent($0, name) }
     }
 
     /// Marks all fields whose names are in the set as dropped, so that they are not forwarded.
-    func drop(from fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer) {
+    func drop(from fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer) {
         if lengthMask == 0 { return }
         for index in 0..<count where contains(fields[index].name, of: source) { fields.drop(index) }
     }
@@ -36,7 +36,7 @@ struct FieldNameSet {
         var (start, writeOffset) = (lines.lowerBound, lines.lowerBound)
         while let lineFeed = source[start..<lines.upperBound].firstIndex(of: UInt8.lineFeed) {
             let line = UnsafeRawBufferPointer(rebasing: source[start..<lineFeed + 1])
-            if !contains(ByteSlice(offset: 0, count: line.firstIndex(of: UInt8.colon) ?? 0), of: line) {
+            if !contains(HeadByteRange(offset: 0, count: line.firstIndex(of: UInt8.colon) ?? 0), of: line) {
                 UnsafeMutableRawBufferPointer(rebasing: bytes[writeOffset...]).copyMemory(from: line)
                 writeOffset += line.count
             }

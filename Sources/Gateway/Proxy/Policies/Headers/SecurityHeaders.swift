@@ -28,13 +28,13 @@ struct SecurityHeaders {
 
     /// Writes the security headers that the response does not already have.
     func write(
-        excluding head: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, to output: inout HeadWriter
+        excluding head: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer, to output: inout HeadWriter
     ) {
         for field in fields where !isPresent(field, head, count, source) { output.write(field.line) }
     }
 
     private func isPresent(
-        _ field: Field, _ head: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer
+        _ field: Field, _ head: borrowing HeaderFieldTable, _ count: Int, _ source: UnsafeRawBufferPointer
     ) -> Bool {
         for index in 0..<count where head[index].name.count == field.name.count {
             if source.equalsIgnoringCase(head[index].name, field.name) { return true }

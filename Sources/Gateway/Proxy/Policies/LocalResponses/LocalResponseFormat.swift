@@ -11,7 +11,7 @@ enum LocalResponseFormat: UInt8 {
     ///
     /// - Parameter head: The request head, either as received or as written for a backend.
     static func negotiate(inHead head: UnsafeRawBufferPointer) -> LocalResponseFormat {
-        if values(of: "content-type:", in: head).contains(where: { GRPCCall.isGRPCContentType($0, of: head) }) {
+        if values(of: "content-type:", in: head).contains(where: { GRPCRequestInfo.isGRPCContentType($0, of: head) }) {
             return .grpc
         }
         var best = (form: LocalResponseFormat.text, quality: 0)
@@ -21,22 +21,22 @@ enum LocalResponseFormat: UInt8 {
 
     private static func values(
         of name: StaticString, in head: UnsafeRawBufferPointer
-    ) -> some Sequence<ByteSlice> {
-        HeadLines.values(of: UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), in: head)
+    ) -> some Sequence<HeadByteRange> {
+        HeadLineIterator.values(of: UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), in: head)
     }
 
     private static func choose(
-        _ head: UnsafeRawBufferPointer, _ list: ByteSlice, _ best: inout (form: LocalResponseFormat, quality: Int)
+        _ head: UnsafeRawBufferPointer, _ list: HeadByteRange, _ best: inout (form: LocalResponseFormat, quality: Int)
     ) {
         let bytes = head.bytes
         var position = list.start
-        while let element = WeightedListElement.next(bytes, at: &position, to: list.end) {
+        while let element = QValueListElement.next(bytes, at: &position, to: list.end) {
             guard element.quality > best.quality, let form = format(head, element.name) else { continue }
             best = (form, element.quality)
         }
     }
 
-    private static func format(_ text: UnsafeRawBufferPointer, _ type: ByteSlice) -> LocalResponseFormat? {
+    private static func format(_ text: UnsafeRawBufferPointer, _ type: HeadByteRange) -> LocalResponseFormat? {
         if text.equalsIgnoringCase(type, "text/html") || text.equalsIgnoringCase(type, "application/xhtml+xml") {
             return .html
         }

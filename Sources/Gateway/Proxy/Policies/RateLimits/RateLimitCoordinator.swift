@@ -13,15 +13,15 @@ import Raft
 /// checks go in, and messages and decisions come out.
 package struct RateLimitCoordinator {
     package enum Output: Sendable {
-        case send(RateLimitMessage, to: NodeID)
-        case decided(SuspendedRequest, RateLimitDecision)
+        case send(RateLimitSyncMessage, to: NodeID)
+        case decided(SuspendedRequestHandle, RateLimitDecision)
     }
 
     /// The client requests for one rate limit key that are waiting for the leader, which owns the buckets, to lend
     /// quota.
     private struct PendingQuota {
         var settings: GCRAParameters
-        var waiters: [SuspendedRequest]
+        var waiters: [SuspendedRequestHandle]
         /// The number of waiting client requests for which rate limit quota was requested from the leader, or 0 if it
         /// has not been asked yet.
         var reportedWaiters = 0
@@ -47,12 +47,12 @@ package struct RateLimitCoordinator {
     private var ownership = RateLimitOwnership()
     /// Other nodes' requests for rate limit quota that arrived before this node learned that it is the leader and owns
     /// the buckets.
-    private var earlyRequests: [(question: QuotaRequest, node: NodeID, at: Instant)] = []
+    private var earlyRequests: [(question: RateLimitQuotaRequest, node: NodeID, at: Instant)] = []
     /// Rate limit quota that was borrowed from the previous leader and not used, to be returned to the next leader.
-    private var unusedQuota: [QuotaRequest] = []
+    private var unusedQuota: [RateLimitQuotaRequest] = []
     private var pending: [UInt64: PendingQuota] = [:]
     /// The requests to borrow or return rate limit quota that have not been sent to the leader yet.
-    private var quotaRequests: [QuotaRequest] = []
+    private var quotaRequests: [RateLimitQuotaRequest] = []
     private var nextSync = Instant.distantFuture
     private var nextTrim = Instant.distantFuture
     /// The next shard of rate limit buckets to send in the snapshot for newly connected nodes. It equals the shard
@@ -91,7 +91,7 @@ package struct RateLimitCoordinator {
         ownership = RateLimitOwnership()
         ownership.update(last, at: now)
         enterPhase(at: now)
-        return turn(at: now)
+        return advance(at: now)
     }
 
     private mutating func updateOwnership(at now: Instant, _ body: (inout RateLimitOwnership) -> Void) {
@@ -124,7 +124,7 @@ package struct RateLimitCoordinator {
         (unusedQuota, earlyRequests) = ([], [])
     }
 
-    private mutating func apply(_ mode: RateLimitMode, at now: Instant) {
+    private mutating func apply(_ mode: RateLimitQuotaMode, at now: Instant) {
         let (usages, returned) = store.switchMode(to: mode, at: now)
         unusedQuota += returned
         broadcast(usages) { .usage($0) }
@@ -185,7 +185,7 @@ package struct RateLimitCoordinator {
         if needsSync { scheduleSync(at: now) }
     }
 
-    package mutating func handle(_ message: RateLimitMessage, from node: NodeID, at now: Instant) {
+    package mutating func handle(_ message: RateLimitSyncMessage, from node: NodeID, at now: Instant) {
         switch message {
         case .snapshot(let states):
             for state in states { store.withShard(of: state.key) { $0.adopt(state, at: now) } }
@@ -211,8 +211,8 @@ package struct RateLimitCoordinator {
         }
     }
 
-    private mutating func respond(_ quotaRequests: [QuotaRequest], _ node: NodeID, at now: Instant) {
-        var responses: [QuotaResponse] = []
+    private mutating func respond(_ quotaRequests: [RateLimitQuotaRequest], _ node: NodeID, at now: Instant) {
+        var responses: [RateLimitQuotaResponse] = []
         for request in quotaRequests {
             let response = lend(request, at: now)
             if request.waitingRequests > 0 { responses.append(response) }
@@ -221,11 +221,11 @@ package struct RateLimitCoordinator {
         if !responses.isEmpty { outputs.append(.send(.quotaResponses(responses), to: node)) }
     }
 
-    private func lend(_ request: QuotaRequest, at now: Instant) -> QuotaResponse {
+    private func lend(_ request: RateLimitQuotaRequest, at now: Instant) -> RateLimitQuotaResponse {
         store.withShard(of: request.key) { $0.lend(request, at: now) }
     }
 
-    private mutating func apply(_ response: QuotaResponse, at now: Instant) {
+    private mutating func apply(_ response: RateLimitQuotaResponse, at now: Instant) {
         guard var entry = pending.removeValue(forKey: response.key) else { return }
         let admitted = min(Int(response.lent), entry.waiters.count)
         for waiter in entry.waiters[..<admitted] { outputs.append(.decided(waiter, .admitted)) }
@@ -251,8 +251,8 @@ package struct RateLimitCoordinator {
     /// `nextDeadline`.
     ///
     /// - Returns: The actions to perform.
-    package mutating func turn(at now: Instant) -> [Output] {
-        updateOwnership(at: now) { $0.turn(at: now) }
+    package mutating func advance(at now: Instant) -> [Output] {
+        updateOwnership(at: now) { $0.advance(at: now) }
         expirePending(at: now)
         sendQuotaRequests(at: now)
         if now >= nextSync {
@@ -292,12 +292,12 @@ package struct RateLimitCoordinator {
             let isUsedUp = previous.map { $0.remaining == 0 && now < $0.expiresAt } ?? false
             let used = previous?.used ?? 0
             quotaRequests.append(
-                QuotaRequest(
+                RateLimitQuotaRequest(
                     key: key, settings: entry.settings, waitingRequests: UInt32(entry.waiters.count),
                     expectedDemand: isUsedUp ? used &* 2 : used,
                     returned: min(previous?.remaining ?? 0, entry.settings.burst)))
         }
-        for batch in quotaRequests.batches(of: RateLimitMessage.maxEntries) {
+        for batch in quotaRequests.batches(of: RateLimitSyncMessage.maxEntries) {
             outputs.append(.send(.quotaRequests(batch), to: owner))
         }
         quotaRequests = []
@@ -311,8 +311,8 @@ package struct RateLimitCoordinator {
     }
 
     /// Sends a list of rate limit updates to all connected nodes, split into messages that fit the size limit.
-    private mutating func broadcast<Element>(_ list: [Element], _ message: ([Element]) -> RateLimitMessage) {
-        for batch in list.batches(of: RateLimitMessage.maxEntries) {
+    private mutating func broadcast<Element>(_ list: [Element], _ message: ([Element]) -> RateLimitSyncMessage) {
+        for batch in list.batches(of: RateLimitSyncMessage.maxEntries) {
             for node in ownership.cluster.connectedPeers { outputs.append(.send(message(batch), to: node)) }
         }
     }

@@ -44,17 +44,17 @@ struct RateLimitOwnership {
         // arrive before the node is listed as connected.
         for node in self.cluster.connectedPeers where !cluster.connectedPeers.contains(node) { peerRoles[node] = nil }
         self.cluster = cluster
-        turn(at: now)
+        advance(at: now)
     }
 
     mutating func handle(_ role: RateLimitPeerRole, from node: NodeID, at now: Instant) {
         peerRoles[node] = role
-        turn(at: now)
+        advance(at: now)
     }
 
     /// Recomputes whether this node owns the rate limit buckets, borrows quota, enforces an equal share or waits for a
     /// usage report. Call this at `nextDeadline`.
-    mutating func turn(at now: Instant) {
+    mutating func advance(at now: Instant) {
         if let lender, peerRoles[lender] != .owner || now >= lenderDeadline { self.lender = nil }
         if now >= peerReportDeadline || cluster.connectedPeers.allSatisfy({ peerRoles[$0] == .borrowerOfReceiver }) {
             awaitsPeerReports = false

@@ -1,7 +1,7 @@
 import Posix
 
 /// How much of the cluster's rate limits this node may admit without consulting another node.
-package enum RateLimitMode: Sendable {
+package enum RateLimitQuotaMode: Sendable {
     /// This node, normally the leader, owns the cluster's rate limit buckets and may use each limit in full.
     case owner
     /// No node owns the rate limit buckets, for example because there is no leader, so each of the given number of
@@ -36,15 +36,15 @@ package struct RateLimitShard: ~Copyable, Sendable {
         }
 
         /// Returns the message that gives the unused part of this borrowed rate limit quota back to the leader.
-        func returnRequest(_ key: UInt64) -> QuotaRequest {
-            QuotaRequest(
+        func returnRequest(_ key: UInt64) -> RateLimitQuotaRequest {
+            RateLimitQuotaRequest(
                 key: key, settings: settings, waitingRequests: 0, expectedDemand: 0,
                 returned: min(remaining, settings.burst))
         }
     }
 
     private var table: RateLimitTable
-    private var mode = RateLimitMode.equalShare(of: 1)
+    private var mode = RateLimitQuotaMode.equalShare(of: 1)
     /// The rate limit keys with usage that has not been reported to the other nodes. It stays empty while each node
     /// enforces an equal share, because that usage is reported only when the mode ends.
     private var unreportedKeys: [UInt64] = []
@@ -148,7 +148,7 @@ package struct RateLimitShard: ~Copyable, Sendable {
     ///   - usages: Receives the unreported usage, which must be sent to the other nodes.
     ///   - returned: Receives the unused borrowed quota, which must be returned to the next leader.
     package mutating func switchMode(
-        to mode: RateLimitMode, at now: Instant, into usages: inout [RateLimitUsage], _ returned: inout [QuotaRequest]
+        to mode: RateLimitQuotaMode, at now: Instant, into usages: inout [RateLimitUsage], _ returned: inout [RateLimitQuotaRequest]
     ) {
         drainUsage(at: now, into: &usages)
         // Return only borrowed quota that the lending leader has reported as used. If it died before reporting, no
@@ -213,11 +213,11 @@ package struct RateLimitShard: ~Copyable, Sendable {
     }
 
     /// Lends rate limit quota to another node: charges the key's bucket, and returns how much was lent.
-    mutating func lend(_ request: QuotaRequest, at now: Instant) -> QuotaResponse {
+    mutating func lend(_ request: RateLimitQuotaRequest, at now: Instant) -> RateLimitQuotaResponse {
         let settings = request.settings
         if request.returned > 0 { refund(request.key, settings, count: request.returned) }
         guard request.waitingRequests > 0, let entry = table.findOrInsert(request.key, at: now) else {
-            return QuotaResponse(key: request.key, lent: request.waitingRequests, retryAfter: .zero)
+            return RateLimitQuotaResponse(key: request.key, lent: request.waitingRequests, retryAfter: .zero)
         }
         var start = max(entry.pointee.fullAt, now)
         var lent = min(settings.remainingRequests(until: start, at: now), request.waitingRequests)
@@ -231,7 +231,7 @@ package struct RateLimitShard: ~Copyable, Sendable {
         let wait =
             lent < request.waitingRequests
             ? (entry.pointee.fullAt + settings.interval) - (now + settings.refillTime) : .zero
-        return QuotaResponse(key: request.key, lent: lent, retryAfter: wait)
+        return RateLimitQuotaResponse(key: request.key, lent: lent, retryAfter: wait)
     }
 
     mutating func storeLease(_ lease: QuotaLease, of key: UInt64) { leases[key] = lease }

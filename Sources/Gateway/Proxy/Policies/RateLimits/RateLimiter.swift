@@ -16,7 +16,7 @@ package final class RateLimiter: Sendable {
     }
 
     package let store: RateLimitStore
-    package let busyKeys = BusyKeyTracker()
+    package let busyKeys = BusyRateLimitKeyTracker()
     /// The coordinator's mailbox, or nil if rate limits are not synchronized with other nodes.
     private let events: Mailbox<Event>?
     private let isShutDown = Atomic(false)
@@ -50,9 +50,9 @@ package final class RateLimiter: Sendable {
 package struct PendingRateLimitCheck: Sendable {
     package var key: UInt64
     package var settings: GCRAParameters
-    package var waiter: SuspendedRequest
+    package var waiter: SuspendedRequestHandle
 
-    package init(key: UInt64, settings: GCRAParameters, waiter: SuspendedRequest) {
+    package init(key: UInt64, settings: GCRAParameters, waiter: SuspendedRequestHandle) {
         self.key = key
         self.settings = settings
         self.waiter = waiter
@@ -150,9 +150,9 @@ package struct RateLimitStore: @unchecked Sendable {
 
     /// Changes how every shard enforces rate limits. Returns the usage that must be reported to other nodes, and the
     /// unused borrowed quota.
-    func switchMode(to mode: RateLimitMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [QuotaRequest]) {
+    func switchMode(to mode: RateLimitQuotaMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [RateLimitQuotaRequest]) {
         hasUnreportedUsage.pointee.store(false, ordering: .sequentiallyConsistent)
-        var (usages, returned): ([RateLimitUsage], [QuotaRequest]) = ([], [])
+        var (usages, returned): ([RateLimitUsage], [RateLimitQuotaRequest]) = ([], [])
         for index in 0..<Self.shardCount {
             withShard(index) { $0.switchMode(to: mode, at: now, into: &usages, &returned) }
         }

@@ -23,13 +23,13 @@ struct PathRewrite {
         host = arena.copy(rewrite.host ?? "")
         prefixLine =
             replacesPath && !publicPrefix.isEmpty ? arena.copy("X-Forwarded-Prefix: \(publicPrefix)\r\n") : .empty
-        segmentCount = PathSegments.count(of: path)
+        segmentCount = RawPathPrefixLocator.count(of: path)
     }
 
     /// Records the rewritten host and path in `edits`, for the head that is sent to the backend.
     func apply(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        to edits: inout RequestEdits
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        to edits: inout RequestHeadEdits
     ) {
         edits.lines.add(prefixLine)
         if !host.isEmpty {
@@ -38,8 +38,8 @@ struct PathRewrite {
         }
         guard replacesPath, !head.isAsterisk else { return }
         let path = UnsafeRawBufferPointer(rebasing: source[head.path.range])
-        let rest = head.path.start + PathSegments.restOffset(of: path, after: segmentCount)
-        edits.pathSuffix = ByteSlice(from: rest, to: head.path.end)
+        let rest = head.path.start + RawPathPrefixLocator.restOffset(of: path, after: segmentCount)
+        edits.pathSuffix = HeadByteRange(from: rest, to: head.path.end)
         edits.pathPrefix = backendPrefix.isEmpty && rest == head.path.end ? PathRewrite.slash : backendPrefix
     }
 
@@ -50,7 +50,7 @@ struct PathRewrite {
 
     /// Translates the backend's paths and host in `Location` and `Set-Cookie` back to those that clients use.
     func rewriteResponseFields(
-        to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, _ variables: RequestVariables,
+        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer, _ variables: RequestVariables,
         _ backend: SocketAddress?, into output: inout HeadWriter
     ) {
         for index in 0..<count where fields[index].known != .dropped {
@@ -77,11 +77,11 @@ struct PathRewrite {
 
     /// Whether `Location` contains the backend's IP address, so that rewriting it depends on which backend responded.
     static func locationNamesBackend(
-        _ backend: SocketAddress?, in fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer
+        _ backend: SocketAddress?, in fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer
     ) -> Bool {
         for index in 0..<count where source.equalsIgnoringCase(fields[index].name, "location") {
             let value = UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
-            if LocationURL(value)?.hasHost(backend?.ip) == true { return true }
+            if LocationHeaderURL(value)?.hasHost(backend?.ip) == true { return true }
         }
         return false
     }
@@ -91,7 +91,7 @@ struct PathRewrite {
         location value: UnsafeRawBufferPointer, _ variables: RequestVariables, _ backend: SocketAddress?,
         _ output: inout HeadWriter
     ) {
-        guard let url = LocationURL(value) else { return output.write(value) }
+        guard let url = LocationHeaderURL(value) else { return output.write(value) }
         if url.authority.isEmpty { return writeReversed(path: url.path, &output) }
         let isRequestedHost = url.hasHost(host.isEmpty ? variables.authority : host)
         guard isRequestedHost || url.hasHost(backend?.ip) else { return output.write(value) }
@@ -134,7 +134,7 @@ struct PathRewrite {
         let text = UnsafeRawBufferPointer(rebasing: attribute.drop { $0.isWhitespace })
         let nameEnd = text.firstIndex(of: UInt8(ascii: "=")) ?? text.count
         let value = UnsafeRawBufferPointer(rebasing: text[min(nameEnd + 1, text.count)...])
-        let name = ByteSlice(from: 0, to: nameEnd)
+        let name = HeadByteRange(from: 0, to: nameEnd)
         if !isFirst, text.equalsIgnoringCase(name, "domain"), !host.isEmpty {
             let domain = value.first == .period ? UnsafeRawBufferPointer(rebasing: value.dropFirst()) : value
             if domain.count == host.count, host.equalsIgnoringCase(0..<host.count, domain) { return }

@@ -24,9 +24,9 @@ enum EscapingContext {
     fileprivate func allowsUnescaped(_ byte: UInt8) -> Bool {
         switch self {
         case .plain: byte < 0x80
-        case .url: ByteSet.urlSafe.contains(byte)
-        case .queryParameter: ByteSet.unreserved.contains(byte)
-        case .html, .json: ByteSet.markupSafe.contains(byte)
+        case .url: ASCIICharacterSet.urlSafe.contains(byte)
+        case .queryParameter: ASCIICharacterSet.unreserved.contains(byte)
+        case .html, .json: ASCIICharacterSet.markupSafe.contains(byte)
         case .grpcMessage: 0x20..<0x7f ~= byte && byte != .percent
         }
     }

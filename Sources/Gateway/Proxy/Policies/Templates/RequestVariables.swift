@@ -44,7 +44,7 @@ struct RequestVariables {
     ///     `Location`.
     /// - Returns: The number of bytes written, or nil if they do not fit.
     static func write(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ trace: RequestTrace,
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, _ trace: RequestTraceContext,
         segments: Int, client: IPAddress, isSecure: Bool,
         includesAllValues: Bool, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
@@ -61,7 +61,7 @@ struct RequestVariables {
         let origin = CORSRequestFields.origin(head, of: source, fields)
         let path = UnsafeRawBufferPointer(rebasing: source[head.path.range])
         layout.path = head.path.count
-        layout.rest = UInt32(PathSegments.restOffset(of: path, after: segments))
+        layout.rest = UInt32(RawPathPrefixLocator.restOffset(of: path, after: segments))
         layout.query = head.hasQuery ? head.query.count : 0
         layout.hasQuery = head.hasQuery
         layout.origin = origin.count

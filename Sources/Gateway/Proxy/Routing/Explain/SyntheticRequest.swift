@@ -5,7 +5,7 @@ import Model
 package final class SyntheticRequest {
 
     let source: UnsafeMutableRawBufferPointer
-    let fields = FieldTable()
+    let fields = HeaderFieldTable()
     private(set) var head = RequestHead()
     package let isSecure: Bool
     /// The port in the URL, or else the default port of its scheme.
@@ -31,7 +31,7 @@ package final class SyntheticRequest {
         let bytes = Array(lines.joined(separator: "\r\n").utf8)
         source = .allocate(byteCount: bytes.count, alignment: 1)
         source.copyBytes(from: bytes)
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         switch RequestParser.parse(source, fields: fields, progress: &progress) {
         case .complete(let head) where head.byteCount == bytes.count: self.head = head
         case .complete, .incomplete: throw .invalidRequest(.invalidFieldValue)
@@ -45,7 +45,7 @@ package final class SyntheticRequest {
 }
 
 /// Matches requests to routes exactly as the workers do, but without a routing table.
-package final class RouteFinder {
+package final class StandaloneRouteMatcher {
     /// The index of a route and the index of the path of that route that matched.
     package struct Match: Sendable {
         package var route: Int
@@ -97,14 +97,14 @@ package final class RouteFinder {
                 path: conflict.interpretation.interpretedPath(
                     of: UnsafeRawBufferPointer(rebasing: source[head.path.range])),
                 interpretations: PathInterpretationKind.allCases.filter {
-                    !conflict.interpretation.isDisjoint(with: PathInterpretation($0))
+                    !conflict.interpretation.isDisjoint(with: BackendPathInterpretation($0))
                 })
         }
         return match
     }
 }
 
-extension RouteFinder.Conflict {
+extension StandaloneRouteMatcher.Conflict {
     /// Explains why a request with an ambiguous path is refused, and how the operator can allow it.
     func description(among routes: [Route]) -> String {
         let behaviors = interpretations.map { interpretation in

@@ -4,8 +4,8 @@ import Model
 /// Detects routes that no request can reach. Such routes are harmless but almost certainly a mistake.
 extension GatewayConfiguration {
     package var unreachableRouteWarnings: [String] {
-        let mayCollide = routes.contains { !PathInterpretation(affectingPathsOf: $0).isEmpty }
-        let finder = mayCollide ? RouteFinder(routes, rateLimits: rateLimits) : nil
+        let mayCollide = routes.contains { !BackendPathInterpretation(affectingPathsOf: $0).isEmpty }
+        let finder = mayCollide ? StandaloneRouteMatcher(routes, rateLimits: rateLimits) : nil
         return routes.enumerated().compactMap { index, route in
             let problem =
                 reasonForNoRequests(route).map { "gets no requests: \($0)" }
@@ -16,7 +16,7 @@ extension GatewayConfiguration {
 
     /// Returns a warning if requests for the route's own path are rejected as ambiguous. That happens to an unprotected
     /// `/Docs` next to a protected `/docs`, because a backend may ignore case.
-    private func rejectedPathWarning(of index: Int, _ finder: RouteFinder) -> String? {
+    private func rejectedPathWarning(of index: Int, _ finder: StandaloneRouteMatcher) -> String? {
         let route = routes[index]
         let host =
             switch route.hosts[0] {

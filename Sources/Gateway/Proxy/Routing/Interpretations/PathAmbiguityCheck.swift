@@ -8,24 +8,24 @@ import Model
 /// routes whose paths have been transformed likewise.
 struct PathAmbiguityCheck {
     struct Conflict {
-        var interpretation: PathInterpretation
+        var interpretation: BackendPathInterpretation
         /// The index in `RoutingTable.plans` of the better-protected route that the request matches if a backend
         /// interprets its path this way.
         var planIndex: Int32
     }
 
     private struct RouteAccess {
-        var requirements: UnsafePointer<AccessRequirements>
+        var requirements: UnsafePointer<RouteAccessRequirements>
         /// The path transformations that the route's backends may apply, according to its `pathReadings`.
-        var transformations: PathInterpretation
+        var transformations: BackendPathInterpretation
     }
 
     private let accessByPlan: UnsafeBufferPointer<RouteAccess>
     /// The backend path transformations, such as ignoring case, that change the configured path of at least one route.
-    private let routeTransformations: PathInterpretation
+    private let routeTransformations: BackendPathInterpretation
     /// The backend path transformations, such as ignoring case, that change the configured path of a route with access
     /// rules. Under these, even an ordinary request path can match that route.
-    private let protectedTransformations: PathInterpretation
+    private let protectedTransformations: BackendPathInterpretation
     /// A route matcher for each combination of the path transformations in `routeTransformations`, indexed by the
     /// combination's raw value.
     private let matchers: UnsafeBufferPointer<RouteMatcher>
@@ -36,20 +36,20 @@ struct PathAmbiguityCheck {
     /// - Parameter matcher: The matcher for the untransformed `routes`.
     init?(_ routes: [Route], rateLimits: [RateLimit], matcher: RouteMatcher, in arena: MemoryArena) {
         let dryRuns = Set(rateLimits.filter(\.isDryRun).map(\.name))
-        let sources = routes.map { AccessRequirements.Settings($0, dryRuns: dryRuns) }
+        let sources = routes.map { RouteAccessRequirements.Settings($0, dryRuns: dryRuns) }
         guard sources.contains(where: { !$0.isUnrestricted }), sources.contains(where: { $0 != sources[0] }) else {
             return nil
         }
-        var compiler = AccessRequirements.Compiler(in: arena)
+        var compiler = RouteAccessRequirements.Compiler(in: arena)
         var accessByPlan: [RouteAccess] = []
-        var (routeTransformations, protectedTransformations): (PathInterpretation, PathInterpretation) = ([], [])
+        var (routeTransformations, protectedTransformations): (BackendPathInterpretation, BackendPathInterpretation) = ([], [])
         for (route, source) in zip(routes, sources) {
             let kinds = route.upstreams.isEmpty ? [] : route.behavior.pathReadings
             let access = RouteAccess(
                 requirements: compiler.compile(source),
-                transformations: PathInterpretation(kinds.map { PathInterpretation($0) }))
+                transformations: BackendPathInterpretation(kinds.map { BackendPathInterpretation($0) }))
             accessByPlan += repeatElement(access, count: route.paths.count)
-            let transformations = PathInterpretation(affectingPathsOf: route)
+            let transformations = BackendPathInterpretation(affectingPathsOf: route)
             routeTransformations.formUnion(transformations)
             if source.isUnrestricted { continue }
             protectedTransformations.formUnion(transformations)
@@ -72,8 +72,8 @@ struct PathAmbiguityCheck {
     ///
     /// - Parameter matched: The index of the route plan that the gateway itself matches the request to.
     @inline(__always)
-    func conflict(of request: RouteMatchInput, _ fields: borrowing FieldTable, with matched: Int32) -> Conflict? {
-        var transformations = protectedTransformations.union(PathInterpretation(affecting: request.path.bytes))
+    func conflict(of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, with matched: Int32) -> Conflict? {
+        var transformations = protectedTransformations.union(BackendPathInterpretation(affecting: request.path.bytes))
         if request.head.traits.method == .other, request.method.contains(where: { $0 != $0.uppercased }) {
             transformations.insert(.methodCase)
         }
@@ -85,7 +85,7 @@ struct PathAmbiguityCheck {
     /// traffic.
     @inline(never)
     func shouldReroute(
-        to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput, _ fields: borrowing FieldTable
+        to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable
     ) -> Bool {
         let parameters = request.source[request.head.path.range].drop { $0 != .semicolon }
         return conflict.interpretation == .rawParameters && !parameters.isEmpty && !parameters.contains(.slash)
@@ -96,7 +96,7 @@ struct PathAmbiguityCheck {
 
     @inline(never)
     private func search(
-        _ transformations: PathInterpretation, _ request: RouteMatchInput, _ fields: borrowing FieldTable,
+        _ transformations: BackendPathInterpretation, _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable,
         _ matched: RouteAccess
     ) -> Conflict? {
         let rawPath = UnsafeRawBufferPointer(rebasing: request.source[request.head.path.range])

@@ -17,12 +17,12 @@ struct Authenticators: ~Copyable {
 /// The request and the route's access rules, as an authenticator for API keys, passwords or JWTs gets them.
 struct AuthenticationContext {
     let parsed: ParsedRequest
-    let access: UnsafePointer<AccessRules>
-    let consumers: ConsumerIndex
+    let access: UnsafePointer<RouteAuthRules>
+    let consumers: APIConsumerLookupTables
     let clientAddress: IPAddress
     let now: Instant
     /// The handle with which the request must be resumed if the authenticator returns `pending`.
-    let suspension: SuspendedRequest
+    let suspension: SuspendedRequestHandle
     /// Memory that the authenticator may overwrite.
     let scratch: UnsafeMutableRawBufferPointer
 }
@@ -38,7 +38,7 @@ enum AuthenticationResult {
         case unverifiable
     }
 
-    case consumer(UnsafePointer<CompiledConsumer>)
+    case consumer(UnsafePointer<CompiledAPIConsumer>)
     /// The authenticator cannot decide yet, for example because it is hashing a password. The request is suspended and
     /// resumed once the result is known.
     case pending
@@ -63,7 +63,7 @@ enum AuthenticationResult {
 /// The progress of authenticating one request.
 struct AuthenticationState {
     /// The authenticated consumer. Its memory is owned by `token` or by the routing table that matched the request.
-    var consumer: UnsafePointer<CompiledConsumer>?
+    var consumer: UnsafePointer<CompiledAPIConsumer>?
     /// The verified token that owns `consumer`, if any. It is retained until the request ends.
     var token: Unmanaged<VerifiedToken>?
     /// The result of the password check for which the request was suspended.

@@ -16,7 +16,7 @@ struct JWTAuthenticator: ~Copyable {
     /// Authenticates the request by its bearer JWT. An invalid token lets the next authenticator try, because it may be
     /// meant for another service.
     mutating func authenticate(
-        _ context: AuthenticationContext, _ state: inout AuthenticationState, _ fields: borrowing FieldTable
+        _ context: AuthenticationContext, _ state: inout AuthenticationState, _ fields: borrowing HeaderFieldTable
     ) -> AuthenticationResult {
         guard !context.access.pointee.issuers.isEmpty,
             let presented = context.access.pointee.bearerToken(in: context.parsed.head, context.parsed.bytes, fields)

@@ -16,7 +16,7 @@ struct PasswordAuthenticator {
     }
 
     func authenticate(
-        _ context: AuthenticationContext, _ state: inout AuthenticationState, _ fields: borrowing FieldTable
+        _ context: AuthenticationContext, _ state: inout AuthenticationState, _ fields: borrowing HeaderFieldTable
     ) -> AuthenticationResult {
         let half = context.scratch.count / 2
         let decodeBuffer = UnsafeMutableRawBufferPointer(rebasing: context.scratch[..<half])
@@ -38,7 +38,7 @@ struct PasswordAuthenticator {
         case .unverifiable: return .rejected(.unverifiable)
         case .unknown:
             let text = consumer.map { String(decoding: $0.pointee.passwordHash, as: UTF8.self) } ?? ""
-            let check = PasswordCheck(
+            let check = PendingPasswordCheck(
                 digest: digest, password: Array(presented.password),
                 hash: text.isEmpty ? nil : PasswordHash(text: text),
                 client: context.clientAddress)

@@ -6,7 +6,7 @@ import Posix
 extension Worker where E: ~Copyable {
     @inline(never)
     mutating func authenticate(
-        _ access: UnsafePointer<AccessRules>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+        _ access: UnsafePointer<RouteAuthRules>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> StepResult {
         // A request that already has a consumer passed authentication earlier, and is now being resumed after a later
         // step suspended it.

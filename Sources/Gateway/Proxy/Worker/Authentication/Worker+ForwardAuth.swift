@@ -21,14 +21,14 @@ extension Worker where E: ~Copyable {
         guard let count,
             startSubrequest(
                 .forwardAuth(context.suspension), UnsafeRawBufferPointer(rebasing: scratch.head[..<count]),
-                to: .upstream(forward.target, of: table), timeout: ForwardAuthRules.timeout, for: request)
+                to: .upstream(forward.target, of: table), timeout: CompiledForwardAuth.timeout, for: request)
         else { return .rejected(.unverifiable) }
         return .pending
     }
 
     /// Turns the forward-auth server's response head into a verdict for the suspended client request.
     mutating func handleForwardAuthResponse(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for parent: SuspendedRequest
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for parent: SuspendedRequestHandle
     ) {
         guard let forward = request(waitingAs: parent)?.pointee.plan?.pointee.access?.pointee.forwardAuth else {
             return
@@ -47,7 +47,7 @@ extension Worker where E: ~Copyable {
     ///
     /// - Parameter token: The identity that the server has asserted, if it admits the request.
     mutating func resumeAfterForwardAuth(
-        _ parent: SuspendedRequest, _ verdict: ForwardAuthVerdict, _ token: VerifiedToken?
+        _ parent: SuspendedRequestHandle, _ verdict: ForwardAuthVerdict, _ token: VerifiedToken?
     ) {
         guard let request = request(waitingAs: parent) else { return }
         request.pointee.steps.authentication.token = token.map { .passRetained($0) }

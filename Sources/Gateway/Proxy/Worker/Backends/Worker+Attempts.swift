@@ -22,7 +22,7 @@ extension Worker where E: ~Copyable {
         apply(scheduler.checkQueued(request.pointee.attempts, at: now), request)
     }
 
-    private mutating func apply(_ decision: AttemptDecision, _ request: UnsafeMutablePointer<Request>) {
+    private mutating func apply(_ decision: BackendAttemptDecision, _ request: UnsafeMutablePointer<Request>) {
         switch decision {
         case .connect:
             guard let backend = request.pointee.backend, let upstream = request.pointee.upstream else { return }
@@ -38,7 +38,7 @@ extension Worker where E: ~Copyable {
 
     /// Continues a request of this worker that was woken from its upstream's queue because a backend may now be able to
     /// take it.
-    mutating func handleWakeup(_ waiter: RequestQueue.Waiter, _ upstream: UpstreamRuntime) {
+    mutating func handleWakeup(_ waiter: UpstreamRequestQueue.Waiter, _ upstream: SharedUpstreamState) {
         let request = requests[waiter.request]
         guard scheduler.acceptWakeup(&request.pointee.attempts, as: waiter, at: upstream) else { return }
         if moveToCurrentTable(request) { connectToBackend(request) } else { handleEvent(.unavailable, request) }
@@ -72,7 +72,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Records a failure of the backend of the request's current attempt for passive health checking.
-    func recordFailure(_ failure: PassiveFailure, of request: UnsafeMutablePointer<Request>) {
+    func recordFailure(_ failure: PassiveHealthFailure, of request: UnsafeMutablePointer<Request>) {
         scheduler.recordFailure(failure, of: request.pointee.attempts.current, in: request.pointee.attempts, at: now)
     }
 }

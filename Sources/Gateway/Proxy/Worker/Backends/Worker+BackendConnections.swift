@@ -47,7 +47,7 @@ extension Worker where E: ~Copyable {
     /// Determines whether the backend may have received the request, from the number of bytes that its TCP stack has
     /// acknowledged.
     private func deliveryState(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
-        -> RequestDelivery
+        -> RequestDeliveryProgress
     {
         if connection.pointee.sentBytes == connection.pointee.sentBytesBefore { return .unsent }
         return engine.acknowledgedBytes(slot) <= connection.pointee.wireBytesBefore
@@ -59,7 +59,7 @@ extension Worker where E: ~Copyable {
         guard connection.pointee.state == .serving else { return }
         let request = requests[connection.pointee.request]
         if request.pointee.exchange.isTunnel {
-            engine.receive(request.pointee.client, limit: ScratchBuffer.capacity)
+            engine.receive(request.pointee.client, limit: ReceiveBufferLayout.capacity)
             return
         }
         updateResponseTimer(slot, connection, request)
@@ -76,7 +76,7 @@ extension Worker where E: ~Copyable {
 
     mutating func poolBackendConnection(of request: UnsafeMutablePointer<Request>) {
         let slot = request.pointee.backendConnection
-        let keepAlive = request.pointee.upstream?.pointee.timeouts.keepAlive ?? PeerFetch.keepAlive
+        let keepAlive = request.pointee.upstream?.pointee.timeouts.keepAlive ?? PeerCacheFetch.keepAlive
         scheduler.endAttempt(&request.pointee.attempts)
         if backendConnections[slot].pointee.isStream { return finishBackendStream(slot, backendConnections[slot]) }
         saveTLSSession(slot, backendConnections[slot])

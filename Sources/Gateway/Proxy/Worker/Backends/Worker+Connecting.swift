@@ -15,7 +15,7 @@ extension Worker where E: ~Copyable {
     /// Sends the request on a pooled connection to the backend, or starts opening a new one.
     @inline(__always)
     mutating func startAttempt(
-        at backend: BackendSlot, _ timeouts: UpstreamTimeouts, _ request: UnsafeMutablePointer<Request>
+        at backend: CompiledBackend, _ timeouts: UpstreamTimeouts, _ request: UnsafeMutablePointer<Request>
     ) {
         request.pointee.logEntry?.pointee.backend = backend.address
         if !request.pointee.attempts.needsFreshConnection, let pooled = takePooledConnection(backend, for: request) {
@@ -35,12 +35,12 @@ extension Worker where E: ~Copyable {
     /// Starts opening a connection or HTTP/2 stream for a request. Returns nil if the worker's connection limit is
     /// reached.
     mutating func openConnection(
-        to backend: BackendSlot, _ timeouts: UpstreamTimeouts, for request: UnsafeMutablePointer<Request>
+        to backend: CompiledBackend, _ timeouts: UpstreamTimeouts, for request: UnsafeMutablePointer<Request>
     ) throws(SystemError) -> ConnectionSlot? {
         let slot =
             usesHTTP2(backend, for: request)
             ? try dialStream(backend, timeouts)
-            : try dial(backend, tlsPreamble: backend.security == nil ? .empty : preamble(of: request))
+            : try dial(backend, tlsPreamble: backend.tlsClient == nil ? .empty : preamble(of: request))
         guard let slot else { return nil }
         backendConnections[slot].pointee.isForAuthOnly = request.pointee.isForwardAuth
         backendConnections[slot].pointee.request = request.pointee.slot
@@ -52,7 +52,7 @@ extension Worker where E: ~Copyable {
     /// reached.
     ///
     /// - Parameter tlsPreamble: Bytes to send before the TLS handshake.
-    private mutating func dial(_ backend: BackendSlot, tlsPreamble: UnsafeRawBufferPointer) throws(SystemError)
+    private mutating func dial(_ backend: CompiledBackend, tlsPreamble: UnsafeRawBufferPointer) throws(SystemError)
         -> ConnectionSlot?
     {
         guard canOpenConnection, let slot = backendConnections.insert(BackendConnection(to: backend)) else {
@@ -64,7 +64,7 @@ extension Worker where E: ~Copyable {
             backendConnections.remove(slot)
             throw error
         }
-        if let tlsClient = backend.security {
+        if let tlsClient = backend.tlsClient {
             engine.startTLS(
                 slot, asClient: tlsClient.takeUnretainedValue(), at: backend.address, after: tlsPreamble,
                 resuming: idlePool.tlsSession(for: backendConnections[slot].pointee))
@@ -124,7 +124,7 @@ extension Worker where E: ~Copyable {
         let request = requests[connection.pointee.request]
         if let tlsError { recordTLSFailure(tlsError, connection.pointee.address, request) }
         if connection.pointee.state == .connectingHedge {
-            let backendFailure: PassiveFailure? = isLocalResourceError(code) ? nil : .connect(code)
+            let backendFailure: PassiveHealthFailure? = isLocalResourceError(code) ? nil : .connect(code)
             return handleHedgeFailed(slot, tlsError.map { .tlsFailed($0) } ?? backendFailure)
         }
         guard let tlsError else { return failConnect(request, code) }
@@ -142,7 +142,7 @@ extension Worker where E: ~Copyable {
 
     mutating func classifyConnectTimeout(
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>
-    ) -> PassiveFailure {
+    ) -> PassiveHealthFailure {
         let socketSlot = connection.pointee.isStream ? http2Pool.connecting(connection.pointee.backendID) : slot
         guard socketSlot != .none, engine.isHandshaking(socketSlot) else { return .connectTimedOut }
         recordTLSFailure(.timedOut, connection.pointee.address, requests[connection.pointee.request])
@@ -151,7 +151,7 @@ extension Worker where E: ~Copyable {
 
     /// Returns the reason why a new backend connection ended before any response byte arrived.
     mutating func classifyEarlyClose(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
-        -> PassiveFailure
+        -> PassiveHealthFailure
     {
         guard let tlsError = engine.backendTLSError(slot) else { return .closedBeforeResponse }
         recordTLSFailure(tlsError, connection.pointee.address, requests[connection.pointee.request])
@@ -164,8 +164,8 @@ extension Worker where E: ~Copyable {
     }
 }
 
-extension PassiveFailure {
-    static func connect(_ code: Int32) -> PassiveFailure {
+extension PassiveHealthFailure {
+    static func connect(_ code: Int32) -> PassiveHealthFailure {
         code == ECONNREFUSED ? .connectRefused : .connectFailed(errno: code)
     }
 }

@@ -13,12 +13,12 @@ extension Worker where E: ~Copyable {
     /// Whether the request is expected to reach the backend over HTTP/2. If the version is negotiated, a protocol
     /// upgrade uses HTTP/1.1.
     @inline(__always)
-    func usesHTTP2(_ backend: BackendSlot, for request: UnsafeMutablePointer<Request>) -> Bool {
+    func usesHTTP2(_ backend: CompiledBackend, for request: UnsafeMutablePointer<Request>) -> Bool {
         switch backend.version {
         case .http1: false
         case .http2: true
         case .auto:
-            backend.security != nil && !request.pointee.exchange.request.wantsUpgrade
+            backend.tlsClient != nil && !request.pointee.exchange.request.wantsUpgrade
                 && http2Pool.offersHTTP2(backend.runtimeID, at: now)
         }
     }
@@ -28,7 +28,7 @@ extension Worker where E: ~Copyable {
     /// Opens a stream on an established connection to the backend. Returns nil if no connection has capacity.
     ///
     /// - Parameter reportsConnected: Whether the engine reports a `connected` completion for the stream.
-    mutating func openBackendStream(to backend: BackendSlot, reportsConnected: Bool = false) -> ConnectionSlot? {
+    mutating func openBackendStream(to backend: CompiledBackend, reportsConnected: Bool = false) -> ConnectionSlot? {
         var index = 0
         while let connectionSlot = http2Pool.connection(index, to: backend.runtimeID) {
             if hasStreamCapacity(connectionSlot) {
@@ -62,7 +62,7 @@ extension Worker where E: ~Copyable {
 
     /// Opens a stream to a backend, first connecting if no connection has capacity and none is being opened. Returns
     /// nil if the worker's connection limit is reached.
-    mutating func dialStream(_ backend: BackendSlot, _ timeouts: UpstreamTimeouts) throws(SystemError)
+    mutating func dialStream(_ backend: CompiledBackend, _ timeouts: UpstreamTimeouts) throws(SystemError)
         -> ConnectionSlot?
     {
         if let stream = openBackendStream(to: backend, reportsConnected: true) { return stream }
@@ -71,7 +71,7 @@ extension Worker where E: ~Copyable {
 
     /// Creates a stream that is queued until an HTTP/2 connection is ready, and starts connecting if necessary.
     private mutating func queueStreamForConnection(
-        _ backend: BackendSlot, _ timeout: Nanoseconds, _ keepAlive: Nanoseconds
+        _ backend: CompiledBackend, _ timeout: Nanoseconds, _ keepAlive: Nanoseconds
     ) throws(SystemError) -> ConnectionSlot? {
         let stream = BackendConnection(to: backend, isStream: true)
         if http2Pool.connecting(backend.runtimeID) == .none {
@@ -253,7 +253,7 @@ extension Worker where E: ~Copyable {
     /// the previous PING got no response.
     private mutating func handlePingTimer(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
     {
-        if !engine.hasReceivedSinceLastCheck(slot) {
+        if !engine.takeHasReceivedFrame(slot) {
             if connection.pointee.isPingPending { return closeHTTP2Backend(slot, connection) }
             connection.pointee.isPingPending = engine.ping(slot)
         } else {

@@ -94,7 +94,7 @@ extension Worker where E: ~Copyable {
         let connection = backendConnections[slot]
         connection.pointee.startExchange(.hedging)
         connection.pointee.wireBytesBefore = engine.wireBytes(slot, of: connection.pointee.sentBytes)
-        engine.receive(slot, limit: ScratchBuffer.unreadCapacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity)
         connection.pointee.sentBytes += UInt64(request.pointee.replayBuffer.count)
         switch engine.send(slot, request.pointee.replayBuffer.bytes) {
         case .done, .pending: break
@@ -109,13 +109,13 @@ extension Worker where E: ~Copyable {
 
     /// Handles a hedged attempt that could not connect or lost its connection. `failure` is nil if the backend is not
     /// at fault.
-    mutating func handleHedgeFailed(_ slot: ConnectionSlot, _ failure: PassiveFailure?) {
+    mutating func handleHedgeFailed(_ slot: ConnectionSlot, _ failure: PassiveHealthFailure?) {
         let request = requests[backendConnections[slot].pointee.request]
         if let failure { recordHedgeFailure(failure, request) }
         _ = performHedgeAction(request.pointee.attempts.hedge.handle(.hedgeFailed), request)
     }
 
-    private mutating func recordHedgeFailure(_ failure: PassiveFailure, _ request: UnsafeMutablePointer<Request>) {
+    private mutating func recordHedgeFailure(_ failure: PassiveHealthFailure, _ request: UnsafeMutablePointer<Request>) {
         let hedgeAttempt = request.pointee.attempts.hedged
         scheduler.recordFailure(failure, of: hedgeAttempt, in: request.pointee.attempts, at: now)
         request.pointee.attempts.tried.insert(hedgeAttempt.backendIndex)
@@ -135,8 +135,8 @@ extension Worker where E: ~Copyable {
     /// acceptable or its head is incomplete.
     private func detectFailure(
         in bytes: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
-    ) -> PassiveFailure? {
-        var progress = ParseProgress()
+    ) -> PassiveHealthFailure? {
+        var progress = HeadParseProgress()
         let method = request.pointee.exchange.request.method
         let limits = tables.current.pointee.clients.responseHeadLimits
         switch ResponseParser.parse(bytes, to: method, fields: fields, progress: &progress, limits: limits) {

@@ -14,7 +14,7 @@ extension Worker where E: ~Copyable {
 
     /// Returns an idle connection to the backend or a new stream on an open HTTP/2 connection, or nil if neither is
     /// available.
-    mutating func takePooledConnection(_ backend: BackendSlot, for request: UnsafeMutablePointer<Request>)
+    mutating func takePooledConnection(_ backend: CompiledBackend, for request: UnsafeMutablePointer<Request>)
         -> ConnectionSlot?
     {
         if usesHTTP2(backend, for: request) { return openBackendStream(to: backend) }
@@ -55,7 +55,7 @@ extension Worker where E: ~Copyable {
         if connection.pointee.isBodiless, !drain.isActive { return quarantineConnection(slot, connection) }
         // Keep a receive pending on the idle backend connection to detect an EOF or unsolicited data, either of which
         // closes it.
-        if addToIdlePool(slot, connection) { engine.receive(slot, limit: ScratchBuffer.headCapacity) }
+        if addToIdlePool(slot, connection) { engine.receive(slot, limit: ReceiveBufferLayout.headCapacity) }
     }
 
     private mutating func quarantineConnection(
@@ -64,7 +64,7 @@ extension Worker where E: ~Copyable {
         connection.pointee.state = .quarantined
         connection.pointee.request = .none
         setTimer(.quarantine, backend: slot, options.timings.quarantine)
-        engine.receive(slot, limit: ScratchBuffer.headCapacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
     /// Adds the connection to the idle pool. If it cannot be pooled, closes it and returns false.

@@ -8,7 +8,7 @@ extension Worker where E: ~Copyable {
     mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
         // Limit the first receive from the backend to a response head and a small body, so that the rest of a large
         // body can be spliced.
-        engine.receive(request.pointee.backendConnection, limit: ScratchBuffer.unreadCapacity)
+        engine.receive(request.pointee.backendConnection, limit: ReceiveBufferLayout.unreadCapacity)
         send(request.pointee.replayBuffer.bytes, toBackendOf: request)
         if !request.pointee.body.isRead {
             // Flush the request head to the backend first. A large request body cannot be replayed for a retry, so none
@@ -109,7 +109,7 @@ extension Worker where E: ~Copyable {
             if request.pointee.body.decodedBytes > maxBodyBytes(request) { throw .bodyTooLarge }
         }
         return (
-            InPlaceFraming.frame(bytes, progress, isChunked: isChunked),
+            InPlaceChunkFraming.frame(bytes, progress, isChunked: isChunked),
             progress.isComplete ? 0 : bytes.count - progress.consumed
         )
     }
@@ -122,7 +122,7 @@ extension Worker where E: ~Copyable {
 
     private func fitsInReplayBuffer(_ count: Int, _ request: UnsafeMutablePointer<Request>) -> Bool {
         let freeSpace = BufferPool.smallCapacity - Int(request.pointee.replayBuffer.count)
-        return request.pointee.replayBuffer.base != nil && count + InPlaceFraming.maximumGrowth <= freeSpace
+        return request.pointee.replayBuffer.base != nil && count + InPlaceChunkFraming.maximumGrowth <= freeSpace
     }
 
     private mutating func appendToReplayBuffer(_ part: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>)
@@ -184,9 +184,9 @@ extension Worker where E: ~Copyable {
     /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
     /// into the engine's unread buffer.
     private func bodyReceiveLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
-        guard let remaining = request.pointee.body.decoder.remaining else { return ScratchBuffer.unreadCapacity }
-        return Int(min(remaining, UInt64(ScratchBuffer.capacity - ScratchBuffer.headCapacity)))
-            + ScratchBuffer.headCapacity
+        guard let remaining = request.pointee.body.decoder.remaining else { return ReceiveBufferLayout.unreadCapacity }
+        return Int(min(remaining, UInt64(ReceiveBufferLayout.capacity - ReceiveBufferLayout.headCapacity)))
+            + ReceiveBufferLayout.headCapacity
     }
 
     private mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {

@@ -43,7 +43,7 @@ extension Worker where E: ~Copyable {
             case .incomplete: return handlePartialResponseHead(slot, connection, rest)
             case .invalid(let error): return handleInvalidResponseHead(error, connection, request)
             case .complete(let head):
-                connection.pointee.parseProgress = ParseProgress()
+                connection.pointee.parseProgress = HeadParseProgress()
                 connection.pointee.hasResponded = true
                 if retryOnResponse(head.traits, request) { return }
                 if request.pointee.isGRPC, retryOnGRPCStatus(in: head, source, request) { return }
@@ -93,7 +93,7 @@ extension Worker where E: ~Copyable {
                     case .failed: return handleEvent(.clientLost, request)
                     }
                 }
-                if rest.isEmpty { return engine.receive(slot, limit: ScratchBuffer.capacity) }
+                if rest.isEmpty { return engine.receive(slot, limit: ReceiveBufferLayout.capacity) }
             }
         }
     }
@@ -108,7 +108,7 @@ extension Worker where E: ~Copyable {
             handlePrimaryResponded(request)
             handleEvent(.responseStarted, request)
         }
-        guard bytes.count < ScratchBuffer.unreadCapacity else { return collectLongHead(slot, connection, bytes) }
+        guard bytes.count < ReceiveBufferLayout.unreadCapacity else { return collectLongHead(slot, connection, bytes) }
         engine.unread(slot, UnsafeRawBufferPointer(bytes))
         engine.receiveMore(slot)
     }

@@ -6,7 +6,7 @@ extension Worker where E: ~Copyable {
     /// Looks the request up in the cache. The request is then a hit, a miss that fills the cache, a pass, or suspended
     /// until another request's fill completes.
     @inline(never)
-    mutating func lookUpCache(_ rules: CacheRules, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
+    mutating func lookUpCache(_ rules: CompiledCachePolicy, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
         -> StepResult
     {
         let result = consultCache(rules, parsed, request)
@@ -14,7 +14,7 @@ extension Worker where E: ~Copyable {
     }
 
     private mutating func consultCache(
-        _ rules: CacheRules, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+        _ rules: CompiledCachePolicy, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> StepResult {
         let (head, bytes) = (parsed.head, parsed.bytes)
         let mayWait = request.pointee.cacheStatus != .pass
@@ -40,18 +40,18 @@ extension Worker where E: ~Copyable {
         var output = HeadWriter(keyBuffer)
         rules.writeKey(of: variables, to: &output)
         let keyEnd = output.end
-        guard ForwardedURL.write(&headers, fields, variables, to: &output), let count = output.count else {
+        guard ForwardedURLCacheKey.write(&headers, fields, variables, to: &output), let count = output.count else {
             return .next
         }
         let key = UnsafeRawBufferPointer(rebasing: keyBuffer[..<keyEnd])
-        var lookup = CacheLookup(
+        var lookup = CacheLookupRequest(
             key: key, hash: options.cache.hash(key), path: head.normalizedPath(of: bytes, fields),
             host: variables.host,
             scope: rules.scope(of: request.pointee.attempts.upstreamIndex), coding: request.pointee.response.coding,
             hasCredentials: isPersonal, mayFill: mayFill)
         lookup.forwardedURL = UnsafeRawBufferPointer(rebasing: keyBuffer[keyEnd..<count])
         if servesPeers {
-            guard canFetchForPeer(head, bytes, in: lookup.peerScope) else { return .next }
+            guard consumePeerRequirements(head, bytes, in: lookup.peerScope) else { return .next }
             lookup.isPeerRequest = true
         } else if mayWait, let table = request.pointee.table {
             lookup.owners = table.pointee.owners
@@ -139,7 +139,7 @@ extension Worker where E: ~Copyable {
         if suspensionID == 0 { return }
         request.pointee.cacheStatus = .pass
         resume(
-            SuspendedRequest(worker: index, request: request.pointee.slot, suspensionID: suspensionID),
+            SuspendedRequestHandle(worker: index, request: request.pointee.slot, suspensionID: suspensionID),
             .cacheFill)
     }
 

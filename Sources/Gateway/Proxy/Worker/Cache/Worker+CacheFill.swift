@@ -13,7 +13,7 @@ extension Worker where E: ~Copyable {
     /// - Parameter head: The head as the backend sent it, before any change for compression.
     @inline(never)
     mutating func startCacheFill(
-        by rules: CacheRules, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
+        by rules: CompiledCachePolicy, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
         _ request: UnsafeMutablePointer<Request>
     ) {
         switch request.pointee.exchange.request.method {
@@ -55,7 +55,7 @@ extension Worker where E: ~Copyable {
 
     /// Invalidates the cached responses for the request's URL if an unsafe request succeeded (RFC 9111 section 4.4).
     private mutating func invalidateAfterUnsafeRequest(
-        _ rules: CacheRules, _ status: UInt16, _ request: UnsafeMutablePointer<Request>
+        _ rules: CompiledCachePolicy, _ status: UInt16, _ request: UnsafeMutablePointer<Request>
     ) {
         guard 200..<400 ~= status, let variables = request.pointee.variables else { return }
         var output = HeadWriter(scratch.lines)
@@ -99,7 +99,7 @@ extension Worker where E: ~Copyable {
 
     /// Resumes the requests that waited for a cache fill, whether or not it succeeded. If a worker's mailbox is full,
     /// its request resumes only after `CacheFill.lockTimeout`.
-    func resumeCacheWaiters(_ waiters: [SuspendedRequest]) {
+    func resumeCacheWaiters(_ waiters: [SuspendedRequestHandle]) {
         for waiter in waiters { _ = scheduler.allWorkers[waiter.worker].mailbox.post(.resume(waiter, .cacheFill)) }
     }
 }

@@ -66,7 +66,7 @@ extension Worker where E: ~Copyable {
         sendCachedBody(request, send(message, to: request))
     }
 
-    private static func bodyRange(of response: CachedResponse, _ part: CachedResponsePart) -> Range<Int> {
+    private static func bodyRange(of response: CachedResponse, _ part: CachedResponseSelection) -> Range<Int> {
         switch part {
         case .full: 0..<response.body.bytes.count
         case .range(let range): range
@@ -83,7 +83,7 @@ extension Worker where E: ~Copyable {
             let response = context.pointee.response?.takeUnretainedValue()
         {
             let rest = context.pointee.unsentRange
-            let end = min(rest.lowerBound + ScratchBuffer.capacity, rest.upperBound)
+            let end = min(rest.lowerBound + ReceiveBufferLayout.capacity, rest.upperBound)
             context.pointee.unsentRange = end..<rest.upperBound
             outcome = send(
                 UnsafeRawBufferPointer(rebasing: response.body.bytes[rest.lowerBound..<end]), to: request)
@@ -146,12 +146,12 @@ extension Worker where E: ~Copyable {
         var output = HeadWriter(
             UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...]))
         output.write("HTTP/1.1 ")
-        for line in HeadLines(response.head)
-        where !CachedHead.isReplaced(line, of: response.head, head, source, fields) {
+        for line in HeadLineIterator(response.head)
+        where !CachedHeadCodec.isReplaced(line, of: response.head, head, source, fields) {
             output.write(line, of: response.head)
             output.write("\r\n")
         }
-        let updatedHead = CachedHead.serialize(head, source, fields)
+        let updatedHead = CachedHeadCodec.serialize(head, source, fields)
         updatedHead.withUnsafeBytes { updatedHead in
             let start = (updatedHead.firstIndex(of: .lineFeed) ?? -1) + 1
             output.write(start..<updatedHead.count, of: updatedHead)
@@ -160,7 +160,7 @@ extension Worker where E: ~Copyable {
         guard let count = output.count, count <= LocalResponseWriter.headCapacity / 2 else { return }
         let merged = UnsafeRawBufferPointer(
             rebasing: scratch.response[LocalResponseWriter.headCapacity..<LocalResponseWriter.headCapacity + count])
-        var progress = ParseProgress()
+        var progress = HeadParseProgress()
         guard
             case .complete(let mergedHead) = ResponseParser.parse(
                 merged, to: .get, fields: fields, progress: &progress), !mergedHead.isRepaired
@@ -171,7 +171,7 @@ extension Worker where E: ~Copyable {
             mergedHead, merged, fields, hasCredentials: fill.hasCredentials, defaultLifetime: rules.defaultLifetime,
             now: unixSeconds)
         let refreshed = CachedResponse(
-            head: CachedHead.serialize(mergedHead, merged, fields), status: response.status, body: response.body,
+            head: CachedHeadCodec.serialize(mergedHead, merged, fields), status: response.status, body: response.body,
             freshness: lifetime ?? CacheFreshness(), at: now, scope: response.scope,
             forwardedURL: response.forwardedURL, coding: response.coding,
             varyFields: response.varyFields, compression: response.compression)

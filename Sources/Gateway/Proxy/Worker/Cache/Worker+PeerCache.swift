@@ -31,12 +31,12 @@ extension Worker where E: ~Copyable {
     }
 
     /// Removes the `Gwnode-Cache` field from another node's request, and returns whether this node's cache meets the
-    /// `PeerFetchRequirements` in it and so may serve the request.
-    func canFetchForPeer(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer, in scope: UInt64) -> Bool {
+    /// `PeerCacheFetchConditions` in it and so may serve the request.
+    func consumePeerRequirements(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer, in scope: UInt64) -> Bool {
         for index in 0..<head.fieldCount
-        where bytes.equalsIgnoringCase(fields[index].name, PeerFetchRequirements.fieldName) {
+        where bytes.equalsIgnoringCase(fields[index].name, PeerCacheFetchConditions.fieldName) {
             fields.drop(index)
-            let task = PeerFetchRequirements(UnsafeRawBufferPointer(rebasing: bytes[fields[index].value.range]))
+            let task = PeerCacheFetchConditions(UnsafeRawBufferPointer(rebasing: bytes[fields[index].value.range]))
             return task.map { options.cache.satisfies($0, in: scope) } ?? false
         }
         return false

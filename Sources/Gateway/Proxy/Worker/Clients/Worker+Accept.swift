@@ -12,7 +12,7 @@ extension Worker where E: ~Copyable {
         if settings.allowsMigration, migration.divertToDeparture(descriptor) { return }
         if !settings.allowsPeer(peer.ip) { return rejectProxyHeader(.untrustedSource, descriptor, from: peer) }
         guard let slot = admitClient(descriptor, by: settings, on: listener, from: peer) else { return }
-        if settings.proxies.isEmpty { awaitFirstRequest(slot) } else { awaitProxyHeader(slot) }
+        if settings.proxyProtocolSources.isEmpty { awaitFirstRequest(slot) } else { awaitProxyHeader(slot) }
     }
 
     mutating func awaitFirstRequest(_ slot: ConnectionSlot) {
@@ -24,7 +24,7 @@ extension Worker where E: ~Copyable {
         if listeners.settings(clients[slot].pointee.listener).acceptsHTTP2 {
             clients[slot].pointee.state = .detectingProtocol
         }
-        engine.receive(slot, limit: ScratchBuffer.headCapacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
     /// Checks the connection limits and gives a client's socket a slot. Returns nil if the connection was refused.
@@ -42,7 +42,7 @@ extension Worker where E: ~Copyable {
         client.isMigratable = settings.allowsMigration
         // With the PROXY protocol, the connection is counted against the per-address limit later, using the client
         // address in its header.
-        if !settings.proxies.isEmpty {
+        if !settings.proxyProtocolSources.isEmpty {
             client.state = .awaitingProxyHeader
         } else if !acquirePeerLimit(of: &client) {
             admission.release()
@@ -63,7 +63,7 @@ extension Worker where E: ~Copyable {
             counters.pointee.connectionsRefused.increase()
             return nil
         }
-        if let server = settings.tlsServer, settings.proxies.isEmpty { engine.startTLS(slot, with: server, peer: peer) }
+        if let server = settings.tlsServer, settings.proxyProtocolSources.isEmpty { engine.startTLS(slot, with: server, peer: peer) }
         counters.pointee.connectionsAccepted.increase()
         counters.pointee.clientConnections.change(by: 1)
         return slot

@@ -20,7 +20,7 @@ extension Worker where E: ~Copyable {
 
     /// Decides whether to compress the response. If so, sets up a compressor and updates the framing in `head`.
     private mutating func startCompression(
-        by rules: CompressionRules, _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer,
+        by rules: CompiledCompressionPolicy, _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer,
         _ firstBodyPart: BodyDecodeResult?, _ request: UnsafeMutablePointer<Request>
     ) {
         let hasBody = head.traits.framing != .none
@@ -55,7 +55,7 @@ extension Worker where E: ~Copyable {
         guard filter.pointee.encoder != nil else {
             appendToCacheFill(data, isComplete: progress.isComplete, request)
             request.pointee.logEntry?.pointee.bodyBytes += UInt64(data.count)
-            let body = InPlaceFraming.frame(bytes, progress, isChunked: isChunked)
+            let body = InPlaceChunkFraming.frame(bytes, progress, isChunked: isChunked)
             return head.map { Self.prepend($0, to: body) } ?? body
         }
         // While the client is still uploading, the request's only timer is in use for the request body and cannot

@@ -57,7 +57,7 @@ extension Worker where E: ~Copyable {
         }
         if migration.departure != nil, detachIfDeparting(slot, client) { return }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
-        engine.receive(slot, limit: ScratchBuffer.headCapacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
     /// Closes the connection after all pending output. If the client may still be sending, this is a lingering close:
@@ -81,7 +81,7 @@ extension Worker where E: ~Copyable {
         client.pointee.state = .lingering
         engine.finishSending(slot)
         setTimer(.linger, slot, options.timings.linger)
-        engine.receive(slot, limit: ScratchBuffer.capacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.capacity)
     }
 
     mutating func discardLingeringInput(
@@ -89,7 +89,7 @@ extension Worker where E: ~Copyable {
     ) {
         client.pointee.lingeredBytes += count
         if client.pointee.lingeredBytes > Worker.maxLingerBytes { return closeClient(slot, .reset) }
-        engine.receive(slot, limit: ScratchBuffer.capacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.capacity)
     }
 
     mutating func handleClientEOF(_ slot: ConnectionSlot) {

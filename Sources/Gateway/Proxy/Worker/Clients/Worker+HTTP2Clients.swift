@@ -66,7 +66,7 @@ extension Worker where E: ~Copyable {
         connection.pointee.timer = .none
         if connection.pointee.session.closesAfterResponse { engine.shutDownGracefully(connectionSlot) }
         engine.adoptStream(as: slot)
-        engine.receive(slot, limit: ScratchBuffer.headCapacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
     /// Whether a request on a TLS connection names a host that the connection must not serve (421). Browsers reuse a

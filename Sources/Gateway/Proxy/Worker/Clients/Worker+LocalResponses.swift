@@ -15,7 +15,7 @@ extension Worker where E: ~Copyable {
         // If the client has not even read an earlier 1xx response, there is no point in sending it the gateway's own
         // response.
         if engine.unsentBytes(request.pointee.client) > 0 { return }
-        var settings = ResponseWriteSettings(
+        var settings = ResponseHeadWriteOptions(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
             clientVersion: request.pointee.exchange.request.version, date: date.value)
         settings.edits.add(listenerFields(request))
@@ -40,7 +40,7 @@ extension Worker where E: ~Copyable {
 
     /// Sends an error to a gRPC client, which expects HTTP status 200 with `grpc-status` in the response head.
     private mutating func sendGRPCError(
-        _ localResponse: LocalResponse, to request: UnsafeMutablePointer<Request>, _ settings: ResponseWriteSettings
+        _ localResponse: LocalResponse, to request: UnsafeMutablePointer<Request>, _ settings: ResponseHeadWriteOptions
     ) {
         var output = HeadWriter(localBodyBuffer)
         writeGRPCStatus(of: localResponse, request, to: &output)
@@ -161,7 +161,7 @@ extension Request {
         if let variables { return variables.requestID }
         guard let field = table?.pointee.tracing.field.linePrefix else { return .empty }
         let name = UnsafeRawBufferPointer(rebasing: field.dropLast())
-        let id = HeadLines.values(of: name, in: replayBuffer.bytes).first { _ in true }
+        let id = HeadLineIterator.values(of: name, in: replayBuffer.bytes).first { _ in true }
         return id.map { UnsafeRawBufferPointer(rebasing: replayBuffer.bytes[$0.range]) } ?? .empty
     }
 }

@@ -12,12 +12,12 @@ extension Worker where E: ~Copyable {
     ) {
         let limits = tables.current.pointee.clients.requestHeadLimits
         guard buffers.appendToLongHead(bytes, in: &client.pointee.longHead, limits) else {
-            return engine.receive(slot, limit: ScratchBuffer.headCapacity)
+            return engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
         }
         var buffer = client.pointee.longHead
         client.pointee.longHead = .none
         defer { buffers.release(&buffer) }
-        client.pointee.parseProgress = ParseProgress()
+        client.pointee.parseProgress = HeadParseProgress()
         readRequestHead(slot, client, buffer.mutableBytes)
     }
 
@@ -29,12 +29,12 @@ extension Worker where E: ~Copyable {
     ) {
         let limits = tables.current.pointee.clients.responseHeadLimits
         guard buffers.appendToLongHead(bytes, in: &connection.pointee.longHead, limits) else {
-            return engine.receive(slot, limit: ScratchBuffer.headCapacity)
+            return engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
         }
         var buffer = connection.pointee.longHead
         connection.pointee.longHead = .none
         defer { buffers.release(&buffer) }
-        connection.pointee.parseProgress = ParseProgress()
+        connection.pointee.parseProgress = HeadParseProgress()
         readResponseHeads(slot, connection, buffer.mutableBytes)
     }
 

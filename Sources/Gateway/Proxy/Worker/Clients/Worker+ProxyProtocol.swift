@@ -9,7 +9,7 @@ extension Worker where E: ~Copyable {
 
     mutating func awaitProxyHeader(_ slot: ConnectionSlot) {
         setTimer(.proxyHeader, slot, clientTimeouts.requestHead)
-        engine.receive(slot, limit: ScratchBuffer.headCapacity)
+        engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
     mutating func readProxyHeader(

@@ -35,13 +35,13 @@ extension Worker where E: ~Copyable {
             limits: tables.current.pointee.clients.requestHeadLimits)
         {
         case .complete(var head):
-            client.pointee.parseProgress = ParseProgress()
+            client.pointee.parseProgress = HeadParseProgress()
             if client.pointee.isStream { head.traits.version = .http2 }
             // Enlarge the buffer for rewriting the request head if necessary. Even a head that arrived in one piece can
             // be too long for it, because one receive can deliver more than the I/O engine buffers.
-            if head.byteCount > ScratchBuffer.unreadCapacity { scratch.growHead(for: head.byteCount) }
+            if head.byteCount > ReceiveBufferLayout.unreadCapacity { scratch.growHead(for: head.byteCount) }
             startRequest(head, slot, client, bytes)
-        case .incomplete where bytes.count < ScratchBuffer.unreadCapacity:
+        case .incomplete where bytes.count < ReceiveBufferLayout.unreadCapacity:
             // The timeout runs from the first byte of the head. If each byte restarted it, a client could keep a head
             // open forever.
             if client.pointee.timer != .requestHead { setTimer(.requestHead, slot, clientTimeouts.requestHead) }
@@ -82,7 +82,7 @@ extension Worker where E: ~Copyable {
         request.pointee.body.isRead = head.traits.framing.isEmpty
         var rejection = matchRoute(head, request, bytes)
         let trustedField = resolveClientAddress(head, request, bytes)
-        let trace = RequestTrace.decide(
+        let trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: trustedField != nil, &traceRandom)
         let parsed = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
         // `plan` is nil for a plain route that only names an upstream, so that such requests skip all route policies.
@@ -155,7 +155,7 @@ extension Worker where E: ~Copyable {
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) {
         var total = request.pointee.upstream?.pointee.timeouts.total
-        if let call = GRPCCall(head, of: bytes, fields) {
+        if let call = GRPCRequestInfo(head, of: bytes, fields) {
             request.pointee.isGRPC = true
             if let timeout = call.timeout { total = min(timeout, total ?? timeout) }
         }
@@ -205,7 +205,7 @@ extension Worker where E: ~Copyable {
     /// if the head is too long.
     private mutating func buildBackendRequest(
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?,
-        for upstream: UnsafePointer<UpstreamTable>
+        for upstream: UnsafePointer<CompiledUpstream>
     ) -> Bool {
         let client = clients[request.pointee.client]
         // A backend's address is needed here only as the Host of a request that names none. If the upstream has no
@@ -214,7 +214,7 @@ extension Worker where E: ~Copyable {
         let fallback = parsed.head.authority.isEmpty ? nil : client.pointee.peer
         guard let backend = upstream.pointee.backends.first?.address ?? fallback else { return true }
         let context = forwardingContext(request, parsed.trustedField, backend: backend)
-        var edits = RequestEdits()
+        var edits = RequestHeadEdits()
         if let plan, !plan.pointee.features.isDisjoint(with: .affectingRequests) {
             guard applyRequestEdits(parsed, request, plan, into: &edits) else { return false }
         }

@@ -66,14 +66,14 @@ extension Worker where E: ~Copyable {
         return send(UnsafeRawBufferPointer(written), to: request)
     }
 
-    /// Rewrites a response head for the client into the headroom that `ScratchBuffer` guarantees before `source`.
+    /// Rewrites a response head for the client into the headroom that `ReceiveBufferLayout` guarantees before `source`.
     /// Returns nil if the rewritten head or the route's added fields do not fit. The caller must then close the client
     /// connection, because the exchange has already advanced.
     func writeResponseHead(
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ responseFraming: HTTP1Session.ResponseFraming,
         _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeMutableRawBufferPointer? {
-        var edits = HeadEdits()
+        var edits = AddedHeaderLines()
         edits.add(listenerFields(request))
         edits.add(stickyCookieField(request))
         var headroom = head.byteCount + Worker.headGrowth + Worker.fieldGrowth * head.fieldCount
@@ -86,7 +86,7 @@ extension Worker where E: ~Copyable {
         }
         let start = UnsafeMutableRawPointer(mutating: source.baseAddress! - headroom)
         let target = UnsafeMutableRawBufferPointer(start: start, count: headroom)
-        let settings = ResponseWriteSettings(
+        let settings = ResponseHeadWriteOptions(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
             clientVersion: request.pointee.exchange.request.version, date: date.value, edits: edits)
         guard
@@ -147,7 +147,7 @@ extension Worker where E: ~Copyable {
         } else {
             request.pointee.logEntry?.pointee.bodyBytes += UInt64(progress.data.count)
             let isChunked = request.pointee.response.framing == .chunked
-            let body = InPlaceFraming.frame(bytes, progress, isChunked: isChunked)
+            let body = InPlaceChunkFraming.frame(bytes, progress, isChunked: isChunked)
             message = head.map { Self.prepend($0, to: body) } ?? body
         }
         request.pointee.response.isEnded = progress.isComplete
@@ -192,7 +192,7 @@ extension Worker where E: ~Copyable {
             setTimer(.responseBody, backend: slot, upstream.pointee.timeouts.idle)
         }
         if let filter = request.pointee.response.filter { armFlushTimer(request, filter) }
-        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: ScratchBuffer.capacity) }
+        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: ReceiveBufferLayout.capacity) }
     }
 
     /// Arms the timer that checks whether a splice is making enough progress.
@@ -264,7 +264,7 @@ extension Worker where E: ~Copyable {
         } else if connection.pointee.awaitsHead {
             updateResponseTimer(slot, connection, request)
             if !request.pointee.body.isRead { continueRequestBody(request) }
-            engine.receive(slot, limit: ScratchBuffer.capacity)
+            engine.receive(slot, limit: ReceiveBufferLayout.capacity)
         } else {
             continueResponseBody(slot, connection, request)
         }

@@ -14,7 +14,7 @@ extension Worker where E: ~Copyable {
         // If the backend switched protocols before reading the whole request, relay its output, but do not read from
         // the client until the request has been sent.
         if engine.unsentBytes(backendSlot) == 0 {
-            engine.receive(request.pointee.client, limit: ScratchBuffer.capacity)
+            engine.receive(request.pointee.client, limit: ReceiveBufferLayout.capacity)
         }
         tunnelToClient(backendSlot, request, bytes)
     }
@@ -32,7 +32,7 @@ extension Worker where E: ~Copyable {
 
     mutating func continueTunnel(_ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) {
         setTimer(.tunnel, request, clientTimeouts.tunnel)
-        engine.receive(backendSlot, limit: ScratchBuffer.capacity)
+        engine.receive(backendSlot, limit: ReceiveBufferLayout.capacity)
     }
 
     mutating func tunnelToBackend(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer) {
@@ -40,7 +40,7 @@ extension Worker where E: ~Copyable {
         switch engine.send(backendSlot, bytes) {
         case .done:
             if request.pointee.timer == .tunnel { setTimer(.tunnel, request, clientTimeouts.tunnel) }
-            engine.receive(request.pointee.client, limit: ScratchBuffer.capacity)
+            engine.receive(request.pointee.client, limit: ReceiveBufferLayout.capacity)
         case .pending: break
         case .failed: handleEvent(.backendLost(.possiblyReceived), request)
         }

@@ -85,7 +85,7 @@ struct StoreScanSchedule {
     @inline(__always)
     mutating func recordActivity() { hasNewActivity = true }
 
-    mutating func isDue(at now: Instant) -> Bool {
+    mutating func updateAndCheckIfDue(at now: Instant) -> Bool {
         if hasNewActivity { nextScanAt = min(nextScanAt, now + DescriptorStoreScanner.interval) }
         hasNewActivity = false
         return now >= nextScanAt

@@ -14,11 +14,11 @@ extension Worker where E: ~Copyable {
         var inFlight = 0
         for index in clients.touchedSlots {
             let client = clients[ConnectionSlot(index)]
-            client.pointee.isAwaitedByDeparture = false
+            client.pointee.isAwaitedByMigration = false
             guard client.pointee.isActive, belongs(ConnectionSlot(index), to: departing) else { continue }
             if !client.pointee.isMigratable { closeAfterResponse(ConnectionSlot(index), client) }
             guard let request = request(on: client), !request.pointee.exchange.isTunnel else { continue }
-            client.pointee.isAwaitedByDeparture = true
+            client.pointee.isAwaitedByMigration = true
             inFlight += 1
         }
         departing.addInFlight(inFlight)
@@ -83,9 +83,9 @@ extension Worker where E: ~Copyable {
     }
 
     func notifyDepartureOfResponse(_ client: UnsafeMutablePointer<ClientConnection>) {
-        guard client.pointee.isAwaitedByDeparture else { return }
-        client.pointee.isAwaitedByDeparture = false
-        migration.departure?.requestCompleted()
+        guard client.pointee.isAwaitedByMigration else { return }
+        client.pointee.isAwaitedByMigration = false
+        migration.departure?.recordCompletedRequest()
     }
 
     private mutating func detachClient(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {

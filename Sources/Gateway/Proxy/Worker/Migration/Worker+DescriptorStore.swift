@@ -24,7 +24,7 @@ extension Worker where E: ~Copyable {
     /// kernel. The scan waits for an iteration that leaves no completion unprocessed, because the input in such a
     /// completion already counts as consumed.
     mutating func storeIdleConnections() {
-        guard storeSchedule.isDue(at: now), engine.isDrained else { return }
+        guard storeSchedule.updateAndCheckIfDue(at: now), engine.isDrained else { return }
         let delay = scanForDescriptorStore()
         storeSchedule.scheduleScan(at: now + delay)
     }

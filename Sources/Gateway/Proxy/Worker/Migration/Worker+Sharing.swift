@@ -11,10 +11,10 @@ extension Worker where E: ~Copyable {
     mutating func shareConnections() {
         guard let scanAt = sharingScanner?.nextScanAt, now >= scanAt, engine.isDrained else { return }
         sharingScanner?.startScan(at: now)
-        guard sharingScanner?.sharing.isEnabled == true, migration.departure == nil else { return }
+        guard sharingScanner?.publisher.isEnabled == true, migration.departure == nil else { return }
         let slots = clients.touchedSlots
         var index = max(sharingScanner?.cursor ?? 0, slots.lowerBound)
-        let end = min(index + ConnectionSharingScanner.slotsPerScan, slots.upperBound)
+        let end = min(index + ConnectionPublishingScanner.slotsPerScan, slots.upperBound)
         while index < end, sharingScanner?.isFull == false {
             let client = clients[ConnectionSlot(index)]
             if client.pointee.state == .open, client.pointee.isMigratable {
@@ -29,7 +29,7 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     private mutating func examineForSharing(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let isDue =
-            client.pointee.sharedState.renewAt <= now || client.pointee.sharedState.round != sharingScanner?.round
+            client.pointee.sharedState.renewAt <= now || client.pointee.sharedState.publisherGeneration != sharingScanner?.publisherGeneration
         guard isDue || client.pointee.sharedState.lastRequestAtRecord != client.pointee.lastRequestAt else { return }
         if client.pointee.isBetweenRequests, shareIdleConnection(slot, client) { return }
         if isDue { shareBusyConnection(slot, client) }
@@ -55,12 +55,12 @@ extension Worker where E: ~Copyable {
             var idleInfo = clinux_tcp_idle_info()
             guard clinux_tcp_is_idle(descriptor, &idleInfo) else { return false }
             if !client.pointee.sharedState.hasBaseline {
-                guard let baseline = SharedConnectionState(of: descriptor, idleInfo) else { return false }
+                guard let baseline = PublishedConnectionState(of: descriptor, idleInfo) else { return false }
                 client.pointee.sharedState = baseline
                 client.pointee.sharedState.lastRequestAtIdleScan = client.pointee.lastRequestAt
             }
             sharingScanner?.add(
-                client.pointee.sharedState.record(idleInfo, recordID: recordID, local: local, peer: client.pointee.peer)
+                client.pointee.sharedState.makeRecord(idleInfo, recordID: recordID, local: local, peer: client.pointee.peer)
             )
         }
         client.pointee.sharedState.lastRequestAtRecord = client.pointee.lastRequestAt
@@ -78,7 +78,7 @@ extension Worker where E: ~Copyable {
         }
         if let recordID = sharingScanner?.recordID(slot), let local = sharedAddress(slot) {
             sharingScanner?.add(
-                ConnectionRecord(slot: recordID, local: local, peer: client.pointee.peer, idleState: nil))
+                ConnectionRebuildRecord(slot: recordID, local: local, peer: client.pointee.peer, idleState: nil))
         }
         // Make sure that the connection's full TCP state is published to other nodes as soon as it becomes idle.
         client.pointee.sharedState.lastRequestAtRecord = .distantFuture
@@ -86,14 +86,14 @@ extension Worker where E: ~Copyable {
     }
 
     private func markAsShared(_ client: UnsafeMutablePointer<ClientConnection>) {
-        client.pointee.sharedState.renewAt = now + ConnectionRecordPublisher.resendInterval
-        client.pointee.sharedState.round = sharingScanner?.round ?? 0
+        client.pointee.sharedState.renewAt = now + ConnectionRebuildPublisher.resendInterval
+        client.pointee.sharedState.publisherGeneration = sharingScanner?.publisherGeneration ?? 0
     }
 
     /// Returns the connection's local address if connections to that address are published to other nodes for failover,
     /// and otherwise nil.
     private func sharedAddress(_ slot: ConnectionSlot) -> SocketAddress? {
-        guard let local = engine.localAddress(slot), sharingScanner?.sharing.shares(local.ip) == true else {
+        guard let local = engine.localAddress(slot), sharingScanner?.publisher.shares(local.ip) == true else {
             return nil
         }
         return local

@@ -6,7 +6,7 @@ enum StepResult {
     case next
     /// The request is suspended until it is resumed with this handle, and then runs through the route's policy steps
     /// again.
-    case suspend(SuspendedRequest)
+    case suspend(SuspendedRequestHandle)
     /// The gateway responds itself instead of forwarding the request. The event determines the response.
     case respond(ExchangeEvent)
 
@@ -19,7 +19,7 @@ enum StepResult {
     static func respond(with response: LocalResponse) -> StepResult { .respond(.respondedLocally(response)) }
 }
 
-/// A parsed request head, as the route's policy steps get it. Its header fields are in the worker's `FieldTable`.
+/// A parsed request head, as the route's policy steps get it. Its header fields are in the worker's `HeaderFieldTable`.
 struct ParsedRequest {
     let head: RequestHead
     /// The received bytes to which the offsets in `head` refer.
@@ -27,7 +27,7 @@ struct ParsedRequest {
     /// The header field, such as `X-Forwarded-For`, from which the client's address is taken, or nil if the connection
     /// is not from a trusted proxy.
     let trustedField: ClientAddressField?
-    let trace: RequestTrace
+    let trace: RequestTraceContext
 }
 
 /// The per-request state of the route's policy steps, such as authentication and rate limits, so that those which have
@@ -42,7 +42,7 @@ struct StepState {
         var concurrencyKey: UInt64 = 0
     }
 
-    /// The ID of the current suspension (see `SuspendedRequest`), or 0 if the request is not suspended.
+    /// The ID of the current suspension (see `SuspendedRequestHandle`), or 0 if the request is not suspended.
     var suspensionID: UInt64 = 0
     /// The encoded `RequestVariables` that the route's templates use.
     var variablesBuffer = PooledBuffer.none

@@ -34,7 +34,7 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(never)
-    func checkClientAddress(_ rules: UnsafePointer<ClientAddressRules>, _ request: UnsafeMutablePointer<Request>)
+    func checkClientAddress(_ rules: UnsafePointer<ClientIPAccessList>, _ request: UnsafeMutablePointer<Request>)
         -> StepResult
     {
         rules.pointee.allows(request.pointee.clientAddress) ? .next : .respond(with: .addressRefused)
@@ -43,7 +43,7 @@ extension Worker where E: ~Copyable {
     /// Responds to a CORS preflight. This precedes authentication, because browsers send preflights without credentials.
     @inline(never)
     mutating func respondToPreflight(
-        _ cors: UnsafePointer<CORSRules>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+        _ cors: UnsafePointer<CompiledCORSPolicy>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> StepResult {
         guard let method = CORSRequestFields.preflightMethod(parsed.head, of: parsed.bytes, fields) else {
             return .next

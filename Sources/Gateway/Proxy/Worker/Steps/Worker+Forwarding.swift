@@ -13,13 +13,13 @@ extension Worker where E: ~Copyable {
             scheme: client.pointee.isSecure ? .https : .http, backend: backend, trustedField: trustedField,
             certificateSubject: client.pointee.isSecure ? engine.subject(request.pointee.client) : .empty)
         context.isFromCachePeer = servesPeers
-        if trustedField == .forwarded { context.forwardedProxies = tables.current.pointee.clients.trustedProxies }
+        if trustedField == .forwarded { context.trustedProxies = tables.current.pointee.clients.trustedProxies }
         return context
     }
 
     @inline(__always)
-    func routeEdits(_ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>) -> RouteEdits {
-        RouteEdits(
+    func routeEdits(_ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>) -> RouteRequestHeadEdits {
+        RouteRequestHeadEdits(
             plan: plan, variables: request.pointee.variables, consumer: request.pointee.steps.authentication.consumer,
             linesBuffer: scratch.lines)
     }
@@ -28,12 +28,12 @@ extension Worker where E: ~Copyable {
     /// and `scratch.lines`.
     func backendHeaders(
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
-    ) -> BackendHeaders {
+    ) -> BackendRequestHeaders {
         let backend = request.pointee.upstream?.pointee.backends.first?.address
         let context = forwardingContext(
             request, parsed.trustedField, backend: backend ?? clients[request.pointee.client].pointee.peer)
         let edits = request.pointee.plan.map { routeEdits(request, $0) }
-        return BackendHeaders(parsed.head, of: parsed.bytes, context, parsed.trace, edits, headBuffer: scratch.head)
+        return BackendRequestHeaders(parsed.head, of: parsed.bytes, context, parsed.trace, edits, headBuffer: scratch.head)
     }
 
     /// Whether the client used HTTPS, either to the gateway or to a trusted proxy in front of it.

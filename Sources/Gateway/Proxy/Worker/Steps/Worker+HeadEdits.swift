@@ -10,7 +10,7 @@ extension Worker where E: ~Copyable {
     @inline(never)
     func applyRequestEdits(
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>,
-        into edits: inout RequestEdits
+        into edits: inout RequestHeadEdits
     ) -> Bool {
         guard let freeSpace = routeEdits(request, plan).apply(to: parsed.head, of: parsed.bytes, fields, into: &edits)
         else {

@@ -8,7 +8,7 @@ extension Worker where E: ~Copyable {
     /// Applies the route's rate limits with an index below `end` that the request has not passed yet.
     @inline(never)
     mutating func applyRateLimits(
-        _ limits: RateLimitRules, upTo end: Int, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+        _ limits: CompiledRateLimits, upTo end: Int, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> StepResult {
         while Int(request.pointee.steps.rateLimits.passed) < end {
             let rule = limits.rules[Int(request.pointee.steps.rateLimits.passed)]
@@ -45,7 +45,7 @@ extension Worker where E: ~Copyable {
     /// `scratch.head` is next written.
     @inline(__always)
     private func rateLimitHeader(
-        _ rule: RateLimitRule, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+        _ rule: CompiledRateLimit, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeRawBufferPointer? {
         guard let name = rule.headerName else { return nil }
         let bytes = parsed.bytes
@@ -65,17 +65,17 @@ extension Worker where E: ~Copyable {
 
     @inline(__always)
     private mutating func checkRateLimit(
-        _ rule: RateLimitRule, _ key: UInt64, _ request: UnsafeMutablePointer<Request>
+        _ rule: CompiledRateLimit, _ key: UInt64, _ request: UnsafeMutablePointer<Request>
     ) -> RateLimitDecision {
         if rule.maxConcurrent > 0 {
-            guard rateLimitCounts.acquireConcurrent(key, limit: rule.maxConcurrent, at: now) else {
+            guard rateLimitStore.acquireConcurrent(key, limit: rule.maxConcurrent, at: now) else {
                 return .refused(.zero)
             }
             request.pointee.steps.rateLimits.concurrencyKey = key
         }
         guard let settings = rule.settings else { return .admitted }
         var hasChanged = false
-        let decision = rateLimitCounts.acquire(key, settings, at: now, needsSync: &hasChanged)
+        let decision = rateLimitStore.acquire(key, settings, at: now, needsSync: &hasChanged)
         if hasChanged { options.limiter.scheduleSync() }
         return decision
     }
@@ -83,12 +83,12 @@ extension Worker where E: ~Copyable {
     /// Refunds the rate limits that the request has already passed, so that a request rejected by one limit does not
     /// count against the others.
     private func refundRateLimits(
-        _ limits: RateLimitRules, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+        _ limits: CompiledRateLimits, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) {
         for rule in limits.rules[..<Int(request.pointee.steps.rateLimits.passed)] where !rule.isDryRun {
             guard let settings = rule.settings else { continue }
             let header = rateLimitHeader(rule, parsed, request)
-            self.rateLimitCounts.refund(
+            self.rateLimitStore.refund(
                 rule.key(
                     header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer),
                 settings)
@@ -96,7 +96,7 @@ extension Worker where E: ~Copyable {
     }
 
     private func recordBusyKey(
-        _ rule: RateLimitRule, _ key: UInt64, requests: Float, refused: Float, _ header: UnsafeRawBufferPointer?,
+        _ rule: CompiledRateLimit, _ key: UInt64, requests: Float, refused: Float, _ header: UnsafeRawBufferPointer?,
         _ request: UnsafeMutablePointer<Request>
     ) {
         var output = HeadWriter(scratch.lines)

@@ -64,6 +64,6 @@ extension Worker where E: ~Copyable {
         request.pointee.steps.authentication.token.take()?.release()
         if request.pointee.cacheStatus != .none { endCacheContext(request) }
         let key = request.pointee.steps.rateLimits.concurrencyKey
-        if key != 0 { rateLimitCounts.releaseConcurrent(key) }
+        if key != 0 { rateLimitStore.releaseConcurrent(key) }
     }
 }

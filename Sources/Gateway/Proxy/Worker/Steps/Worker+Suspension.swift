@@ -12,9 +12,9 @@ extension Worker where E: ~Copyable {
     /// `StepResult.suspend`. The code that gets the handle must later resume the request, for example with
     /// `WorkerPool.resume`.
     @inline(__always)
-    mutating func makeSuspension(of request: UnsafeMutablePointer<Request>) -> SuspendedRequest {
+    mutating func makeSuspension(of request: UnsafeMutablePointer<Request>) -> SuspendedRequestHandle {
         lastSuspensionID += 1
-        return SuspendedRequest(worker: index, request: request.pointee.slot, suspensionID: lastSuspensionID)
+        return SuspendedRequestHandle(worker: index, request: request.pointee.slot, suspensionID: lastSuspensionID)
     }
 
     /// Suspends a request. Its parsed head is copied out of the worker's shared buffers into its `replayBuffer`: the
@@ -23,7 +23,7 @@ extension Worker where E: ~Copyable {
     /// - Parameter rest: The body bytes that have arrived, which are put back into the I/O engine.
     @inline(never)
     mutating func suspend(
-        _ request: UnsafeMutablePointer<Request>, as suspension: SuspendedRequest, _ parsed: ParsedRequest,
+        _ request: UnsafeMutablePointer<Request>, as suspension: SuspendedRequestHandle, _ parsed: ParsedRequest,
         rest: UnsafeRawBufferPointer
     ) {
         let head = parsed.head
@@ -46,14 +46,14 @@ extension Worker where E: ~Copyable {
     }
 
     /// Returns the request that a handle refers to, or nil if it has been resumed or has ended.
-    func request(waitingAs suspension: SuspendedRequest) -> UnsafeMutablePointer<Request>? {
+    func request(waitingAs suspension: SuspendedRequestHandle) -> UnsafeMutablePointer<Request>? {
         let request = requests[suspension.request]
         return request.pointee.steps.suspensionID == suspension.suspensionID ? request : nil
     }
 
     /// Resumes a suspended request with the result that it was waiting for. Does nothing if the request has ended
     /// meanwhile.
-    mutating func resume(_ suspension: SuspendedRequest, _ result: SuspensionResult) {
+    mutating func resume(_ suspension: SuspendedRequestHandle, _ result: RequestResumeValue) {
         guard let request = request(waitingAs: suspension) else { return }
         request.pointee.steps.suspensionID = 0
         switch result {

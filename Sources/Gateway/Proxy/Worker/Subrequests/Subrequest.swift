@@ -7,10 +7,10 @@ struct Subrequest {
         /// Sends a copy of a request to another upstream, and discards the response.
         case mirror
         /// Queries an authentication server about a suspended request.
-        case forwardAuth(SuspendedRequest)
+        case forwardAuth(SuspendedRequestHandle)
         /// Fetches a response for the cache from another node, or from this node for a background refresh. The
         /// reference is retained.
-        case peerFetch(Unmanaged<PeerFetch>)
+        case peerFetch(Unmanaged<PeerCacheFetch>)
         /// The subrequest's result has been delivered or is no longer wanted. It continues only so that its connection
         /// can be pooled.
         case finished
@@ -32,12 +32,12 @@ struct Subrequest {
 }
 
 /// The subrequests of one worker, and the work on them that waits for the end of the event loop iteration.
-struct Subrequests: ~Copyable {
+struct WorkerSubrequests: ~Copyable {
     /// Work on a subrequest that is postponed to the end of the event loop iteration, so that the handlers of a request
     /// and of its subrequest never call each other.
     enum Task {
         case connect(RequestSlot)
-        case resume(SuspendedRequest, ForwardAuthVerdict, VerifiedToken?)
+        case resume(SuspendedRequestHandle, ForwardAuthVerdict, VerifiedToken?)
     }
 
     private var slab: Slab<Subrequest, RequestSlot>

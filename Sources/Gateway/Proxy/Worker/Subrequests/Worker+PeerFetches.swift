@@ -25,18 +25,18 @@ extension Worker where E: ~Copyable {
     /// Starts fetching a response from the cache of `node` into this node's cache. Returns false if this node has to go
     /// to the backend itself.
     mutating func startPeerFetch(
-        _ node: CacheOwners.Node, for fill: CacheFill, insteadOf stale: CachedResponse?, _ rules: CacheRules,
-        _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendHeaders, _ request: UnsafeMutablePointer<Request>
+        _ node: CacheOwnerMap.Node, for fill: CacheFill, insteadOf stale: CachedResponse?, _ rules: CompiledCachePolicy,
+        _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendRequestHeaders, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
         guard subrequests.peerFetchCount < Self.maxPeerFetches, canOpenConnection, let table = request.pointee.table,
             let (message, forwarded) = writePeerRequest(in: scope, parsed, headers.context, request)
         else { return false }
         let isAwaited = stale?.canServeWhileRevalidating(at: now) != true
         let firstResponse = options.timings.peerFirstResponse
-        let fetch = PeerFetch(fill, by: rules.storageSettings(nil), at: node, insteadOf: stale)
+        let fetch = PeerCacheFetch(fill, by: rules.storageSettings(nil), at: node, insteadOf: stale)
         guard
             startSubrequest(
-                .peerFetch(.passUnretained(fetch)), message, to: .peer(preface: node.handshake, of: table),
+                .peerFetch(.passUnretained(fetch)), message, to: .peer(preface: node.preface, of: table),
                 timeout: isAwaited ? firstResponse : max(firstResponse, Self.backgroundFetchTimeout), for: request)
         else { return false }
         _ = Unmanaged.passRetained(fetch)
@@ -62,9 +62,9 @@ extension Worker where E: ~Copyable {
         defer { for index in withheld { fields[index].known = .unknown } }
         var line = HeadWriter(scratch.response)
         options.cache.peerFetchRequirements(in: scope).write(to: &line)
-        var edits = RequestEdits()
+        var edits = RequestHeadEdits()
         edits.lines.add(UnsafeRawBufferPointer(rebasing: scratch.response[..<(line.count ?? 0)]))
-        let trace = RequestTrace.decide(
+        let trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)
         var sent = backendHeaders(
             ParsedRequest(head: head, bytes: bytes, trustedField: parsed.trustedField, trace: trace), request)
@@ -78,7 +78,7 @@ extension Worker where E: ~Copyable {
     private static func isClientSpecific(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         switch field.name.count {
         case 6: source.equalsIgnoringCase(field.name, "cookie")
-        case 12: source.equalsIgnoringCase(field.name, PeerFetchRequirements.fieldName)
+        case 12: source.equalsIgnoringCase(field.name, PeerCacheFetchConditions.fieldName)
         case 13:
             source.equalsIgnoringCase(field.name, "authorization")
                 || source.equalsIgnoringCase(field.name, "if-none-match")
@@ -115,7 +115,7 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    private func peerFetch(of request: UnsafeMutablePointer<Request>) -> PeerFetch? {
+    private func peerFetch(of request: UnsafeMutablePointer<Request>) -> PeerCacheFetch? {
         guard case .peerFetch(let fetch) = request.pointee.subrequest?.pointee.purpose else { return nil }
         return fetch.takeUnretainedValue()
     }
@@ -130,8 +130,8 @@ extension Worker where E: ~Copyable {
 
     /// Starts storing a response from another node's cache in this node's cache. Returns false if it cannot be cached
     /// here.
-    func acceptPeerResponse(_ head: ResponseHead, _ source: UnsafeRawBufferPointer, for fetch: PeerFetch) -> Bool {
-        guard isCachedByPeer(head, source), let compression = peerCompression(head, source, for: fetch.fill.coding)
+    func acceptPeerResponse(_ head: ResponseHead, _ source: UnsafeRawBufferPointer, for fetch: PeerCacheFetch) -> Bool {
+        guard consumePeerCacheStatus(head, source), let compression = consumePeerCompression(head, source, for: fetch.fill.coding)
         else { return false }
         return fetch.fill.acceptHead(
             head, source, fields, using: fetch.settings, compression, at: unixSeconds,
@@ -157,7 +157,7 @@ extension Worker where E: ~Copyable {
 
     /// Removes the peer's Cache-Status field, which is not meant for clients, from its response. Returns whether the
     /// field says that the peer has cached or is caching the response.
-    private func isCachedByPeer(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
+    private func consumePeerCacheStatus(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
         // The peer's own Cache-Status field is the last one, after any from the backend or from caches in front of the
         // backend.
         guard
@@ -173,23 +173,23 @@ extension Worker where E: ~Copyable {
 
     /// Removes the last `Gwnode-Cache` field, which is not meant for clients, from a peer's response. Returns how the
     /// peer compressed the body according to that field, or nil if it is missing or invalid.
-    private func peerCompression(
+    private func consumePeerCompression(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for coding: ContentCoding?
-    ) -> CompressionEffect? {
+    ) -> ResponseCompressionDecision? {
         guard
             let index = (0..<head.fieldCount).last(where: {
-                source.equalsIgnoringCase(fields[$0].name, PeerFetchRequirements.fieldName)
+                source.equalsIgnoringCase(fields[$0].name, PeerCacheFetchConditions.fieldName)
             })
         else { return nil }
         fields.drop(index)
-        return CompressionEffect.fromPeer(fields[index].value, of: source, for: coding)
+        return ResponseCompressionDecision.fromPeer(fields[index].value, of: source, for: coding)
     }
 
     // MARK: - Ending a fetch
 
     /// Ends a fetch from a node's cache: stores the response in this node's cache, if there is one, and resumes the
     /// requests that waited for it.
-    mutating func endPeerFetch(_ request: UnsafeMutablePointer<Request>, _ outcome: PeerFetch.Outcome) {
+    mutating func endPeerFetch(_ request: UnsafeMutablePointer<Request>, _ outcome: PeerCacheFetch.Outcome) {
         guard let subrequest = request.pointee.subrequest, case .peerFetch(let reference) = subrequest.pointee.purpose
         else { return }
         let fetch = reference.takeRetainedValue()

@@ -100,7 +100,7 @@ extension Worker where E: ~Copyable {
         if let upstream = request.pointee.upstream {
             setTimer(.responseBody, backend: slot, upstream.pointee.timeouts.idle)
         }
-        if progress.consumed == bytes.count { return engine.receive(slot, limit: ScratchBuffer.capacity) }
+        if progress.consumed == bytes.count { return engine.receive(slot, limit: ReceiveBufferLayout.capacity) }
         // The trailer section is only decoded once it is complete, so put back a partial one.
         engine.unread(slot, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
         engine.receiveMore(slot)

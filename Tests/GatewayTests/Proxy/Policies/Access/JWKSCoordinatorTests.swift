@@ -10,8 +10,8 @@ import Testing
     private static let source = JWKSCoordinator.Source.url(url)
     private static let start = Instant(nanoseconds: 1 << 40)
 
-    private static func request(_ number: UInt64) -> SuspendedRequest {
-        SuspendedRequest(worker: 0, request: RequestSlot(0), suspensionID: number)
+    private static func request(_ number: UInt64) -> SuspendedRequestHandle {
+        SuspendedRequestHandle(worker: 0, request: RequestSlot(0), suspensionID: number)
     }
 
     @Test func onlyFetchStartedAfterRequestCountsAsLatest() {
@@ -44,7 +44,7 @@ import Testing
         var pendingFetches: [(end: Instant, node: Int)] = []
         var fetchTimes: [Instant] = []
         /// The time at which each request that is still suspended started to wait.
-        var waiting: [SuspendedRequest: Instant] = [:]
+        var waiting: [SuspendedRequestHandle: Instant] = [:]
         var longestWait = Nanoseconds.zero
         var verdicts: [CredentialVerdict: Int] = [:]
         var now = start
@@ -65,7 +65,7 @@ import Testing
 
         mutating func submitRequest(_ node: Int) {
             requestCount += 1
-            let request = SuspendedRequest(worker: node, request: RequestSlot(0), suspensionID: requestCount)
+            let request = SuspendedRequestHandle(worker: node, request: RequestSlot(0), suspensionID: requestCount)
             waiting[request] = now
             coordinators[node].requestKeys(source, for: request)
         }
@@ -80,10 +80,10 @@ import Testing
                 }
                 inFlight.removeAll { $0.at <= now }
                 for entry in pendingFetches where entry.end <= now {
-                    coordinators[entry.node].fetchCompleted(source, succeeded: true, keys, at: now)
+                    coordinators[entry.node].handleFetchResult(source, succeeded: true, keys, at: now)
                 }
                 pendingFetches.removeAll { $0.end <= now }
-                for node in 0..<3 { for output in coordinators[node].turn(at: now) { perform(output, node) } }
+                for node in 0..<3 { for output in coordinators[node].advance(at: now) { perform(output, node) } }
             }
         }
 
@@ -102,7 +102,7 @@ import Testing
         }
     }
 
-    private static let keys = IssuerKeys.Entry(JWKS([]), at: WallTime(millisecondsSince1970: 0))
+    private static let keys = ReplicatedJWTIssuerKeys.Entry(JWKS([]), at: WallTime(millisecondsSince1970: 0))
 
     @Test(arguments: 0..<20 as Range<UInt64>)
     func clusterFetchesAtMostOncePerSecond(seed: UInt64) {
@@ -123,31 +123,31 @@ import Testing
         var coordinator = JWKSCoordinator(.fetcher(from: Self.start + .seconds(1)))
         #expect(coordinator.setSources([Self.source]) == [Self.source])
         coordinator.requestKeys(Self.source, for: Self.request(1))
-        #expect(coordinator.turn(at: Self.start).isEmpty, "another node may just have asked")
+        #expect(coordinator.advance(at: Self.start).isEmpty, "another node may just have asked")
         coordinator.recordReplicatedKeys(Self.source, fetchedAt: Self.start)
-        #expect(coordinator.turn(at: Self.start) == [.resume(Self.request(1), .unknown)])
-        #expect(coordinator.turn(at: Self.start + .seconds(500)).isEmpty)
-        #expect(coordinator.turn(at: Self.start + .seconds(600)) == [.fetch(Self.source)], "from time to time it looks")
+        #expect(coordinator.advance(at: Self.start) == [.resume(Self.request(1), .unknown)])
+        #expect(coordinator.advance(at: Self.start + .seconds(500)).isEmpty)
+        #expect(coordinator.advance(at: Self.start + .seconds(600)) == [.fetch(Self.source)], "from time to time it looks")
     }
 
     @Test func reloadsKeyFilesPeriodically() {
         let file = JWKSCoordinator.Source.file("/keys.json")
         var coordinator = JWKSCoordinator(.follower(of: NodeID(2)))
         _ = coordinator.setSources([file])
-        #expect(coordinator.turn(at: Self.start) == [.fetch(file)])
-        coordinator.fetchCompleted(file, succeeded: true, nil, at: Self.start)
+        #expect(coordinator.advance(at: Self.start) == [.fetch(file)])
+        coordinator.handleFetchResult(file, succeeded: true, nil, at: Self.start)
         #expect(coordinator.nextDeadline == Self.start + .seconds(10))
-        #expect(coordinator.turn(at: Self.start + .seconds(10)) == [.fetch(file)])
+        #expect(coordinator.advance(at: Self.start + .seconds(10)) == [.fetch(file)])
     }
 
     @Test func removingIssuerResumesWaiters() {
         var coordinator = JWKSCoordinator()
         _ = coordinator.setSources([Self.source])
         coordinator.requestKeys(Self.source, for: Self.request(1))
-        #expect(coordinator.turn(at: Self.start) == [.fetch(Self.source)])
+        #expect(coordinator.advance(at: Self.start) == [.fetch(Self.source)])
         _ = coordinator.setSources([])
-        #expect(coordinator.turn(at: Self.start) == [.resume(Self.request(1), .unverifiable)])
-        coordinator.fetchCompleted(Self.source, succeeded: false, nil, at: Self.start)
+        #expect(coordinator.advance(at: Self.start) == [.resume(Self.request(1), .unverifiable)])
+        coordinator.handleFetchResult(Self.source, succeeded: false, nil, at: Self.start)
         #expect(coordinator.nextDeadline == .distantFuture, "nothing is left of it")
     }
 
@@ -155,10 +155,10 @@ import Testing
         var coordinator = JWKSCoordinator(.follower(of: NodeID(2)))
         _ = coordinator.setSources([Self.source])
         coordinator.requestKeys(Self.source, for: Self.request(1))
-        #expect(coordinator.turn(at: Self.start) == [.send(.request(url: Self.url), to: NodeID(2))])
+        #expect(coordinator.advance(at: Self.start) == [.send(.request(url: Self.url), to: NodeID(2))])
         coordinator.handle(.response(url: Self.url, nil, .secret), from: NodeID(2), at: Self.start)
-        #expect(coordinator.turn(at: Self.start) == [.fetch(Self.source)])
-        coordinator.fetchCompleted(Self.source, succeeded: true, nil, at: Self.start)
-        #expect(coordinator.turn(at: Self.start) == [.resume(Self.request(1), .invalid)])
+        #expect(coordinator.advance(at: Self.start) == [.fetch(Self.source)])
+        coordinator.handleFetchResult(Self.source, succeeded: true, nil, at: Self.start)
+        #expect(coordinator.advance(at: Self.start) == [.resume(Self.request(1), .invalid)])
     }
 }

@@ -21,7 +21,7 @@ import Testing
     @Test func verifiesRFCTestVectors() throws {
         #expect(Self.vectors.count == 9)
         for vector in Self.vectors {
-            let keys = try VerificationKeySet(reading: Array(vector[2].utf8))
+            let keys = try JWTVerificationKeySet(reading: Array(vector[2].utf8))
             let parts = vector[3].split(separator: ".").map(String.init)
             let signed = Array("\(parts[0]).\(parts[1])".utf8)
             let signature = try #require(Base64.url.decode(parts[2].utf8))
@@ -111,8 +111,8 @@ import Testing
         "verySecret\n", "{ k: verySecret }", "{ verySecret }", "1verySecret", "'verySecret", "-verySecret",
     ])
     func keyErrorsDoNotLeakKeyText(text: String) throws {
-        let error = try #require(throws: VerificationKeyError.self) {
-            try VerificationKeySet(reading: Array(text.utf8))
+        let error = try #require(throws: JWTVerificationKeyError.self) {
+            try JWTVerificationKeySet(reading: Array(text.utf8))
         }
         #expect(!"\(error)".contains("Secret"))
     }
@@ -171,7 +171,7 @@ import Testing
     ])
     func reportsUnusableKeys(text: String, expected: String) {
         #expect {
-            try VerificationKeySet(reading: Array(text.utf8))
+            try JWTVerificationKeySet(reading: Array(text.utf8))
         } throws: { "\($0)".contains(expected) }
     }
 
@@ -180,7 +180,7 @@ import Testing
         let coordinate = Base64.url.encode([UInt8](repeating: byte, count: curve.bytes))
         let text = "{ kty: 'EC', crv: '\(curve.name)', x: '\(coordinate)', y: '\(coordinate)' }"
         #expect {
-            try VerificationKeySet(reading: Array(text.utf8))
+            try JWTVerificationKeySet(reading: Array(text.utf8))
         } throws: { "\($0)" == "a public key is malformed" }
     }
 
@@ -194,7 +194,7 @@ import Testing
             """
         let token = try #require(Self.vectors.first { $0[0] == "RFC7515-A.3" })[3].split(separator: ".")
         let signature = try #require(Base64.url.decode(token[2].utf8))
-        let keys = try VerificationKeySet(reading: Array(text.utf8))
+        let keys = try JWTVerificationKeySet(reading: Array(text.utf8))
         #expect(keys.verify(signature, of: Array("\(token[0]).\(token[1])".utf8), by: .es256, keyID: "any"))
     }
 }

@@ -18,22 +18,22 @@ import Testing
     }
 
     @Test func checkWithoutHashAlwaysFails() {
-        let check = PasswordCheck(
+        let check = PendingPasswordCheck(
             digest: SecretDigest(of: "a"), password: Array("hello world".utf8), hash: nil,
             client: IPAddress("10.0.0.1")!)
         #expect(!check.isCorrect)
     }
 
-    private func check(_ password: String, from client: String = "10.0.0.1") -> PasswordCheck {
-        PasswordCheck(digest: SecretDigest(of: password), password: [], hash: nil, client: IPAddress(client)!)
+    private func check(_ password: String, from client: String = "10.0.0.1") -> PendingPasswordCheck {
+        PendingPasswordCheck(digest: SecretDigest(of: password), password: [], hash: nil, client: IPAddress(client)!)
     }
 
-    private func request(_ number: UInt64) -> SuspendedRequest {
-        SuspendedRequest(worker: 0, request: RequestSlot(0), suspensionID: number)
+    private func request(_ number: UInt64) -> SuspendedRequestHandle {
+        SuspendedRequestHandle(worker: 0, request: RequestSlot(0), suspensionID: number)
     }
 
     @Test func coalescesChecksOfSamePassword() {
-        var queue = PasswordQueue()
+        var queue = PasswordVerificationQueue()
         #expect(queue.next == nil)
         #expect(queue.add(check("a"), for: request(1)) && queue.add(check("b"), for: request(2)))
         #expect(queue.add(check("a", from: "10.0.0.2"), for: request(3)) == true)
@@ -55,14 +55,14 @@ import Testing
     }
 
     @Test func limitsQueuedChecksPerClient() {
-        var queue = PasswordQueue()
+        var queue = PasswordVerificationQueue()
         func add(_ count: Int, from client: (Int) -> String) -> Int {
             (0..<count).count { queue.add(check("\(client($0)) \($0)", from: client($0)), for: request(1)) }
         }
-        #expect(add(100) { "2001:db8::\($0)" } == PasswordQueue.Limit.maxChecksPerClient)
+        #expect(add(100) { "2001:db8::\($0)" } == PasswordVerificationQueue.Limit.maxChecksPerClient)
         #expect(
-            add(1000) { "10.0.\($0 / 250).\($0 % 250)" } == PasswordQueue.Limit.maxChecks
-                - PasswordQueue.Limit.maxChecksPerClient)
+            add(1000) { "10.0.\($0 / 250).\($0 % 250)" } == PasswordVerificationQueue.Limit.maxChecks
+                - PasswordVerificationQueue.Limit.maxChecksPerClient)
         #expect(
             queue.add(check("2001:db8::0 0", from: "10.1.0.0"), for: request(2)) == true, "nothing more to compare")
     }

@@ -12,10 +12,10 @@ import Testing
     private static let limit = 1 << 20
 
     private static func lookUp(
-        _ cache: ResponseCache, _ lookup: CacheLookup, _ head: RequestHead, _ message: Message, at now: Instant
+        _ cache: ResponseCache, _ lookup: CacheLookupRequest, _ head: RequestHead, _ message: Message, at now: Instant
     ) -> CacheLookupResult {
         withUnsafeTemporaryAllocation(byteCount: 1024, alignment: 1) { buffer in
-            var headers = BackendHeaders(head, of: UnsafeRawBufferPointer(message.bytes), .example, headBuffer: buffer)
+            var headers = BackendRequestHeaders(head, of: UnsafeRawBufferPointer(message.bytes), .example, headBuffer: buffer)
             return cache.lookUp(lookup, &headers, message.fields, at: now)
         }
     }
@@ -36,7 +36,7 @@ import Testing
         }
         func lookUp(_ number: Int, mayFill: Bool) -> CacheLookupResult {
             withKey(number) { key in
-                let lookup = CacheLookup(key: key, hash: cache.hash(key), path: key, mayFill: mayFill)
+                let lookup = CacheLookupRequest(key: key, hash: cache.hash(key), path: key, mayFill: mayFill)
                 return Self.lookUp(cache, lookup, head, message, at: now)
             }
         }
@@ -84,7 +84,7 @@ import Testing
         let start = Instant.now()
         func fetches(after delay: Nanoseconds) -> Bool {
             let result = Array("/".utf8).withUnsafeBytes { key in
-                let lookup = CacheLookup(key: key, hash: cache.hash(key))
+                let lookup = CacheLookupRequest(key: key, hash: cache.hash(key))
                 return Self.lookUp(cache, lookup, head, message, at: start + delay)
             }
             guard case .fetchFromBackend = result else { return false }
@@ -98,11 +98,11 @@ import Testing
     /// All nodes choose the same owner for a key, and removing a node reassigns only the keys that it owned.
     @Test func keyOwnershipIsConsistentAndBalanced() {
         let keys = (0..<3000).map { mix($0) }
-        let owners = keys.map { CacheOwners.owner(of: $0, among: [1, 2, 3]) }
-        #expect(owners == keys.map { CacheOwners.owner(of: $0, among: [3, 1, 2]) })
+        let owners = keys.map { CacheOwnerMap.owner(of: $0, among: [1, 2, 3]) }
+        #expect(owners == keys.map { CacheOwnerMap.owner(of: $0, among: [3, 1, 2]) })
         for node in 1...3 as ClosedRange<UInt64> { #expect(800...1200 ~= owners.count { $0 == node }) }
         for (key, owner) in zip(keys, owners) where owner != 2 {
-            #expect(CacheOwners.owner(of: key, among: [1, 3]) == owner)
+            #expect(CacheOwnerMap.owner(of: key, among: [1, 3]) == owner)
         }
     }
 
@@ -110,12 +110,12 @@ import Testing
         "", "0123456789abcdef0123456789abcde", "0123456789ABCDEF0123456789abcdef", "+123456789abcdef0123456789abcdef",
     ])
     func rejectsMalformedPeerFetchRequirements(text: String) {
-        func requirements(_ text: String) -> PeerFetchRequirements? {
-            Array(text.utf8).withUnsafeBytes { PeerFetchRequirements($0) }
+        func requirements(_ text: String) -> PeerCacheFetchConditions? {
+            Array(text.utf8).withUnsafeBytes { PeerCacheFetchConditions($0) }
         }
         #expect(requirements(text) == nil)
         #expect(
             requirements("0123456789abcdef0000000000000010")
-                == PeerFetchRequirements(scope: 0x0123_4567_89ab_cdef, purgeCount: 16))
+                == PeerCacheFetchConditions(scope: 0x0123_4567_89ab_cdef, purgeCount: 16))
     }
 }

@@ -60,15 +60,15 @@ import Testing
         let snapshot = RateLimitCoordinator.ClusterSnapshot(
             role: .borrower(of: owner), voters: 3, connectedPeers: [owner], openedConnections: 1)
         coordinator.update(snapshot, at: start)
-        let waiter = SuspendedRequest(worker: 0, request: RequestSlot(0), suspensionID: 1)
+        let waiter = SuspendedRequestHandle(worker: 0, request: RequestSlot(0), suspensionID: 1)
         coordinator.check(PendingRateLimitCheck(key: 7, settings: settings, waiter: waiter), at: start)
-        _ = coordinator.turn(at: start)
+        _ = coordinator.advance(at: start)
         coordinator.handle(
-            .quotaResponses([QuotaResponse(key: 7, lent: 0, retryAfter: .seconds(3600))]), from: owner, at: start)
+            .quotaResponses([RateLimitQuotaResponse(key: 7, lent: 0, retryAfter: .seconds(3600))]), from: owner, at: start)
         var needsSync = false
-        _ = coordinator.turn(at: start + .seconds(1))
+        _ = coordinator.advance(at: start + .seconds(1))
         let soon = limiter.store.acquire(7, settings, at: start + .seconds(1), needsSync: &needsSync)
-        _ = coordinator.turn(at: start + .seconds(2))
+        _ = coordinator.advance(at: start + .seconds(2))
         let later = limiter.store.acquire(7, settings, at: start + .seconds(2), needsSync: &needsSync)
         #expect(soon == .refused(.seconds(3599)) && later == .unknown)
         withExtendedLifetime(limiter) {}
@@ -76,21 +76,21 @@ import Testing
 
     @Test func messagesRoundTrip() throws {
         let settings = GCRAParameters(RateLimit.Rate(requests: 10, period: .seconds(1)))
-        let messages: [RateLimitMessage] = [
+        let messages: [RateLimitSyncMessage] = [
             .snapshot([RateLimitKeyState(key: 1, timeToFull: .seconds(2))]),
             .quotaRequests([
-                QuotaRequest(key: 2, settings: settings, waitingRequests: 1, expectedDemand: 3, returned: 2)
+                RateLimitQuotaRequest(key: 2, settings: settings, waitingRequests: 1, expectedDemand: 3, returned: 2)
             ]),
-            .quotaResponses([QuotaResponse(key: 3, lent: 4, retryAfter: .milliseconds(5))]),
+            .quotaResponses([RateLimitQuotaResponse(key: 3, lent: 4, retryAfter: .milliseconds(5))]),
             .usage([RateLimitUsage(key: 4, timeToFull: .seconds(1), used: .milliseconds(6))]),
             .role(.borrowerOfReceiver),
         ]
         for message in messages {
             let bytes = message.encoded()
             #expect(PeerMessageKind(of: bytes) == .rateLimits)
-            #expect(try RateLimitMessage(decoding: bytes) == message)
+            #expect(try RateLimitSyncMessage(decoding: bytes) == message)
             for count in 0..<bytes.count {
-                #expect(throws: BinaryDecodingError.self) { try RateLimitMessage(decoding: Array(bytes[..<count])) }
+                #expect(throws: BinaryDecodingError.self) { try RateLimitSyncMessage(decoding: Array(bytes[..<count])) }
             }
         }
     }

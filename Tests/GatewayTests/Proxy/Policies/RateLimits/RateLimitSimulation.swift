@@ -22,7 +22,7 @@ struct RateLimitSimulation {
 
     private struct InFlightMessage {
         var at: Instant
-        var message: RateLimitMessage
+        var message: RateLimitSyncMessage
         var from: Int
         var to: Int
     }
@@ -196,7 +196,7 @@ struct RateLimitSimulation {
         }
         guard nodes[node].hasWork || nodes[node].coordinator.nextDeadline <= now else { return }
         nodes[node].hasWork = false
-        for output in nodes[node].coordinator.turn(at: now) {
+        for output in nodes[node].coordinator.advance(at: now) {
             switch output {
             case .send(let message, let other):
                 let to = Int(other.number) - 1
@@ -223,7 +223,7 @@ struct RateLimitSimulation {
         case .admitted: admit()
         case .refused: break
         case .unknown:
-            let waiter = SuspendedRequest(worker: node, request: RequestSlot(0), suspensionID: 1)
+            let waiter = SuspendedRequestHandle(worker: node, request: RequestSlot(0), suspensionID: 1)
             nodes[node].coordinator.check(
                 PendingRateLimitCheck(key: Self.key, settings: settings, waiter: waiter), at: now)
             waiting += 1

@@ -15,8 +15,8 @@ import Testing
             return shard.acquire(key, settings, at: now, needsSync: &needsSync)
         }
 
-        func change(to mode: RateLimitMode, at now: Instant) -> [RateLimitUsage] {
-            var (usages, returned): ([RateLimitUsage], [QuotaRequest]) = ([], [])
+        func change(to mode: RateLimitQuotaMode, at now: Instant) -> [RateLimitUsage] {
+            var (usages, returned): ([RateLimitUsage], [RateLimitQuotaRequest]) = ([], [])
             shard.switchMode(to: mode, at: now, into: &usages, &returned)
             return usages
         }
@@ -114,7 +114,7 @@ import Testing
     }
 
     @Test func theBusiestKeysAreFound() {
-        var sketch = BusyKeySketch()
+        var sketch = BusyRateLimitKeySketch()
         var random = RandomSource(seed: 3)
         func record(_ key: UInt64, refused: Float, _ subject: String) {
             Array(subject.utf8).withUnsafeBytes { sketch.record(key, requests: 1, refused: refused, $0) }

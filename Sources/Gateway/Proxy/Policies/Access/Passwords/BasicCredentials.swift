@@ -16,7 +16,7 @@ struct BasicCredentials {
     /// - Parameter buffer: Receives the decoded name and password. It must hold `maxEncodedLength` plus `Base64.slack`
     ///   bytes.
     init?(
-        in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         decodedInto buffer: UnsafeMutableRawBufferPointer
     ) {
         for index in 0..<head.fieldCount where source.equalsIgnoringCase(fields[index].name, "authorization") {

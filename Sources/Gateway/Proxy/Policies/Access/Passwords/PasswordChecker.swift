@@ -5,7 +5,7 @@ import Synchronization
 /// Verifies passwords on a dedicated thread, because one password hash takes as long as thousands of requests.
 final class PasswordChecker: Sendable {
     private enum Event: Sendable {
-        case check(PasswordCheck, SuspendedRequest)
+        case check(PendingPasswordCheck, SuspendedRequestHandle)
         case stop
     }
 
@@ -25,13 +25,13 @@ final class PasswordChecker: Sendable {
     /// Starts the thread that verifies passwords.
     ///
     /// - Parameter resume: Called on that thread with the verdict, once for each submitted request.
-    func start(_ resume: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
+    func start(_ resume: @escaping @Sendable (SuspendedRequestHandle, CredentialVerdict) -> Void) throws(SystemError) {
         let started = try Posix.Thread(name: "passwords", stackBytes: 512 << 10) { [self] in run(resume) }
         thread.withLock { $0 = started }
     }
 
     /// Queues a password for verification. Returns false if too many requests are already waiting.
-    func submit(_ check: PasswordCheck, for request: SuspendedRequest) -> Bool { events.post(.check(check, request)) }
+    func submit(_ check: PendingPasswordCheck, for request: SuspendedRequestHandle) -> Bool { events.post(.check(check, request)) }
 
     /// Stops and joins the password thread. Call this only after the workers have stopped submitting checks.
     func stop() {
@@ -40,9 +40,9 @@ final class PasswordChecker: Sendable {
         thread.join()
     }
 
-    private func run(_ resume: (SuspendedRequest, CredentialVerdict) -> Void) {
+    private func run(_ resume: (SuspendedRequestHandle, CredentialVerdict) -> Void) {
         _ = clinux_set_thread_nice(Self.niceValue)
-        var queue = PasswordQueue()
+        var queue = PasswordVerificationQueue()
         while true {
             if queue.next == nil { events.wait() }
             if !drainEvents(into: &queue, resume) { return }
@@ -58,7 +58,7 @@ final class PasswordChecker: Sendable {
 
     /// Moves submitted password checks from the thread's mailbox into `queue`. Returns false if the thread has been
     /// told to stop.
-    private func drainEvents(into queue: inout PasswordQueue, _ resume: (SuspendedRequest, CredentialVerdict) -> Void)
+    private func drainEvents(into queue: inout PasswordVerificationQueue, _ resume: (SuspendedRequestHandle, CredentialVerdict) -> Void)
         -> Bool
     {
         let now = Instant.now()

@@ -4,7 +4,7 @@ import Posix
 /// Holds the JWT verification keys that this node knows, by source, and passes updates to the issuers that use them.
 struct JWKSCache {
     private struct CachedKeys {
-        var keys: VerificationKeySet
+        var keys: JWTVerificationKeySet
         /// The JWT verification keys in the form that is sent to other nodes, or nil if they must not leave this node.
         var shareable: JWKS?
         var fetchedAt: WallTime
@@ -25,7 +25,7 @@ struct JWKSCache {
         failingSources.formIntersection(sources)
         // JWT keys that the cluster replicates can arrive before their issuer is configured on this node, so evict
         // unused key sets only when there are many.
-        if cached.count > 2 * IssuerKeys.Limit.issuers { cached = cached.filter { issuers[$0.key] != nil } }
+        if cached.count > 2 * ReplicatedJWTIssuerKeys.Limit.issuers { cached = cached.filter { issuers[$0.key] != nil } }
     }
 
     /// Registers a JWT issuer, so that it receives newly fetched keys. It may belong to an older routing table that a
@@ -42,9 +42,9 @@ struct JWKSCache {
     /// use them.
     ///
     /// - Returns: False if the fetch failed or yielded no usable key. The previous keys then stay in use.
-    mutating func store(_ result: Result<[UInt8], VerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool {
-        do throws(VerificationKeyError) {
-            let keys = try VerificationKeySet(reading: try result.get())
+    mutating func store(_ result: Result<[UInt8], JWTVerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool {
+        do throws(JWTVerificationKeyError) {
+            let keys = try JWTVerificationKeySet(reading: try result.get())
             install(CachedKeys(keys: keys, shareable: JWKS(keys), fetchedAt: .now()), source)
             if failingSources.remove(source) != nil {
                 Log.info("authentication: the keys of \(issuerName(source)) can be read again")
@@ -61,10 +61,10 @@ struct JWKSCache {
     /// Caches JWT verification keys that another node has fetched, and passes them to the issuers that use them.
     ///
     /// - Returns: True if the keys are usable and newer than the cached ones.
-    mutating func store(_ entry: IssuerKeys.Entry, from source: JWKSCoordinator.Source) -> Bool {
-        if let cached = cached[source], cached.fetchedAt >= entry.at { return false }
-        guard let keys = try? VerificationKeySet(entry.keys) else { return false }
-        install(CachedKeys(keys: keys, shareable: entry.keys, fetchedAt: entry.at), source)
+    mutating func store(_ entry: ReplicatedJWTIssuerKeys.Entry, from source: JWKSCoordinator.Source) -> Bool {
+        if let cached = cached[source], cached.fetchedAt >= entry.lastSeenAt { return false }
+        guard let keys = try? JWTVerificationKeySet(entry.keys) else { return false }
+        install(CachedKeys(keys: keys, shareable: entry.keys, fetchedAt: entry.lastSeenAt), source)
         return true
     }
 
@@ -75,8 +75,8 @@ struct JWKSCache {
 
     private func issuerName(_ source: JWKSCoordinator.Source) -> String { issuers[source]?.first?.name ?? "an issuer" }
 
-    func shareable(_ source: JWKSCoordinator.Source) -> IssuerKeys.Entry? {
-        cached[source].flatMap { cached in cached.shareable.map { IssuerKeys.Entry($0, at: cached.fetchedAt) } }
+    func shareable(_ source: JWKSCoordinator.Source) -> ReplicatedJWTIssuerKeys.Entry? {
+        cached[source].flatMap { cached in cached.shareable.map { ReplicatedJWTIssuerKeys.Entry($0, at: cached.fetchedAt) } }
     }
 
     func age(of source: JWKSCoordinator.Source, at now: WallTime) -> Nanoseconds? {

@@ -20,9 +20,9 @@ package struct JWKSCoordinator: Sendable {
 
     package enum Output: Equatable, Sendable {
         case fetch(Source)
-        case store(Source, IssuerKeys.Entry)
+        case store(Source, ReplicatedJWTIssuerKeys.Entry)
         case send(JWKSMessage, to: NodeID)
-        case resume(SuspendedRequest, CredentialVerdict)
+        case resume(SuspendedRequestHandle, CredentialVerdict)
     }
 
     private struct SourceState {
@@ -85,7 +85,7 @@ package struct JWKSCoordinator: Sendable {
     /// Schedules a fetch of the JWT key set from `source`.
     ///
     /// - Parameter request: The client request to resume afterwards, or nil if none is waiting.
-    package mutating func requestKeys(_ source: Source, for request: SuspendedRequest?) {
+    package mutating func requestKeys(_ source: Source, for request: SuspendedRequestHandle?) {
         guard let state = states[source], state.schedule.waiterCount < Self.maxWaiters else {
             if let request { outputs.append(.resume(request, .unverifiable)) }
             return
@@ -125,13 +125,13 @@ package struct JWKSCoordinator: Sendable {
     ///
     /// - Parameter keys: The last successfully fetched keys, or nil if there are none that can be shared with other
     ///   nodes.
-    package mutating func fetchCompleted(_ source: Source, succeeded: Bool, _ keys: IssuerKeys.Entry?, at now: Instant)
+    package mutating func handleFetchResult(_ source: Source, succeeded: Bool, _ keys: ReplicatedJWTIssuerKeys.Entry?, at now: Instant)
     {
         finishFetch(source, succeeded ? .latest : .failed, keys, at: now)
     }
 
     private mutating func finishFetch(
-        _ source: Source, _ outcome: JWKSFetchOutcome, _ keys: IssuerKeys.Entry?, at now: Instant
+        _ source: Source, _ outcome: JWKSFetchOutcome, _ keys: ReplicatedJWTIssuerKeys.Entry?, at now: Instant
     ) {
         guard states[source] != nil else { return }
         states[source]!.leaderDeadline = nil
@@ -141,7 +141,7 @@ package struct JWKSCoordinator: Sendable {
     }
 
     private mutating func notifyWaiters(
-        _ outcomes: [(JWKSWaiter, JWKSFetchOutcome)], _ source: Source, _ keys: IssuerKeys.Entry?
+        _ outcomes: [(JWKSWaiter, JWKSFetchOutcome)], _ source: Source, _ keys: ReplicatedJWTIssuerKeys.Entry?
     ) {
         for (waiter, outcome) in outcomes {
             switch waiter {
@@ -191,7 +191,7 @@ package struct JWKSCoordinator: Sendable {
     /// `nextDeadline`.
     ///
     /// - Returns: The actions to perform, in order.
-    package mutating func turn(at now: Instant) -> [Output] {
+    package mutating func advance(at now: Instant) -> [Output] {
         for (source, var state) in states {
             if let deadline = state.leaderDeadline, deadline <= now { finishFetch(source, .failed, nil, at: now) }
             state = states[source]!

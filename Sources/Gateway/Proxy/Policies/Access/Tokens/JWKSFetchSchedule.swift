@@ -3,7 +3,7 @@ import Raft
 
 /// A local request or another node that is waiting for a JWKS fetch.
 package enum JWKSWaiter: Sendable {
-    case request(SuspendedRequest)
+    case request(SuspendedRequestHandle)
     /// A follower that has asked this node for a JWT key set because client requests are waiting for it there.
     case node(NodeID)
 }
@@ -61,7 +61,7 @@ package struct JWKSFetchSchedule: Sendable {
 
     /// Removes and returns the requests that wait for a JWKS fetch, because keys have arrived through Raft replication.
     /// The requests check those keys and may request another fetch.
-    package mutating func releaseRequests() -> [SuspendedRequest] {
+    package mutating func releaseRequests() -> [SuspendedRequestHandle] {
         let all = currentWaiters + lateWaiters
         let nodes = all.filter { if case .node = $0 { true } else { false } }
         (currentWaiters, lateWaiters) = ([], nodes)

@@ -8,11 +8,11 @@ import Synchronization
 package final class JWKSFetcher: Sendable {
     private enum Event: Sendable {
         case setIssuers([JWTIssuer])
-        case requestKeys(JWTIssuer, SuspendedRequest?)
-        case fetched(JWKSCoordinator.Source, Result<[UInt8], VerificationKeyError>)
+        case requestKeys(JWTIssuer, SuspendedRequestHandle?)
+        case fetched(JWKSCoordinator.Source, Result<[UInt8], JWTVerificationKeyError>)
         case setRole(JWKSCoordinator.Role)
         case message([UInt8], NodeID)
-        case replicatedKeys(IssuerKeys)
+        case replicatedKeys(ReplicatedJWTIssuerKeys)
         case stop
     }
 
@@ -24,14 +24,14 @@ package final class JWKSFetcher: Sendable {
     private let thread = Lock<Posix.Thread?>(nil)
     /// Sends an encoded `JWKSMessage` to another node. It is nil until this node joins a cluster.
     private let sender = Lock<(@Sendable (_ message: [UInt8], _ node: NodeID) -> Void)?>(nil)
-    private let shareableKeys = Lock<[String: IssuerKeys.Entry]>([:])
+    private let shareableKeys = Lock<[String: ReplicatedJWTIssuerKeys.Entry]>([:])
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
 
     /// Starts the thread that fetches JWT key sets.
     ///
     /// - Parameter resume: Called on that thread with the verdict, once for each waiting request.
-    func start(_ resume: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
+    func start(_ resume: @escaping @Sendable (SuspendedRequestHandle, CredentialVerdict) -> Void) throws(SystemError) {
         let started = try Posix.Thread(name: "token-keys", stackBytes: 512 << 10) { [self] in run(resume) }
         thread.withLock { $0 = started }
     }
@@ -44,7 +44,7 @@ package final class JWKSFetcher: Sendable {
     ///
     /// - Parameter request: The request to resume afterwards, or nil if none is waiting.
     @discardableResult
-    func requestKeys(_ issuer: JWTIssuer, for request: SuspendedRequest?) -> Bool {
+    func requestKeys(_ issuer: JWTIssuer, for request: SuspendedRequestHandle?) -> Bool {
         events.post(.requestKeys(issuer, request))
     }
 
@@ -65,12 +65,12 @@ package final class JWKSFetcher: Sendable {
     package func setRole(_ role: JWKSCoordinator.Role) { events.post(.setRole(role)) }
     package func handle(_ message: [UInt8], from node: NodeID) { events.post(.message(message, node)) }
     /// Installs the JWT issuers' keys from the cluster's replicated state.
-    package func adopt(replicated keys: IssuerKeys) { events.post(.replicatedKeys(keys)) }
+    package func adopt(replicated keys: ReplicatedJWTIssuerKeys) { events.post(.replicatedKeys(keys)) }
 
     /// The key sets that this node has fetched and may share with other nodes, by JWKS URL.
-    package var lastFetched: [String: IssuerKeys.Entry] { shareableKeys.withLock { $0 } }
+    package var lastFetched: [String: ReplicatedJWTIssuerKeys.Entry] { shareableKeys.withLock { $0 } }
 
-    private func run(_ resume: (SuspendedRequest, CredentialVerdict) -> Void) {
+    private func run(_ resume: (SuspendedRequestHandle, CredentialVerdict) -> Void) {
         var coordinator = JWKSCoordinator()
         var cache = JWKSCache()
         while true {
@@ -91,7 +91,7 @@ package final class JWKSFetcher: Sendable {
                     if succeeded, case .url(let url) = source {
                         shareableKeys.withLock { $0[url] = cache.shareable(source) }
                     }
-                    coordinator.fetchCompleted(source, succeeded: succeeded, cache.shareable(source), at: now)
+                    coordinator.handleFetchResult(source, succeeded: succeeded, cache.shareable(source), at: now)
                 case .setRole(let role): coordinator.setRole(role)
                 case .message(let bytes, let node):
                     do throws(BinaryDecodingError) {
@@ -106,7 +106,7 @@ package final class JWKSFetcher: Sendable {
                 case .stop: return
                 }
             }
-            for output in coordinator.turn(at: now) {
+            for output in coordinator.advance(at: now) {
                 switch output {
                 case .fetch(let source): fetch(source)
                 case .store(let source, let entry): _ = cache.store(entry, from: source)
@@ -131,19 +131,19 @@ package final class JWKSFetcher: Sendable {
         case .file(let path):
             do throws(SystemError) {
                 events.post(.fetched(source, .success(try readFile(path, limit: Self.maxJWKSBytes))))
-            } catch { events.post(.fetched(source, .failure(VerificationKeyError("\(error)")))) }
+            } catch { events.post(.fetched(source, .failure(JWTVerificationKeyError("\(error)")))) }
         case .url(let text):
             guard let address = HTTPURL(text) else {
-                events.post(.fetched(source, .failure(VerificationKeyError("\(text) is not a URL"))))
+                events.post(.fetched(source, .failure(JWTVerificationKeyError("\(text) is not a URL"))))
                 return
             }
             Self.client.sendAsync(HTTPClientRequest(.get, address, fields: [("Accept", "application/json")])) {
                 [events] response in
-                let result: Result<[UInt8], VerificationKeyError> =
+                let result: Result<[UInt8], JWTVerificationKeyError> =
                     switch response {
                     case .success(let response) where response.status == 200: .success(response.body)
-                    case .success(let response): .failure(VerificationKeyError("\(text) returned \(response.status)"))
-                    case .failure(let failure): .failure(VerificationKeyError("\(text): \(failure)"))
+                    case .success(let response): .failure(JWTVerificationKeyError("\(text) returned \(response.status)"))
+                    case .failure(let failure): .failure(JWTVerificationKeyError("\(text): \(failure)"))
                     }
                 events.post(.fetched(source, result))
             }

@@ -19,7 +19,7 @@ package enum JWKSMessage: Equatable, Sendable {
     case request(url: String)
     /// The leader's response to a follower's JWKS request, with the last keys that it fetched successfully and the
     /// outcome of this fetch.
-    case response(url: String, IssuerKeys.Entry?, JWKSFetchOutcome)
+    case response(url: String, ReplicatedJWTIssuerKeys.Entry?, JWKSFetchOutcome)
 
     private static let version: UInt8 = 1
 
@@ -45,11 +45,11 @@ package enum JWKSMessage: Equatable, Sendable {
         try reader.expectVersion(PeerMessageKind.issuerKeys.rawValue)
         try reader.expectVersion(Self.version)
         let kind = try reader.read(UInt8.self)
-        let url = try reader.readString("URL", limit: IssuerKeys.Limit.urlBytes)
+        let url = try reader.readString("URL", limit: ReplicatedJWTIssuerKeys.Limit.urlBytes)
         switch kind {
         case 1: self = .request(url: url)
         case 2:
-            let keys = try reader.readOptional(of: IssuerKeys.Entry.self, "keys")
+            let keys = try reader.readOptional(of: ReplicatedJWTIssuerKeys.Entry.self, "keys")
             guard let outcome = JWKSFetchOutcome(rawValue: try reader.read()) else {
                 throw .invalid(label: "outcome", offset: reader.offset - 1)
             }

@@ -12,7 +12,7 @@ package final class JWTIssuer: @unchecked Sendable {
     }
 
     private struct State {
-        var keys: VerificationKeySet?
+        var keys: JWTVerificationKeySet?
         /// The time at which the keys were fetched from the issuer.
         var fetchedAt = WallTime(millisecondsSince1970: 0)
     }
@@ -29,7 +29,7 @@ package final class JWTIssuer: @unchecked Sendable {
         self.settings = settings
         epoch = .allocate(capacity: 1)
         epoch.initialize(to: Atomic(.random(in: 1 ... .max)))
-        if case .inline(let text) = settings.keys, let keys = try? VerificationKeySet(reading: Array(text.utf8)) {
+        if case .inline(let text) = settings.keys, let keys = try? JWTVerificationKeySet(reading: Array(text.utf8)) {
             setKeys(keys, fetchedAt: .now())
         }
     }
@@ -39,7 +39,7 @@ package final class JWTIssuer: @unchecked Sendable {
         epoch.deallocate()
     }
 
-    package func setKeys(_ keys: VerificationKeySet, fetchedAt: WallTime) {
+    package func setKeys(_ keys: JWTVerificationKeySet, fetchedAt: WallTime) {
         state.withLock { state in
             if let old = state.keys, !keys.contains(old) {
                 epoch.pointee.store(.random(in: 1 ... .max), ordering: .releasing)
@@ -50,10 +50,10 @@ package final class JWTIssuer: @unchecked Sendable {
 
     /// Returns the JWT issuer's current verification keys, or nil if there are none or those fetched from a URL have
     /// expired.
-    private func keys(at time: WallTime) -> VerificationKeySet? {
+    private func keys(at time: WallTime) -> JWTVerificationKeySet? {
         let state = state.withLock { $0 }
         guard case .url = settings.keys else { return state.keys }
-        return time < state.fetchedAt + IssuerKeys.lifetime ? state.keys : nil
+        return time < state.fetchedAt + ReplicatedJWTIssuerKeys.lifetime ? state.keys : nil
     }
 
     package func verdict(on token: JWT, at time: WallTime) -> Verdict {

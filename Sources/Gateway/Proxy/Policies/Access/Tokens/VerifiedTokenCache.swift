@@ -5,11 +5,11 @@ import Posix
 final class VerifiedToken {
     private let arena = MemoryArena(blockSize: 512)
     let text: UnsafeRawBufferPointer
-    let consumer: UnsafePointer<CompiledConsumer>
+    let consumer: UnsafePointer<CompiledAPIConsumer>
 
     init(_ text: UnsafeRawBufferPointer, _ identity: AuthenticatedIdentity) {
         self.text = UnsafeRawBufferPointer(arena.copy(Array(text)))
-        consumer = arena.copy(CompiledConsumer(identity, in: arena))
+        consumer = arena.copy(CompiledAPIConsumer(identity, in: arena))
     }
 }
 

@@ -1,0 +1,43 @@
+import Configuration
+import Model
+import Posix
+
+extension ParsedAdminOperation {
+    static func consumer(_ request: AdminRequest, _ path: PathParameters) throws(Rejection) -> ParsedAdminOperation {
+        let document =
+            request.body.isEmpty
+            ? ConsumerDocument(groups: nil)
+            : try decodeBody(ConsumerDocument.self, in: request, example: "{\"groups\": [\"partners\"]}")
+        let groups = document.groups ?? []
+        guard groups.count <= APIConsumers.Limit.groups, groups.allSatisfy(Schema<String>.isName) else {
+            throw rejection(
+                400, "invalid groups",
+                "use at most \(APIConsumers.Limit.groups) names of 1 to 64 letters, digits, `-`, `_` or `.`")
+        }
+        return .changeConsumer(try path.consumer(), .put(groups: groups))
+    }
+
+    static func password(_ request: AdminRequest) throws(Rejection) -> String {
+        let password = try decodeBody(PasswordDocument.self, in: request, example: "{\"password\": \"…\"}").password
+        let length = PasswordHash.Limit.password
+        guard length.contains(password.unicodeScalars.count),
+            password.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
+        else {
+            throw rejection(
+                400, "invalid password",
+                "use \(length.lowerBound) to \(length.upperBound) characters, and no control characters")
+        }
+        return password
+    }
+}
+
+extension ParsedAdminOperation.PathParameters {
+    func consumer() throws(ParsedAdminOperation.Rejection) -> String {
+        guard Schema<String>.isName(self["consumer"]) else {
+            throw ParsedAdminOperation.rejection(
+                400, "invalid consumer name",
+                "use 1 to 64 letters, digits, `-`, `_` or `.`, the first a letter or digit")
+        }
+        return self["consumer"]
+    }
+}

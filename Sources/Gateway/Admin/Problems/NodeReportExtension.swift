@@ -1,0 +1,134 @@
+import Control
+import Model
+import Posix
+import TLS
+import VirtualIP
+
+/// Additional status that a node sends alongside its `NodeReport`. The report itself cannot grow, because older
+/// versions require its exact format version.
+///
+/// Each attribute has a tag and a length, so a node skips those that it does not know. A version that predates
+/// extensions ignores the whole message. New attributes get a new tag, and the meaning of a tag never changes.
+package struct NodeReportExtension: Equatable, Sendable {
+    /// The ID of the process that sent this status. Peers disregard the status once the node's reports come from
+    /// another process.
+    package var pid: Int32
+    /// The highest feature level that the sender supports. It is a raw value because it may be higher than any level
+    /// that this version knows.
+    package var newestLevel: UInt8
+    package var problems = ClusterProblemList()
+    /// The number of client ports on which the node failed to listen.
+    package var closedPorts: UInt16 = 0
+    /// The number of virtual addresses that the node was supposed to hold but could not.
+    package var refusedAddresses: UInt16 = 0
+    /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
+    package var canHoldAddresses: Bool?
+    package var levelCheckpoint: FeatureLevelCheckpoint?
+    /// Whether an older version on this node skipped Raft log entries that it could not read, as revealed by a
+    /// comparison with another node's `levelCheckpoint`.
+    package var hasSkippedChanges = false
+    /// The resolution status of the backend DNS names that the node resolves.
+    package var dnsReports: [DNSResolutionStatus] = []
+    package var routes = RouteTrafficInterval()
+    /// The rate limit keys that are close to their limit or have exceeded it.
+    package var busyKeys: [BusyRateLimitKeyStats] = []
+    /// The ID of the key with which the node decrypts secrets, or 0 if it has none.
+    package var encryptionKeyID: UInt64 = 0
+    /// The `ACMEChallenge.fingerprint` of the challenge that this node serves to the CA, or 0 if there is none. The
+    /// leader waits for all nodes to report it before it requests validation.
+    package var acmeChallengeMark: UInt64 = 0
+    /// The secret with which peers authenticate to fetch from the node's cache, or nil if the node does not serve peer
+    /// fetches.
+    package var cacheSecret: PreSharedKey?
+
+    package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
+        self.pid = pid
+        self.newestLevel = newestLevel
+    }
+
+    private static let maxAttributeBytes = 64 << 10
+
+    private enum Tag: UInt16 {
+        case pid = 1
+        case newestLevel = 2
+        case problems = 3
+        case serving = 4
+        case dnsReports = 5
+        case routes = 6
+        case busyKeys = 7
+        case canHoldAddresses = 8
+        case levelCheckpoint = 9
+        case hasSkippedChanges = 10
+        case encryptionKeyID = 30
+        case acmeChallengeMark = 31
+        case cacheSecret = 32
+    }
+
+    package func encoded() -> [UInt8] {
+        var writer = BinaryWriter()
+        writer.write(PeerMessageKind.reportExtension.rawValue)
+        func write(_ tag: Tag, _ attribute: (inout BinaryWriter) -> Void) {
+            var attributeWriter = BinaryWriter()
+            attribute(&attributeWriter)
+            writer.write(tag.rawValue)
+            writer.write(bytes: attributeWriter.bytes)
+        }
+        write(.pid) { $0.write(pid) }
+        write(.newestLevel) { $0.write(newestLevel) }
+        write(.serving) { writer in
+            writer.write(closedPorts)
+            writer.write(refusedAddresses)
+        }
+        if let canHoldAddresses { write(.canHoldAddresses) { $0.write(canHoldAddresses) } }
+        if let levelCheckpoint { write(.levelCheckpoint, levelCheckpoint.write) }
+        if hasSkippedChanges { write(.hasSkippedChanges) { $0.write(true) } }
+        write(.problems) { $0.write(list: problems.all) }
+        if !dnsReports.isEmpty { write(.dnsReports) { $0.write(list: DNSResolutionStatus.reported(from: dnsReports)) } }
+        if !routes.routes.isEmpty { write(.routes, routes.write) }
+        if !busyKeys.isEmpty { write(.busyKeys) { $0.write(list: busyKeys) } }
+        if encryptionKeyID != 0 { write(.encryptionKeyID) { $0.write(encryptionKeyID) } }
+        if acmeChallengeMark != 0 { write(.acmeChallengeMark) { $0.write(acmeChallengeMark) } }
+        if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
+        var reader = BinaryReader(bytes)
+        try reader.expectVersion(PeerMessageKind.reportExtension.rawValue)
+        self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
+        while reader.offset < bytes.count {
+            let tag = try reader.read(UInt16.self)
+            // Decode each tagged attribute from its own bytes. Newer versions may append fields to an attribute, so
+            // leftover bytes are not an error.
+            var attribute = BinaryReader(try reader.readBytes("attribute \(tag)", limit: Self.maxAttributeBytes))
+            switch Tag(rawValue: tag) {
+            case .pid: pid = try attribute.read()
+            case .newestLevel: newestLevel = try attribute.read()
+            case .problems:
+                let reported = try attribute.readList(of: ClusterProblem.self, "problems", limit: ClusterProblemList.Limit.problems)
+                for problem in reported { problems.record(problem) }
+            case .serving:
+                closedPorts = try attribute.read()
+                refusedAddresses = try attribute.read()
+            case .canHoldAddresses: canHoldAddresses = try attribute.readBool("can hold addresses")
+            case .levelCheckpoint: levelCheckpoint = try FeatureLevelCheckpoint(from: &attribute)
+            case .hasSkippedChanges: hasSkippedChanges = try attribute.readBool("has skipped changes")
+            case .dnsReports: dnsReports = try attribute.readList("names", limit: DNSResolutionStatus.Limit.maxReportedNames)
+            case .routes: routes = try RouteTrafficInterval(from: &attribute)
+            case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyRateLimitKeyStats.Limit.keys)
+            case .encryptionKeyID: encryptionKeyID = try attribute.read()
+            case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
+            case .cacheSecret:
+                cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
+            case nil: break
+            }
+        }
+    }
+}
+
+extension NodeReportExtension {
+    package var capabilities: NodeCapabilities {
+        NodeCapabilities(
+            newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges)
+    }
+}

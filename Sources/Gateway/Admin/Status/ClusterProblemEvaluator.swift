@@ -1,0 +1,233 @@
+import Control
+import HTTP
+import Model
+import Posix
+import Raft
+import State
+
+/// Derives the cluster's problems from its status. This is the single source of health for `gwnode status` and its exit
+/// code, the dashboard, the API and the metrics.
+///
+/// To add a kind of problem, either record it on the node that encounters it (`LocalNodeReportExtension`), or add a rule
+/// here, which can inspect the whole status.
+package enum ClusterProblemEvaluator {
+    private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
+        quorum, leader, configuration, addresses, nodes, outdatedNodes, certificateFiles, managedCertificates,
+        unavailableUpstreams, downBackends,
+    ]
+
+    /// A problem that a rule has detected in the cluster status. It has no start time, because the status does not
+    /// reveal one.
+    private struct Finding {
+        var subject: String
+        var severity: ClusterProblem.Severity
+        var summary: String
+        var effect: String
+        var command: String?
+    }
+
+    /// Returns the problems that can be derived from `status` alone, with `now` as their start time.
+    package static func problems(of status: StatusDocument, at now: WallTime) -> [ClusterProblem] {
+        rules.flatMap { $0(status) }.map {
+            ClusterProblem($0.subject, $0.severity, summary: $0.summary, effect: $0.effect, command: $0.command, since: now)
+        }
+    }
+
+    @Sendable private static func quorum(_ status: StatusDocument) -> [Finding] {
+        if status.quorum { return [] }
+        let missing = status.nodes.filter { $0.member == .voter && !$0.alive }.map(\.name).joined(separator: ", ")
+        return [
+            Finding(
+                subject: "quorum", severity: .outage,
+                summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(missing)",
+                effect: "no node holds the virtual addresses, and changes are refused",
+                command: missing.isEmpty ? "gwnode status --stale" : "systemctl start gwnode")
+        ]
+    }
+
+    @Sendable private static func leader(_ status: StatusDocument) -> [Finding] {
+        guard status.quorum, status.leader == nil else { return [] }
+        return [
+            Finding(
+                subject: "leader", severity: .outage, summary: "the cluster has no leader",
+                effect: "no node holds the virtual addresses until one is elected", command: "gwnode events")
+        ]
+    }
+
+    @Sendable private static func configuration(_ status: StatusDocument) -> [Finding] {
+        guard status.revision == 0 else { return [] }
+        return [
+            Finding(
+                subject: "configuration", severity: .outage, summary: "the cluster has no gateway configuration",
+                effect: "clients get no response", command: "gwnode config apply FILE")
+        ]
+    }
+
+    @Sendable private static func addresses(_ status: StatusDocument) -> [Finding] {
+        guard status.quorum, status.leader != nil else { return [] }
+        let isExternal = status.nodes.allSatisfy { $0.canHoldAddresses == false }
+        let witness = status.nodes.first { $0.id == status.leader && status.isWitness($0) }
+        return status.virtualAddresses.filter { $0.holder == nil }.map { address in
+            let subject = "virtual address \(address.address)"
+            let summary = "\(subject) is not held by any node"
+            if isExternal {
+                return Finding(
+                    subject: subject, severity: .warning, summary: "\(summary): all nodes have the provider \"none\"",
+                    effect: "clients reach it only if something else routes it to the nodes; "
+                        + "otherwise set virtualAddress in the node files")
+            }
+            return Finding(
+                subject: subject, severity: .outage,
+                summary: summary + (witness.map { ": the leader \($0.name) is a witness" } ?? ""),
+                effect: "clients of this address get no response", command: "gwnode events")
+        }
+    }
+
+    @Sendable private static func outdatedNodes(_ status: StatusDocument) -> [Finding] {
+        let outdated = status.eligibility.outdated
+        return status.nodes.compactMap { node in
+            guard node.alive, outdated.contains(NodeID(node.id)), let level = node.featureLevel,
+                let needed = status.featureLevel
+            else { return nil }
+            return Finding(
+                subject: "version of \(node.name)", severity: .degraded,
+                summary: "\(node.name) is too old: it supports feature level \(level), and the cluster is at \(needed)",
+                effect: "it skips newer changes, so it serves clients with outdated routes and access rules; "
+                    + "install the current version on \(node.name) and upgrade it",
+                command: "gwnode upgrade --config NODEFILE")
+        }
+    }
+
+    @Sendable private static func nodes(_ status: StatusDocument) -> [Finding] {
+        let voters = status.nodes.filter { $0.member == .voter }
+        let tolerableFailures = voters.count(where: \.alive) - (voters.count / 2 + 1)
+        return status.nodes.filter { !$0.alive }.map { node in
+            let effect =
+                !status.quorum || node.member != .voter
+                ? "clients of this node's own address get no response"
+                : tolerableFailures > 0
+                    ? "the other nodes serve clients; the cluster tolerates \(counted(tolerableFailures, "more failure"))"
+                    : "the other nodes serve clients; one more failure is an outage"
+            return Finding(
+                subject: "node \(node.name)", severity: .degraded, summary: "\(node.name) is unreachable",
+                effect: effect,
+                command: host(of: node).map { "ssh \($0) journalctl -u gwnode -n 50" })
+        }
+    }
+
+    /// Returns the host to log in to for inspecting `node`, or nil if the node is on a loopback address.
+    private static func host(of node: StatusDocument.Node) -> String? {
+        guard let hostPort = HostPort(parsing: node.raft), hostPort.numericAddress?.ip.isLoopback != true else {
+            return nil
+        }
+        return hostPort.host
+    }
+
+    /// Returns the certificate file problems that nodes list in their reports, which is the only kind that older
+    /// versions report.
+    @Sendable private static func certificateFiles(_ status: StatusDocument) -> [Finding] {
+        status.nodes.filter(\.alive).flatMap { node in
+            node.problems.map { problem in
+                Finding(
+                    subject: "\(node.name) \(problem)", severity: .degraded, summary: "\(node.name): \(problem)",
+                    effect: "clients get the previous certificate, or none",
+                    command: "gwnode validate FILE")
+            }
+        }
+    }
+
+    /// Returns failures to obtain ACME certificates. These suggest no command, because the cluster retries
+    /// automatically.
+    @Sendable private static func managedCertificates(_ status: StatusDocument) -> [Finding] {
+        let now = WallTime.now().description
+        return (status.certificates ?? []).compactMap { certificate in
+            guard let problem = certificate.problem else { return nil }
+            let validUntil = certificate.expiresAt.flatMap { $0 > now ? $0 : nil }
+            let effect =
+                validUntil.map { "the current certificate stays in use until \($0.prefix(10))" }
+                ?? "its HTTPS clients are refused"
+            return Finding(
+                subject: "ACME certificate \(certificate.name)", severity: validUntil == nil ? .outage : .warning,
+                summary: "no new certificate for \(certificate.name): \(problem)",
+                effect: effect + (certificate.help.map { "; \($0)" } ?? ""))
+        }
+    }
+
+    /// Returns an outage for each upstream without a usable backend. Upstreams that no route uses are skipped because
+    /// they affect no clients.
+    @Sendable private static func unavailableUpstreams(_ status: StatusDocument) -> [Finding] {
+        status.upstreams.filter { $0.routed != false && !$0.backends.contains(where: \.isUsable) }.map { upstream in
+            let idle = upstream.backends.first { $0.healthy && !$0.isUsable }
+            let reasons = upstream.backends.map { backend in
+                "\(backend.address) is \(backend.healthy ? backend.mode : "down (\(backend.reason))")"
+            }
+            // If the upstream has no backends at all, none of its DNS names has resolved to an address.
+            let name = upstream.backends.isEmpty ? upstream.names?.first?.name : nil
+            return Finding(
+                subject: "upstream \(upstream.name)", severity: .outage,
+                summary: reasons.isEmpty
+                    ? "upstream \(upstream.name) has no backends\(name.map { ": \($0) has no address" } ?? "")"
+                    : "upstream \(upstream.name) has no usable backend: \(list(reasons))",
+                effect: "clients get 503",
+                command: idle.map { "gwnode backend enable \(upstream.name) \($0.address)" }
+                    ?? name.map { DNSResolutionStatus.diagnosticCommand(for: String($0.prefix { $0 != ":" })) }
+                    ?? (reasons.isEmpty
+                        ? "gwnode backend add \(upstream.name) ADDRESS" : "gwnode backend list"))
+        }
+    }
+
+    /// Returns the upstreams that are degraded by unhealthy backends. Disabled backends are skipped because the
+    /// operator already knows that they get no requests.
+    @Sendable private static func downBackends(_ status: StatusDocument) -> [Finding] {
+        status.upstreams.compactMap { upstream in
+            let down = upstream.backends.filter { !$0.healthy && $0.mode != BackendAdminMode.disabled.rawValue }
+            let usable = upstream.backends.count(where: \.isUsable)
+            guard !down.isEmpty, usable > 0 || upstream.routed == false else { return nil }
+            let reasons = down.map { "\($0.address) is down (\($0.reason))" }
+            return Finding(
+                subject: "backends of \(upstream.name)", severity: .degraded,
+                summary: "\(upstream.name) \(list(reasons))",
+                effect: usable == 0
+                    ? "no route uses it" : "\(usable) of \(upstream.backends.count) backends get its requests",
+                command: "gwnode backend list")
+        }
+    }
+
+    private static func list(_ reasons: [String]) -> String {
+        let firstReasons = reasons.prefix(3).joined(separator: ", ")
+        return reasons.count > 3 ? "\(firstReasons) and \(reasons.count - 3) more" : firstReasons
+    }
+}
+
+extension StatusDocument.Backend {
+    package var isUsable: Bool { healthy && mode == BackendAdminMode.enabled.rawValue }
+}
+
+extension ClusterStatusInputs {
+    /// Returns all current problems, most severe first: those derived from `status` and those that live nodes have
+    /// reported.
+    func problems(of status: StatusDocument) -> ClusterProblemList {
+        var reported: [ClusterProblem] = []
+        for (id, reportExtension) in aliveExtensions {
+            let name = status.nodes.first { $0.id == id.number }?.name ?? "node \(id)"
+            for var problem in reportExtension.problems.all {
+                problem.subject = "\(name) \(problem.subject)"
+                problem.summary = "\(name): \(problem.summary)"
+                reported.append(problem)
+            }
+        }
+        let derived = ClusterProblemEvaluator.problems(of: status, at: .now()).filter { problem in
+            // Skip problems that a node has already reported in detail. A node sends each certificate problem twice: in
+            // its `NodeReportExtension` and, for older versions, in its `NodeReport`.
+            !reported.contains { $0.summary.contains(problem.summary) }
+        }
+        var list = ClusterProblemList()
+        for problem in problemStartTimes?.backdate(reported + derived, at: now) ?? reported + derived {
+            list.record(problem)
+        }
+        return list
+    }
+
+    /// Returns all current problems, for callers that do not need the rest of the status.
+    package func currentProblems() -> ClusterProblemList { problems(of: documentWithoutProblems()) }
+}

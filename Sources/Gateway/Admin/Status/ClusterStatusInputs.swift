@@ -1,0 +1,195 @@
+import Model
+import Posix
+import Raft
+import State
+import VirtualIP
+
+/// Everything that one node knows about the cluster at one moment. The status document is built from it.
+package struct ClusterStatusInputs: Sendable {
+    /// This node's local view of a backend's health.
+    package struct LocalBackend: Sendable {
+        /// The result of this node's own active health checks.
+        package var verdict: HealthVerdict
+        /// The reason why passive health checking currently avoids the backend, or nil if it does not.
+        package var avoidance: BackendAvoidanceReason?
+
+        package init(verdict: HealthVerdict, avoidance: BackendAvoidanceReason? = nil) {
+            self.verdict = verdict
+            self.avoidance = avoidance
+        }
+    }
+
+    /// A node is shown as unreachable if no status report has arrived from it for this long.
+    package static let reportTimeout = Nanoseconds.seconds(1)
+
+    package var cluster: String
+    package var now: Instant
+    package var node: NodeID
+    package var directory: MemberDirectory
+    package var leader: NodeID?
+    package var hasQuorum: Bool
+    package var isStale: Bool
+    package var localReport: NodeReport
+    package var localSample: NodeTrafficInterval?
+    package var localExtension: NodeReportExtension
+    package var lastReports: [NodeID: LastReport]
+    /// The peers to which this node has an open connection. This reveals a process exit immediately, without waiting
+    /// for `reportTimeout`.
+    package var connected: [NodeID]
+    package var state: ClusterState
+    /// The parsed form of `state.configuration`, or nil if there is no configuration yet.
+    package var configuration: GatewayConfiguration?
+    package var localBackends: [BackendKey: LocalBackend]
+    /// The start times of problems that this node has seen before. If nil, derived problems are reported as starting
+    /// now.
+    package var problemStartTimes: ProblemStartTimeTracker?
+
+    package init(
+        cluster: String, now: Instant, node: NodeID, directory: MemberDirectory, leader: NodeID?,
+        hasQuorum: Bool, isStale: Bool, localReport: NodeReport, localSample: NodeTrafficInterval? = nil,
+        localExtension: NodeReportExtension? = nil,
+        lastReports: [NodeID: LastReport], connected: [NodeID],
+        state: ClusterState, configuration: GatewayConfiguration?, localBackends: [BackendKey: LocalBackend]
+    ) {
+        self.cluster = cluster
+        self.now = now
+        self.node = node
+        self.directory = directory
+        self.leader = leader
+        self.hasQuorum = hasQuorum
+        self.isStale = isStale
+        self.localReport = localReport
+        self.localSample = localSample
+        self.localExtension = localExtension ?? NodeReportExtension(pid: localReport.pid)
+        self.lastReports = lastReports
+        self.connected = connected
+        self.state = state
+        self.configuration = configuration
+        self.localBackends = localBackends
+    }
+
+    package func document() -> StatusDocument {
+        var document = documentWithoutProblems()
+        document.problems = problems(of: document).all.map(ProblemDocument.init)
+        let older = state.level < .newest ? members(below: .newest) : []
+        document.olderMembers = older.isEmpty ? nil : older
+        return document
+    }
+
+    func documentWithoutProblems() -> StatusDocument {
+        let routed = Set(configuration?.routes.flatMap(\.upstreams) ?? [])
+        let reports = aliveReports
+        var document = StatusDocument(
+            cluster: cluster, term: localReport.term.number, leader: leader?.number, quorum: hasQuorum,
+            stale: isStale, revision: state.revision.number,
+            virtualAddresses: (configuration?.virtualAddresses ?? []).map { address in
+                StatusDocument.VirtualAddress(address: address.description, holder: holder(of: address)?.number)
+            },
+            nodes: directory.members.map(describe),
+            upstreams: (configuration?.upstreams ?? []).map { upstream in
+                StatusDocument.Upstream(
+                    name: upstream.name, algorithm: upstream.algorithm.rawValue,
+                    backends: upstream.backends.map { describe($0, of: upstream.name, reports) },
+                    queue: queue(of: upstream), scaling: scalingDocument(of: upstream),
+                    routed: routed.contains(upstream.name), names: dnsNameDocuments(of: upstream))
+            })
+        document.featureLevel = Int(state.level.rawValue)
+        document.certificates = certificateDocuments
+        return document
+    }
+
+    var aliveReports: [(node: NodeID, report: NodeReport)] {
+        directory.members.compactMap { member in aliveReport(of: member.id).map { (member.id, $0) } }
+    }
+
+    /// The latest additional status, such as problems and capabilities, that each live node has reported.
+    package var aliveExtensions: [(node: NodeID, report: NodeReportExtension)] {
+        aliveReports.compactMap { id, _ in
+            id == node ? (id, localExtension) : lastReports[id].map { (id, $0.reportExtension) }
+        }
+    }
+
+    func isAlive(_ id: NodeID) -> Bool { aliveReport(of: id) != nil }
+
+    private func aliveReport(of id: NodeID) -> NodeReport? {
+        if id == node { return localReport }
+        guard connected.contains(id), let lastReport = lastReports[id] else { return nil }
+        guard now - lastReport.at < Self.reportTimeout else { return nil }
+        return lastReport.report
+    }
+
+    /// Returns the node that holds the virtual address `address`. After a failover, the previous node's last status
+    /// report may still list the address, so the report with the highest Raft term wins.
+    private func holder(of address: IPAddress) -> NodeID? {
+        aliveReports.filter { $0.report.heldAddresses.contains(address) }.max { $0.report.term < $1.report.term }?.node
+    }
+
+    private func describe(_ member: MemberDirectory.Entry) -> StatusDocument.Node {
+        let alive = aliveReport(of: member.id)
+        let report = alive ?? lastReports[member.id]?.report
+        let committed = aliveReports.map(\.report.commitIndex.number).max() ?? 0
+        let applied = report?.appliedIndex.number
+        let capabilities = member.id == node ? localExtension.capabilities : lastReports[member.id]?.capabilities
+        return StatusDocument.Node(
+            id: member.id.number, name: member.name, member: member.votingRole, transition: member.transition,
+            drained: member.isDrained,
+            role: alive?.role ?? .unreachable, alive: alive != nil,
+            term: report?.term.number, commitIndex: report?.commitIndex.number, appliedIndex: applied,
+            trailing: applied.map { committed > $0 ? committed - $0 : 0 }, fence: report?.fence.description,
+            guard: report?.guardIdentity, engine: report?.engine.rawValue, problems: report?.problems ?? [],
+            movedConnections: report?.movedConnections,
+            rebuiltConnections: report?.rebuiltConnections,
+            raft: member.raft, admin: member.admin,
+            pid: report?.pid,
+            version: report?.version, featureLevel: capabilities?.newestLevel,
+            canHoldAddresses: capabilities?.canHoldAddresses)
+    }
+
+    private func describe(
+        _ backend: Backend, of upstream: String, _ reports: [(node: NodeID, report: NodeReport)]
+    ) -> StatusDocument.Backend {
+        let key = BackendKey(upstream: upstream, address: backend.address)
+        let record = state.backends[key] ?? ReplicatedBackendState()
+        let (isHealthy, reason) = effectiveHealth(record, localBackends[key])
+        return StatusDocument.Backend(
+            address: backend.address.description, weight: backend.weight, mode: record.mode.rawValue,
+            healthy: isHealthy,
+            activeRequests: reports.reduce(0) { $0 + ($1.report.activeRequests[key] ?? 0) },
+            reason: reason + remoteEjections(ejected: key, reports),
+            registration: state.registrations.key(of: backend.address, in: upstream)?.id)
+    }
+
+    private func queue(of upstream: Upstream) -> StatusDocument.Queue? {
+        let queues = aliveReports.compactMap { node, report in
+            report.queues.first { $0.upstream == upstream.name }.map { (node, $0) }
+        }
+        if queues.isEmpty { return nil }
+        let descriptions = queues.map { node, queue in
+            let name = directory.members.first { $0.id == node }?.name ?? "node \(node.number)"
+            return "\(queue.waiting) at \(name), where \(queue.reason(of: upstream.limits))"
+        }
+        return StatusDocument.Queue(
+            waiting: queues.reduce(0) { $0 + $1.1.waiting }, reason: descriptions.joined(separator: "; "))
+    }
+
+    /// Returns text to append to a backend's health description, naming the other nodes whose outlier detection has
+    /// ejected the backend. Each node decides on ejections independently.
+    private func remoteEjections(ejected key: BackendKey, _ reports: [(node: NodeID, report: NodeReport)]) -> String {
+        let others = reports.filter { $0.node != node && $0.report.ejected.contains(key) }
+        if others.isEmpty { return "" }
+        return "; ejected by \(others.compactMap { directory[$0.node]?.name }.joined(separator: ", "))"
+    }
+
+    /// Returns a backend's health according to the cluster's verdict while there is a quorum, and according to this
+    /// node's own verdict otherwise.
+    private func effectiveHealth(_ record: ReplicatedBackendState, _ local: LocalBackend?) -> (isHealthy: Bool, reason: String) {
+        let localVerdict = local?.verdict ?? .unknown
+        let verdict = hasQuorum ? record.agreedVerdict : localVerdict
+        if verdict.status == .down { return (false, verdict.reason) }
+        if localVerdict.status == .down {
+            return (true, "up for the cluster, unreachable from this node: \(localVerdict.reason)")
+        }
+        if let avoidance = local?.avoidance { return (true, "\(avoidance)") }
+        return (true, verdict.reason)
+    }
+}

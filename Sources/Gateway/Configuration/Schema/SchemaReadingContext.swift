@@ -1,0 +1,195 @@
+import HTTP
+import Model
+import Posix
+
+/// The context in which schemas read a configuration file. It tracks the current key path and collects problems.
+struct SchemaReadingContext {
+    private enum PathComponent {
+        case key(String)
+        case index(Int)
+    }
+
+    /// A use of a name that must be defined elsewhere in the configuration file.
+    private struct Reference {
+        let offset: Int
+        let path: String
+        let value: String
+        let target: String
+        let targetKind: String
+    }
+
+    private struct PendingProblem {
+        /// The feature level that introduced the violated validation rule. Rules newer than `released` do not reject a
+        /// configuration that is already stored.
+        var level = FeatureLevel.released
+        let offset: Int
+        let path: String
+        let message: String
+        /// Produces the hint lazily, because searching for similar names is too slow for problems that are never shown.
+        let hint: () -> String
+    }
+
+    /// The maximum number of configuration problems to show. A longer list would not help the user.
+    private static let maximumProblems = 100
+    /// The maximum number of configuration problems to store. Further problems are only counted.
+    private static let maximumCollected = 10_000
+
+    private let source: ConfigurationSourceText
+    private var path: [PathComponent] = []
+    private var pendingProblems: [PendingProblem] = []
+    private var uncollectedCount = 0
+    private var references: [Reference] = []
+    /// The source offset of each value that must be unique, such as an upstream's name. It is indexed by key path, such
+    /// as `upstreams[].name`, and then by the value's text.
+    private var definitions: [String: [String: Int]] = [:]
+    private var arrays: Set<String> = []
+    /// The highest feature level that nodes must support for the configuration read so far, and the key that requires
+    /// it.
+    private(set) var levelRequirement: FeatureLevelRequirement?
+
+    init(source: ConfigurationSourceText) { self.source = source }
+
+    mutating func inside<Result>(key: String, _ body: (inout SchemaReadingContext) -> Result) -> Result {
+        path.append(.key(key))
+        defer { path.removeLast() }
+        return body(&self)
+    }
+
+    mutating func inside<Result>(index: Int, _ body: (inout SchemaReadingContext) -> Result) -> Result {
+        path.append(.index(index))
+        defer { path.removeLast() }
+        return body(&self)
+    }
+
+    /// Records that the array at the current key path, such as `upstreams`, exists, so that references to the names in
+    /// it get checked. Only top-level arrays are recorded.
+    mutating func enterArray() {
+        if path.count == 1 { arrays.insert(text(of: path)) }
+    }
+
+    /// The current key path without its innermost array index, such as `upstreams[].name`. Values that must differ from
+    /// each other have the same scope.
+    private var uniquenessScope: String {
+        let last = path.lastIndex { component in
+            switch component {
+            case .index: true
+            case .key: false
+            }
+        }
+        guard let last else { return text(of: path) }
+        return "\(text(of: path[..<last]))[]\(text(of: path[(last + 1)...], isAtRoot: false))"
+    }
+
+    private func text(of components: some Sequence<PathComponent>, isAtRoot: Bool = true) -> String {
+        var text = ""
+        for component in components {
+            switch component {
+            case .index(let index): text += "[\(index)]"
+            case .key(let key): text += (isAtRoot && text.isEmpty ? "" : ".") + (isPlain(key) ? key : quoted(key))
+            }
+        }
+        return text
+    }
+
+    private func isPlain(_ key: String) -> Bool {
+        !key.isEmpty && key.utf8.count <= 64
+            && key.utf8.allSatisfy { 0x61...0x7a ~= $0 || 0x41...0x5a ~= $0 || $0 == 0x5f || 0x30...0x39 ~= $0 }
+    }
+
+    mutating func report(
+        since level: FeatureLevel = .released, at offset: Int, _ message: String,
+        _ hint: @escaping @autoclosure () -> String
+    ) {
+        collect(PendingProblem(level: level, offset: offset, path: displayPath(of: path), message: message, hint: hint))
+    }
+
+    /// Records that the value at the current key path can only be applied once all nodes support feature level `level`.
+    mutating func requireLevel(_ level: FeatureLevel) {
+        if levelRequirement.map({ $0.level < level }) ?? true {
+            levelRequirement = FeatureLevelRequirement(level: level, feature: displayPath(of: path))
+        }
+    }
+
+    private func displayPath(of path: [PathComponent]) -> String { path.isEmpty ? "file" : text(of: path) }
+
+    private mutating func collect(_ problem: PendingProblem) {
+        if pendingProblems.count < SchemaReadingContext.maximumCollected {
+            pendingProblems.append(problem)
+        } else {
+            uncollectedCount += 1
+        }
+    }
+
+    func line(at offset: Int) -> Int { source.line(at: offset) }
+
+    /// Returns the source bytes of a value, exactly as written in the file.
+    func literal(of node: JSON5Value) -> ArraySlice<UInt8> { source.bytes[node.offset..<node.end] }
+
+    /// Records a value that must be unique among its siblings, and reports it if it is a duplicate.
+    mutating func define(_ value: String, at offset: Int) {
+        let uniquenessScope = uniquenessScope
+        if let first = definitions[uniquenessScope]?[value] {
+            let line = line(at: first)
+            report(at: offset, "\(quoted(value)) is listed twice", "the first is on line \(line)")
+        } else {
+            definitions[uniquenessScope, default: [:]][value] = offset
+        }
+    }
+
+    /// Records that `value` must be defined at `target`, a key path into a top-level array such as `upstreams[].name`.
+    mutating func refer(to value: String, in target: String, _ targetKind: String, at offset: Int) {
+        references.append(
+            Reference(offset: offset, path: text(of: path), value: value, target: target, targetKind: targetKind))
+    }
+
+    private mutating func resolveReferences() {
+        for reference in references {
+            guard let array = reference.target.firstRange(of: "[]").map({ reference.target[..<$0.lowerBound] }),
+                arrays.contains(String(array))
+            else { continue }
+            let known = definitions[reference.target] ?? [:]
+            if known[reference.value] != nil { continue }
+            let message = "there is no \(reference.targetKind) \(quoted(reference.value))"
+            collect(
+                PendingProblem(offset: reference.offset, path: reference.path, message: message) {
+                    SchemaReadingContext.suggestion(for: reference.value, among: known.keys.sorted(), else: "define it")
+                })
+        }
+        references = []
+    }
+
+    /// Returns a hint for an unknown name: the closest known name, a list of the known names, or `fallback`.
+    static func suggestion(for name: String, among known: [String], else fallback: String) -> String {
+        if let closest = SpellingCorrector.closest(to: name, among: known) { return "did you mean \(quoted(closest))?" }
+        guard let last = known.last else { return fallback }
+        if known.count == 1 { return "use \(quoted(last))" }
+        if known.count > 20 { return fallback }
+        return "use one of \(known.map(quoted).joined(separator: ", "))"
+    }
+
+    /// Returns the configuration's problems in file order. `refusals` are errors in every gwnode version.
+    /// `laterRefusals` violate rules that newer versions added, and are only warnings for a stored configuration.
+    consuming func finish() -> (refusals: [ConfigurationProblem], laterRefusals: [ConfigurationProblem]) {
+        resolveReferences()
+        return (problems { $0.level == .released }, problems { $0.level > .released })
+    }
+
+    private func problems(where isIncluded: (PendingProblem) -> Bool) -> [ConfigurationProblem] {
+        let uncollectedCount =
+            isIncluded(PendingProblem(offset: 0, path: "", message: "", hint: { "" })) ? uncollectedCount : 0
+        let sorted = pendingProblems.filter(isIncluded).enumerated().sorted {
+            ($0.element.offset, $0.offset) < ($1.element.offset, $1.offset)
+        }
+        var problems = sorted.prefix(SchemaReadingContext.maximumProblems).map { _, pending in
+            source.problem(at: pending.offset, path: pending.path, message: pending.message, hint: pending.hint())
+        }
+        if let next = sorted.dropFirst(SchemaReadingContext.maximumProblems).first?.element {
+            let rest = sorted.count - problems.count + uncollectedCount
+            problems.append(
+                source.problem(
+                    at: next.offset, path: "file", message: "\(rest) more problems from here on",
+                    hint: "fix the earlier ones first"))
+        }
+        return problems
+    }
+}

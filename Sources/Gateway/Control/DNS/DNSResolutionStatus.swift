@@ -1,0 +1,71 @@
+import Model
+import Posix
+import State
+
+/// The resolution status of one DNS name, as reported by the node that resolves it.
+package struct DNSResolutionStatus: Equatable, Sendable {
+    package var name: String
+    /// The time of the last successful DNS lookup of this name, or nil if there has been none.
+    package var answeredAt: WallTime?
+    /// The reason why the last DNS lookup of this name failed, or nil if it succeeded.
+    package var problem: String?
+    package var hasAddresses: Bool
+
+    package init(_ name: DNSName, _ record: DNSCacheEntry, at now: Instant, wall: WallTime = .now()) {
+        self.name = name.text
+        answeredAt = record.answeredAt.map { answered in
+            WallTime(millisecondsSince1970: wall.millisecondsSince1970 - Int64((now - answered).count / 1_000_000))
+        }
+        problem = record.problem?.truncated(toBytes: Limit.problemBytes)
+        hasAddresses = !record.endpoints.isEmpty
+    }
+
+    package enum Limit {
+        /// The maximum number of DNS names whose status is reported to other nodes. Names that resolve without a
+        /// problem are left out first.
+        package static let maxReportedNames = 128
+        static let problemBytes = 160
+    }
+
+    /// The prefix of the `ClusterProblem` subject for every DNS name that fails to resolve.
+    package static let subjectPrefix = "name "
+
+    /// The problem to show to the operator, or nil if the name resolves.
+    package var statusProblem: ClusterProblem? {
+        problem.map { problem in
+            ClusterProblem(
+                Self.subjectPrefix + name, hasAddresses ? .warning : .degraded,
+                summary: "cannot resolve \(name): \(problem)",
+                effect: hasAddresses
+                    ? "its last known addresses stay in use" : "its upstream gets no backends from this name",
+                command: Self.diagnosticCommand(for: name), since: .now())
+        }
+    }
+
+    /// Returns a shell command with which an operator can see how the system resolves the name.
+    package static func diagnosticCommand(for name: String) -> String {
+        name.hasPrefix("_") ? "dig SRV \(name)" : "getent ahosts \(name)"
+    }
+}
+
+extension DNSResolutionStatus: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        name = try reader.readString("name", limit: ClusterStateCommand.Limit.addressBytes)
+        answeredAt = try reader.readOptional("time of an answer")
+        let text = try reader.readString("problem of a name", limit: Limit.problemBytes)
+        problem = text.isEmpty ? nil : text
+        hasAddresses = try reader.readBool("addresses")
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(name)
+        writer.write(optional: answeredAt)
+        writer.write(problem ?? "")
+        writer.write(UInt8(hasAddresses ? 1 : 0))
+    }
+
+    /// Returns at most `maxReportedNames` DNS name reports to send to other nodes, with failing names first.
+    package static func reported(from all: [DNSResolutionStatus]) -> ArraySlice<DNSResolutionStatus> {
+        (all.filter { $0.problem != nil } + all.filter { $0.problem == nil }).prefix(Limit.maxReportedNames)
+    }
+}

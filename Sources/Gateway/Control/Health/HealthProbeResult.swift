@@ -1,0 +1,65 @@
+import Glibc
+import Posix
+import TLS
+
+/// The outcome of one health check of a backend.
+package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
+    case connected
+    case status(Int, isExpected: Bool)
+    /// The backend's gRPC health service responded with this serving status.
+    case grpcHealth(isServing: Bool)
+    /// The call to the gRPC health service failed with this gRPC status.
+    case grpcFailed(Int)
+    /// Connecting or reading failed with this errno.
+    case failed(Int32)
+    /// The backend accepts connections, but the TLS handshake or certificate verification failed.
+    case tlsFailed(OutboundTLSFailure)
+    /// This node cannot load the TLS files that it needs for the backend, for the given reason.
+    case unusableTLSFiles(String)
+    case timedOut(after: Nanoseconds)
+    /// The backend closed the connection before it sent a status line.
+    case closedWithoutResponse
+    /// The received bytes are not the start of an HTTP response.
+    case notHTTP
+    /// This machine ran out of file descriptors, ports or memory, so the probe says nothing about the backend.
+    case inconclusive(Int32)
+
+    /// Classifies the errno of a failed system call on a probe's socket.
+    package init(failure code: Int32) {
+        switch code {
+        case EMFILE, ENFILE, ENOMEM, ENOBUFS, EADDRNOTAVAIL: self = .inconclusive(code)
+        case _: self = .failed(code)
+        }
+    }
+
+    /// Whether the probe succeeded, or nil if it was inconclusive.
+    package var isSuccess: Bool? {
+        switch self {
+        case .connected: true
+        case .status(_, let isExpected): isExpected
+        case .grpcHealth(let isServing): isServing
+        case .grpcFailed, .failed, .tlsFailed, .unusableTLSFiles, .timedOut, .closedWithoutResponse, .notHTTP: false
+        case .inconclusive: nil
+        }
+    }
+
+    /// The human-readable reason that the status output shows.
+    package var description: String {
+        switch self {
+        case .connected: "connected"
+        case .status(let code, _): "status \(code)"
+        case .grpcHealth(let isServing): isServing ? "serving" : "not serving"
+        case .grpcFailed(12): "no gRPC health service"
+        case .grpcFailed(5): "gRPC service unknown"
+        case .grpcFailed(let status): "gRPC status \(status)"
+        case .failed(ECONNREFUSED): "connect refused"
+        case .failed(ECONNRESET): "connection reset"
+        case .failed(let code), .inconclusive(let code): SystemError.message(for: code).lowercased()
+        case .tlsFailed(let fault): fault.description
+        case .unusableTLSFiles(let reason): reason
+        case .timedOut(let limit): "timed out after \(limit.count / 1_000_000) ms"
+        case .closedWithoutResponse: "closed without a response"
+        case .notHTTP: "no HTTP response"
+        }
+    }
+}

@@ -1,0 +1,147 @@
+import Model
+import Posix
+import TLS
+
+/// Identifies one probe among all that a `HealthProbeScheduler` ever starts. Numbers start at 1.
+package struct HealthProbeID: Hashable, Sendable {
+    package var number: UInt64
+    package init(_ number: UInt64) { self.number = number }
+}
+
+/// A probe's result together with the backend's resulting health verdict.
+package struct EvaluatedProbeResult: Equatable, Sendable {
+    package var backend: BackendKey
+    /// The backend's verdict, or nil as long as every result has been inconclusive.
+    package var verdict: HealthVerdict?
+    package var result: HealthProbeResult
+    /// Whether the backend's verdict changed with this result.
+    package var isChange: Bool
+
+    package init(backend: BackendKey, verdict: HealthVerdict?, result: HealthProbeResult, isChange: Bool) {
+        self.backend = backend
+        self.verdict = verdict
+        self.result = result
+        self.isChange = isChange
+    }
+}
+
+/// Decides when each backend is probed and evaluates the results. This is a pure state machine: it takes the time and
+/// probe results, and returns the probes to start or abandon.
+package struct HealthProbeScheduler: Sendable {
+    package enum Action: Equatable, Sendable {
+        case start(HealthProbeID, HealthProbeTarget)
+        /// Cancel the probe and discard its result, because it timed out or its target was removed.
+        case abandon(HealthProbeID)
+        case report(EvaluatedProbeResult)
+    }
+
+    /// The maximum number of probes in flight. Further probes wait until one finishes.
+    package static let maximumRunning = 256
+    /// The window over which the first probes of new targets are spread uniformly.
+    package static let initialJitter = Nanoseconds.seconds(1)
+
+    private struct TargetState: Sendable {
+        let target: HealthProbeTarget
+        var backends: [BackendKey] = []
+        /// The backends that share this health check with others but have not been given its verdict yet.
+        var unnotifiedBackends: [BackendKey] = []
+        var evaluator: HealthEvaluator
+        var running: HealthProbeID?
+        var nextStart: Instant
+    }
+
+    /// The state of each probe target. Targets that differ only in their upstream share one entry.
+    private var targetStates: [HealthProbeTarget: TargetState] = [:]
+    /// The next start time of each target that has no probe in flight. Each such target appears once.
+    private var starts = DeadlineQueue<HealthProbeTarget>()
+    /// The deadlines of the probes in flight. Entries of finished probes are removed lazily.
+    private var timeouts = DeadlineQueue<HealthProbeID>()
+    private var running: [HealthProbeID: HealthProbeTarget] = [:]
+    private var random: RandomSource
+    private var lastNumber: UInt64 = 0
+
+    package init(seed: UInt64) { random = RandomSource(seed: seed) }
+
+    /// The time at which `turn` must next be called to start a health check or to time one out.
+    package var nextDeadline: Instant {
+        running.count < HealthProbeScheduler.maximumRunning
+            ? min(starts.nextDeadline, timeouts.nextDeadline) : timeouts.nextDeadline
+    }
+
+    package func verdict(on backend: BackendKey) -> HealthVerdict? {
+        targetStates.values.first { $0.backends.contains(backend) }?.evaluator.verdict
+    }
+
+    /// Replaces all probe targets. Unchanged targets keep their verdict and their schedule.
+    package mutating func replaceTargets(_ targets: [HealthProbeTarget], at now: Instant) -> [Action] {
+        let previous = targetStates
+        targetStates = [:]
+        starts = DeadlineQueue()
+        for target in targets {
+            let key = target.sharingKey
+            let known = previous[key]
+            var state = targetStates[key] ?? known ?? initialState(target, at: now)
+            if targetStates[key] == nil { state.backends = [] }
+            state.backends.append(target.backend)
+            if let known, !known.backends.contains(target.backend) {
+                state.unnotifiedBackends.append(target.backend)
+                state.nextStart = min(state.nextStart, firstStart(target, at: now))
+            }
+            targetStates[key] = state
+        }
+        for (key, state) in targetStates where state.running == nil { starts.insert(key, at: state.nextStart) }
+        let obsolete = running.filter { probe, key in targetStates[key]?.running != probe }.keys
+        for probe in obsolete { running[probe] = nil }
+        return obsolete.sorted { $0.number < $1.number }.map { .abandon($0) }
+    }
+
+    private mutating func initialState(_ target: HealthProbeTarget, at now: Instant) -> TargetState {
+        let evaluator = HealthEvaluator(rise: target.check.rise, fall: target.check.fall)
+        return TargetState(target: target, evaluator: evaluator, nextStart: firstStart(target, at: now))
+    }
+
+    private mutating func firstStart(_ target: HealthProbeTarget, at now: Instant) -> Instant {
+        let latest = min(target.check.interval, HealthProbeScheduler.initialJitter).count
+        return now + Nanoseconds(UInt64.random(in: 0...latest, using: &random))
+    }
+
+    /// Abandons the probes that have timed out and starts those that are due.
+    package mutating func turn(at now: Instant) -> [Action] {
+        var actions: [Action] = []
+        while let probe = timeouts.popDue(at: now) {
+            guard let timeout = running[probe]?.check.timeout else { continue }
+            actions.append(.abandon(probe))
+            actions += finish(probe, .timedOut(after: timeout), at: now).map { .report($0) }
+        }
+        while running.count < HealthProbeScheduler.maximumRunning, let key = starts.popDue(at: now) {
+            guard let state = targetStates[key] else { continue }
+            lastNumber += 1
+            let probe = HealthProbeID(lastNumber)
+            targetStates[key]?.running = probe
+            targetStates[key]?.nextStart = now + state.target.check.interval
+            running[probe] = key
+            timeouts.insert(probe, at: now + state.target.check.timeout)
+            actions.append(.start(probe, state.target))
+        }
+        return actions
+    }
+
+    /// Records a probe's result and returns one observation for each backend that shares the probe. Returns none if the
+    /// probe was already abandoned.
+    package mutating func finish(_ probe: HealthProbeID, _ result: HealthProbeResult, at now: Instant) -> [EvaluatedProbeResult] {
+        guard let key = running.removeValue(forKey: probe), var state = targetStates[key] else { return [] }
+        state.running = nil
+        let isChange = state.evaluator.record(result)
+        let verdict = state.evaluator.verdict
+        let unnotifiedBackends = state.unnotifiedBackends
+        if verdict != nil { state.unnotifiedBackends = [] }
+        targetStates[key] = state
+        starts.insert(key, at: max(now, state.nextStart))
+        while let next = timeouts.first, running[next] == nil { timeouts.removeFirst() }
+        return state.backends.map { backend in
+            EvaluatedProbeResult(
+                backend: backend, verdict: verdict, result: result,
+                isChange: isChange || verdict != nil && unnotifiedBackends.contains(backend))
+        }
+    }
+}

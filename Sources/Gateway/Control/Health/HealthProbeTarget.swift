@@ -1,0 +1,66 @@
+import HTTP
+import Model
+import Posix
+import TLS
+
+/// A backend together with the settings for its health check.
+package struct HealthProbeTarget: Hashable, Sendable {
+    package var backend: BackendKey
+    package var check: HealthCheck
+    /// The version of the PROXY header that must start every connection to the backend, or nil for none.
+    package var proxyProtocol: ProxyHeaderVersion?
+    package var security: BackendTLSMode
+    package var version: BackendHTTPVersion
+
+    package init(
+        backend: BackendKey, check: HealthCheck, proxyProtocol: ProxyHeaderVersion? = nil,
+        security: BackendTLSMode = .plain, version: BackendHTTPVersion = .http1
+    ) {
+        self.backend = backend
+        self.check = check
+        self.proxyProtocol = proxyProtocol
+        self.security = security
+        self.version = version
+    }
+
+    /// The target without its upstream name. Upstreams that check the same address in the same way have equal keys and
+    /// share probes.
+    var sharingKey: HealthProbeTarget {
+        var target = self
+        target.backend.upstream = ""
+        return target
+    }
+}
+
+extension GatewayConfiguration {
+    /// Returns a probe target for every backend that has a health check.
+    package func probeTargets(_ securities: UpstreamTLSClientTable = .none) -> [HealthProbeTarget] {
+        upstreams.flatMap { upstream -> [HealthProbeTarget] in
+            guard let check = upstream.health else { return [] }
+            return upstream.backends.map { backend in
+                HealthProbeTarget(
+                    backend: BackendKey(upstream: upstream.name, address: backend.address),
+                    check: check.defaultingHost(to: upstream.tls?.serverName ?? backend.name),
+                    proxyProtocol: upstream.proxyProtocol,
+                    security: securities.security(of: upstream, named: backend.name), version: upstream.version)
+            }
+        }
+    }
+}
+
+extension HealthCheck {
+    /// Returns the health check with `name` as its host, unless it configures a host itself.
+    fileprivate func defaultingHost(to name: String?) -> HealthCheck {
+        var check = self
+        switch probe {
+        case .tcp: break
+        case .http(var probe):
+            probe.host = probe.host ?? name
+            check.probe = .http(probe)
+        case .grpc(var probe):
+            probe.host = name
+            check.probe = .grpc(probe)
+        }
+        return check
+    }
+}

@@ -1,0 +1,101 @@
+import Posix
+import TLS
+
+/// The API clients that can authenticate to protected routes, keyed by name.
+package struct APIConsumers: Equatable, Sendable {
+    package var entries: [String: APIConsumer] = [:]
+
+    package init() {}
+
+    package enum Limit {
+        package static let consumers = 10_000
+        package static let groups = 32
+        package static let keys = 16
+        package static let nameBytes = 64
+    }
+}
+
+package struct APIConsumer: Equatable, Sendable {
+    /// The groups that the consumer (an API client) belongs to, sorted by name.
+    package var groups: [String]
+    /// The consumer's API keys, oldest first. Any one of them authenticates the consumer.
+    package var keys: [StoredAPIKey] = []
+    package var password: PasswordHash?
+
+    package init(groups: [String]) { self.groups = groups }
+}
+
+/// The stored form of an API key. It holds only a digest, from which the key cannot be recovered.
+package struct StoredAPIKey: Equatable, Sendable {
+    /// The first characters of the API key, by which users can tell their keys apart.
+    package var id: String
+    package var digest: SecretDigest
+    package var createdAt: WallTime
+
+    package init(_ secret: PlaintextAPIKey, at time: WallTime) {
+        id = secret.id
+        digest = SecretDigest(of: secret.text)
+        createdAt = time
+    }
+
+    package init(id: String, digest: SecretDigest, createdAt: WallTime) {
+        self.id = id
+        self.digest = digest
+        self.createdAt = createdAt
+    }
+}
+
+/// An API key in plaintext, as a client presents it. It is revealed once and never stored.
+package struct PlaintextAPIKey: Sendable {
+    package let text: String
+
+    /// Generates a key with 256 random bits.
+    package static func random() -> PlaintextAPIKey {
+        let alphabet = Array("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
+        return PlaintextAPIKey(text: prefix + String((0..<43).map { _ in alphabet.randomElement()! }))
+    }
+
+    /// The prefix by which secret scanners recognize a gwnode API key.
+    private static let prefix = "gw_"
+    private static let idCharacterCount = 6
+
+    package var id: String { String(text.prefix(Self.prefix.count + Self.idCharacterCount)) }
+}
+
+package struct APIConsumerChange: Equatable, Sendable {
+    package enum Change: Equatable, Sendable {
+        /// Creates the consumer (an API client), or replaces its groups if it exists.
+        case put(groups: [String])
+        case remove
+        case addKey(StoredAPIKey)
+        case removeKey(id: String)
+        case setPassword(PasswordHash)
+        case removePassword
+    }
+
+    package var name: String
+    package var change: Change
+    package var author: String
+    package var at: WallTime
+
+    package init(name: String, _ change: Change, author: String, at: WallTime) {
+        self.name = name
+        self.change = change
+        self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
+        self.at = at
+    }
+}
+
+package enum APIConsumerChangeRefusal: Equatable, Sendable, CustomStringConvertible {
+    case unknown(String)
+    case unknownKey(String, id: String)
+    case noPassword(String)
+
+    package var description: String {
+        switch self {
+        case .unknown(let name): "there is no consumer \(name)"
+        case .unknownKey(let name, let id): "\(name) has no key \(id)"
+        case .noPassword(let name): "\(name) has no password"
+        }
+    }
+}

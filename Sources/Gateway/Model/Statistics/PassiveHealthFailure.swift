@@ -1,0 +1,62 @@
+import HTTP
+import Posix
+import TLS
+
+/// A backend failure that was observed in real traffic, as opposed to an active health check.
+package enum PassiveHealthFailure: Sendable, Equatable, CustomStringConvertible {
+    case connectRefused
+    case connectTimedOut
+    case connectFailed(errno: Int32)
+    /// The TCP connection was established, but the TLS handshake or certificate verification failed.
+    case tlsFailed(OutboundTLSFailure)
+    case closedBeforeResponse
+    case responseTimedOut
+    case invalidResponse(HTTPError)
+    /// The backend responded with a status that counts as a failure.
+    case status(UInt16)
+
+    /// The kind of a failure, without its details. The raw value indexes the counters, and `name` is the metric label.
+    package enum Kind: Int, Hashable, Sendable, CaseIterable {
+        case connectRefused, connectTimeout, connectFailed, tlsFailed, closedWithoutResponse, responseTimeout,
+            invalidResponse, status
+
+        package var name: String {
+            switch self {
+            case .connectRefused: "connect-refused"
+            case .connectTimeout: "connect-timeout"
+            case .connectFailed: "connect-failed"
+            case .tlsFailed: "not-secured"
+            case .closedWithoutResponse: "closed-without-response"
+            case .responseTimeout: "response-timeout"
+            case .invalidResponse: "invalid-response"
+            case .status: "status"
+            }
+        }
+    }
+
+    package var kind: Kind {
+        switch self {
+        case .connectRefused: .connectRefused
+        case .connectTimedOut: .connectTimeout
+        case .connectFailed: .connectFailed
+        case .tlsFailed: .tlsFailed
+        case .closedBeforeResponse: .closedWithoutResponse
+        case .responseTimedOut: .responseTimeout
+        case .invalidResponse: .invalidResponse
+        case .status: .status
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .connectRefused: "connect refused"
+        case .connectTimedOut: "connect timed out"
+        case .connectFailed(let code): "connect failed: \(SystemError.message(for: code))"
+        case .tlsFailed(let error): error.description
+        case .closedBeforeResponse: "closed the connection without a response"
+        case .responseTimedOut: "no response in time"
+        case .invalidResponse(let error): "invalid response: \(error.reason)"
+        case .status(let status): "status \(status)"
+        }
+    }
+}

@@ -1,0 +1,46 @@
+import HTTP
+
+/// The changes that a route makes to the head of one request.
+struct RouteRequestHeadEdits {
+    let plan: UnsafePointer<RoutePlan>
+    let variables: RequestVariables?
+    let consumer: UnsafePointer<CompiledAPIConsumer>?
+    /// The buffer into which the route's `requestHeaders` lines are written.
+    let linesBuffer: UnsafeMutableRawBufferPointer
+
+    /// Applies the route's rewrite, header edits and identity fields to a request.
+    ///
+    /// - Returns: The unused part of `linesBuffer`, or nil if the added lines do not fit.
+    func apply(
+        to head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        into edits: inout RequestHeadEdits
+    ) -> UnsafeMutableRawBufferPointer? {
+        plan.pointee.rewrite?.pointee.apply(head, of: source, fields, to: &edits)
+        var output = HeadWriter(linesBuffer)
+        plan.pointee.requestHeaders?.pointee.apply(
+            to: fields, count: head.fieldCount, of: source, variables, into: &output)
+        guard let count = output.count else { return nil }
+        edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))
+        if let access = plan.pointee.access?.pointee, let consumer {
+            access.addIdentityFields(consumer, of: head, source, fields, to: &edits)
+        }
+        return UnsafeMutableRawBufferPointer(rebasing: linesBuffer[count...])
+    }
+
+    /// Whether the route's edits drop the client's header fields of this name. The result is not valid for `Host`.
+    func drops(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
+        plan.pointee.requestHeaders?.pointee.droppedNames.contains(name, of: source) == true
+            || isIdentity(name, of: source)
+    }
+
+    /// Whether the route's edits can add a header line of this name. The result is not valid for fields that the parser
+    /// recognizes, such as `X-Forwarded-Prefix`.
+    func mayAdd(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
+        plan.pointee.requestHeaders?.pointee.addedNames.contains(name, of: source) == true
+            || isIdentity(name, of: source)
+    }
+
+    private func isIdentity(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
+        consumer != nil && plan.pointee.access?.pointee.identityFields.contains(name, of: source) == true
+    }
+}

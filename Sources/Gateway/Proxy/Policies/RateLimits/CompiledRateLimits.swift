@@ -1,0 +1,163 @@
+import HTTP
+import Model
+import Posix
+import Synchronization
+
+/// The compiled rate limits of a route.
+struct CompiledRateLimits {
+
+    /// The route's rate limits, with those keyed by client address first.
+    let rules: UnsafeBufferPointer<CompiledRateLimit>
+    /// The number of leading rate limits that are keyed by client address and are therefore checked before
+    /// authentication.
+    let addressRuleCount: Int
+
+    init(_ limits: [RateLimitWithStats], route label: String, in arena: MemoryArena) {
+        let addressLimits = limits.filter { $0.limit.keySource == .address }
+        let otherLimits = limits.filter { $0.limit.keySource != .address }
+        rules = arena.copy((addressLimits + otherLimits).map { CompiledRateLimit($0, route: label, in: arena) })
+        addressRuleCount = addressLimits.count
+
+    }
+}
+
+/// One rate limit, compiled for one route.
+struct CompiledRateLimit {
+    private enum Subject {
+        case address, consumer
+        /// All requests of the route share one rate limit bucket, whose key is the hash of the route's label.
+        case route(UInt64)
+        /// Requests are rate-limited by the value of the header with this name.
+        case header(UnsafeRawBufferPointer)
+    }
+
+    private let subject: Subject
+    /// A hash that is mixed into every bucket key, so that two rate limits do not share a bucket for the same client.
+    private let seed: UInt64
+    /// The request rate, or nil if the rule limits only concurrency.
+    let settings: GCRAParameters?
+    /// The maximum number of concurrent requests per rate limit key on this node, or 0 for no limit.
+    let maxConcurrent: UInt32
+    let isDryRun: Bool
+    let refused: UnsafeMutablePointer<Atomic<UInt64>>
+    private let name: UnsafeRawBufferPointer
+    /// The serialized `RateLimit-Policy` line and the start of the `RateLimit` line, up to the number of seconds.
+    private let policyFields: UnsafeRawBufferPointer
+
+    init(_ entry: RateLimitWithStats, route label: String, in arena: MemoryArena) {
+        let limit = entry.limit
+        subject =
+            switch limit.keySource {
+            case .address: .address
+            case .consumer: .consumer
+            case .route: .route(StableHash.hash(label))
+            case .header(let name): .header(arena.copy(name))
+            }
+        // The refill time is hashed into the rate limit's bucket keys, so that changing it starts new buckets. Usage
+        // recorded under a longer refill time would otherwise block clients for too long under the shorter one.
+        let refill = limit.rate.map { $0.period.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
+        seed = StableHash.hash("\(limit.name) \(limit.keySource) \(refill)")
+        settings = limit.rate.map { GCRAParameters($0) }
+        maxConcurrent = UInt32(limit.concurrent ?? 0)
+        isDryRun = limit.isDryRun
+        refused = entry.stats.refused
+        name = arena.copy(limit.name)
+        policyFields = arena.copy(
+            limit.rate.map { rate in
+                "RateLimit-Policy: \"\(limit.name)\";q=\(rate.requests);w=\(Int(rate.period.seconds))\r\n"
+                    + "RateLimit: \"\(limit.name)\";r=0;t="
+            } ?? "")
+    }
+
+    /// The name of the header by which requests are keyed, or nil if the limit has another kind of key.
+    var headerName: UnsafeRawBufferPointer? { if case .header(let name) = subject { name } else { nil } }
+
+    /// Returns the key of the rate limit bucket for a request, which is never 0.
+    ///
+    /// - Parameter header: The request's value of the header by which the limit is keyed, if any.
+    func key(
+        header: UnsafeRawBufferPointer?, from client: IPAddress, _ consumer: UnsafePointer<CompiledAPIConsumer>?
+    ) -> UInt64 {
+        let value =
+            switch subject {
+            case .address: Self.hash(client)
+            case .consumer: consumer?.pointee.hash ?? Self.hash(client)
+            case .route(let hash): hash
+            case .header: header.map { StableHash.hash($0) } ?? Self.hash(client)
+            }
+        return max(mix(value ^ seed), 1)
+    }
+
+    /// Identifies a client by its IPv4 address or IPv6 /64 prefix, because an IPv6 host can change its interface
+    /// identifier at will.
+    private static func hash(_ client: IPAddress) -> UInt64 { client.isIPv4 ? client.low : client.high }
+
+    /// Writes the `Retry-After` and `RateLimit` fields for a refused request.
+    func writeRefusalFields(retryAfter wait: Nanoseconds, to output: inout HeadWriter) {
+        let seconds = max((wait.count + 999_999_999) / 1_000_000_000, 1)
+        output.write("Retry-After: ")
+        output.write(decimal: seconds)
+        output.write("\r\n")
+        if policyFields.isEmpty { return }
+        output.write(policyFields)
+        output.write(decimal: seconds)
+        output.write("\r\n")
+    }
+
+    /// Writes the rate limit's name, a line feed, and what the request is counted by, such as its client address, for
+    /// the report of the busiest rate limit keys.
+    func writeSubject(
+        header: UnsafeRawBufferPointer?, from client: IPAddress,
+        _ consumer: UnsafePointer<CompiledAPIConsumer>?, to output: inout HeadWriter
+    ) {
+        output.write(name)
+        output.write(.lineFeed)
+        switch subject {
+        case .route: return output.write("the route")
+        case .header(let name):
+            guard let value = header else { break }
+            output.write(name)
+            output.write(": ")
+            // Show only a prefix of the header value in the report of the busiest rate limit keys, because it may be a
+            // secret.
+            output.write(UnsafeRawBufferPointer(rebasing: value.prefix(Self.maxDisplayedBytes)))
+            if value.count > Self.maxDisplayedBytes { output.write("...") }
+            return
+        case .consumer:
+            guard let consumer else { break }
+            return output.write(consumer.pointee.name)
+        case .address: break
+        }
+        output.write(client.hostPrefix)
+        if !client.isIPv4 { output.write("/64") }
+    }
+
+    private static let maxDisplayedBytes = 8
+}
+
+extension IPAddress {
+    /// Identifies the host: the IPv4 address, or the /64 prefix because an IPv6 host can change its interface
+    /// identifier at will.
+    var hostPrefix: IPAddress { isIPv4 ? self : IPAddress(high: high, low: 0) }
+}
+
+/// Counts the requests that a rate limit has refused, or would have refused in a dry run. It survives configuration
+/// changes.
+final class RateLimitStats: @unchecked Sendable {
+    let refused: UnsafeMutablePointer<Atomic<UInt64>>
+
+    init() {
+        refused = .allocate(capacity: 1)
+        refused.initialize(to: Atomic(0))
+    }
+
+    deinit {
+        refused.deinitialize(count: 1)
+        refused.deallocate()
+    }
+}
+
+struct RateLimitWithStats {
+    var limit: RateLimit
+    var stats: RateLimitStats
+}

@@ -1,0 +1,78 @@
+import HTTP
+import Posix
+
+/// An HTTP(S) URL or an absolute path, parsed from a backend's `Location` field.
+struct LocationHeaderURL {
+    /// The URL's authority, or empty for a bare path. The slice's indices refer to the whole URL.
+    private(set) var authority: Slice<UnsafeRawBufferPointer>
+    /// The path, including any query and fragment.
+    private(set) var path: UnsafeRawBufferPointer
+    private(set) var isSecure = false
+
+    /// Parses a `Location` value. Returns nil for schemes other than HTTP(S), and for references that are relative to
+    /// the request's path.
+    init?(_ text: UnsafeRawBufferPointer) {
+        var start = 0
+        if text.startsIgnoringCase(with: "https:") {
+            start = 6
+            isSecure = true
+        } else if text.startsIgnoringCase(with: "http:") {
+            start = 5
+        }
+        guard text.count > start, text[start] == .slash else { return nil }
+        guard text.count > start + 1, text[start + 1] == .slash else {
+            guard start == 0 else { return nil }
+            authority = text[0..<0]
+            path = text
+            return
+        }
+        let end =
+            text[(start + 2)...].firstIndex { $0 == .slash || $0 == .questionMark || $0 == UInt8(ascii: "#") }
+            ?? text.count
+        authority = text[(start + 2)..<end]
+        path = UnsafeRawBufferPointer(rebasing: text[end...])
+    }
+
+    /// Whether the URL has the same host as the authority `other`, ignoring ports.
+    func hasHost(_ other: UnsafeRawBufferPointer) -> Bool {
+        let (ownName, other) = (LocationHeaderURL.hostName(authority), LocationHeaderURL.hostName(other[...]))
+        return !ownName.isEmpty && ownName.count == other.count
+            && authority.base.equalsIgnoringCase(
+                ownName.startIndex..<ownName.endIndex, UnsafeRawBufferPointer(rebasing: other))
+    }
+
+    func hasHost(_ address: IPAddress?) -> Bool {
+        guard let address else { return false }
+        return withUnsafeTemporaryAllocation(byteCount: 64, alignment: 1) { buffer in
+            var output = HeadWriter(buffer)
+            // Format the IP address as a URL authority, to compare it with the host in `Location`. The port is only a
+            // placeholder, because the comparison ignores it.
+            output.write(SocketAddress(ip: address, port: 1))
+            return hasHost(UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)]))
+        }
+    }
+
+    /// Returns the host part of an authority, without the port.
+    private static func hostName(_ authority: Slice<UnsafeRawBufferPointer>) -> Slice<UnsafeRawBufferPointer> {
+        if authority.first == UInt8(ascii: "[") {
+            return authority[...(authority.firstIndex(of: UInt8(ascii: "]")) ?? authority.endIndex - 1)]
+        }
+        return authority.prefix { $0 != .colon }
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    fileprivate func startsIgnoringCase(with text: StaticString) -> Bool {
+        let count = text.utf8CodeUnitCount
+        return self.count >= count
+            && equalsIgnoringCase(0..<count, UnsafeRawBufferPointer(start: text.utf8Start, count: count))
+    }
+
+    /// Whether this path starts with `prefix` at a segment boundary.
+    func starts(withSegments prefix: UnsafeRawBufferPointer) -> Bool {
+        guard count >= prefix.count, self[..<prefix.count].elementsEqual(prefix) else { return false }
+        if count == prefix.count { return true }
+        let next = self[prefix.count]
+        return next == .slash || next == .questionMark || next == UInt8(ascii: "#")
+    }
+}

@@ -1,0 +1,281 @@
+import HTTP
+import Model
+import Posix
+
+/// Runs a request through the steps of its route, using the workers' own code, and records each decision for `gwnode
+/// explain`.
+struct RequestRoutingExplainer {
+    private(set) var document = ExplanationDocument()
+    private let configuration: GatewayConfiguration
+    private let client: IPAddress
+    private let consumers: APIConsumerDirectory
+    private let arena = MemoryArena()
+
+    /// Prepares to trace how the gateway would handle `request`, for `gwnode explain`.
+    ///
+    /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
+    ///   requests.
+    init(
+        _ request: SyntheticRequest, from client: IPAddress, in configuration: GatewayConfiguration,
+        _ consumers: APIConsumerDirectory,
+        usableBackends: (String) -> [String]
+    ) {
+        self.configuration = configuration
+        self.client = client
+        self.consumers = consumers
+        guard let listener = listener(for: request) else { return }
+        let finder = StandaloneRouteMatcher(configuration.routes, rateLimits: configuration.rateLimits)
+        guard let match = finder.find(request, listener: listener.name) else {
+            record("route", "no route matches the request")
+            document.status = 404
+            return
+        }
+        let route = configuration.routes[match.route]
+        document.route = route.label
+        document.index = match.route
+        record("route", "\(route.label): \(reason(route, path: route.paths[match.path]))")
+        if let conflict = match.conflict {
+            record("readings", conflict.description(among: configuration.routes))
+            document.status = Int(LocalResponse.ambiguousRequest.status)
+            return
+        }
+        explainSteps(request, route, path: route.paths[match.path], usableBackends: usableBackends)
+    }
+
+    private mutating func record(_ step: String, _ decision: String) {
+        document.steps.append(ExplanationDocument.Step(step: step, decision: decision))
+    }
+
+    /// Returns the listener on the request's port, or else the first one for its scheme. Returns nil if there is none
+    /// or it only redirects.
+    private mutating func listener(for request: SyntheticRequest) -> Listener? {
+        let (port, isSecure) = (request.port, request.isSecure)
+        let candidates = configuration.listeners.filter { ($0.tls != nil) == isSecure }
+        guard let listener = candidates.first(where: { $0.port == port }) ?? candidates.first else {
+            record("listener", "no listener for \(isSecure ? "https" : "http")")
+            return nil
+        }
+        guard let target = listener.redirectTo else {
+            record("listener", "\(listener.name), port \(listener.port)")
+            return listener
+        }
+        record("listener", "\(listener.name), port \(listener.port): redirects all requests to \(target)")
+        document.status = 308
+        return nil
+    }
+
+    private func reason(_ route: Route, path: String) -> String {
+        let host = route.hosts == [.any] ? (route.everyHost ? "every host" : "any host") : "matching host"
+        let conditions = route.match == .all ? "" : ", and \(route.match) holds"
+        return "\(host), \(route.pathType == .exact ? "exact path" : "longest prefix") \(path)\(conditions)"
+    }
+
+    private mutating func explainSteps(
+        _ request: SyntheticRequest, _ route: Route, path: String, usableBackends: (String) -> [String]
+    ) {
+        let clients = CompiledClientPolicy(configuration.clients)
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * Self.bufferSize, alignment: 16)
+        defer {
+            clients.deallocate()
+            buffer.deallocate()
+        }
+        let plan = RoutePlan(
+            route, path: path,
+            targets: RouteUpstreamIndexMap.RouteTargets(upstreams: Array(0..<Int32(route.upstreams.count)), mirror: -1),
+            clients: clients, runtime: RouteCountersOwner(workers: 1), limits: [:],
+            providers: configuration.authProviders, issuers: [:], in: arena)
+        let variablesBuffer = UnsafeMutableRawBufferPointer(rebasing: buffer[..<Self.bufferSize])
+        let count = RequestVariables.write(
+            request.head, of: request.bytes, request.fields, .none, segments: plan.segmentCount, client: client,
+            isSecure: request.isSecure, includesAllValues: true, into: variablesBuffer)
+        guard count != nil else { return document.status = 431 }
+        var variables = RequestVariables(UnsafeRawBufferPointer(variablesBuffer))
+        if let addresses = plan.addresses {
+            let isAllowed = addresses.pointee.allows(client)
+            record("addresses", "\(client) \(isAllowed ? "is allowed" : "is denied")")
+            if !isAllowed { return document.status = 403 }
+        }
+        let limits = configuration.rateLimits.filter { route.behavior.rateLimits.contains($0.name) }
+        for limit in limits where limit.keySource == .address { record(limit) }
+        if let cors = plan.cors, respondsToPreflight(request, cors.pointee) { return }
+        var consumer: UnsafePointer<CompiledAPIConsumer>?
+        if let access = plan.access?.pointee {
+            consumer = authenticate(request, access, route)
+            guard let consumer else { return }
+            variables.consumer = consumer.pointee.name
+        }
+        for limit in limits where limit.keySource != .address { record(limit) }
+        if let response = plan.responseSource { return record(response.pointee, variables) }
+        let upstream = route.upstreams[plan.split.map { Int($0.pointee.target(for: client)) } ?? 0]
+        if plan.split != nil { record("split", "\(client) is assigned to \(upstream)") }
+        if let mirror = route.behavior.mirror {
+            record("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
+        }
+        if let compression = plan.compression?.pointee {
+            let coding = compression.coding(for: request.head, of: request.bytes, request.fields)
+            let decision = coding.map { "\($0.rawValue), if the response is suitable" }
+            record("compression", decision ?? "the client accepts none of the encodings")
+        }
+        if plan.cache != nil {
+            let method = request.head.traits.method
+            record("cache", method == .get || method == .head ? "a fresh response is used" : "not used for this method")
+        }
+        let backends = usableBackends(upstream)
+        document.upstream = upstream
+        document.backends = backends
+        document.head = head(
+            request, plan, variables, consumer, backend: backends.first,
+            UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
+        recordBackends(backends, of: upstream)
+    }
+
+    /// Returns the consumer as which `gwnode explain` authenticates the request, or nil if the request is refused.
+    /// Passwords and JWT signatures are assumed to be valid, because hashing a password is slow and the issuers' keys
+    /// are available only to the workers.
+    private mutating func authenticate(
+        _ request: SyntheticRequest, _ access: RouteAuthRules, _ route: Route
+    ) -> UnsafePointer<CompiledAPIConsumer>? {
+        let (head, source) = (request.head, request.bytes)
+        if let presented = access.bearerToken(in: head, source, request.fields), let token = JWT(presented.text) {
+            for provider in configuration.authProviders {
+                guard case .jwt(let settings) = provider.kind, route.behavior.auth.contains(.provider(provider.name))
+                else { continue }
+                do throws(JWTClaimError) {
+                    let identity = try settings.identity(of: token.claims, by: provider.name, at: .now())
+                    request.fields.drop(presented.field)
+                    record("authentication", "the token of \(identity.name), if its signature is valid")
+                    return authorize(arena.copy(CompiledAPIConsumer(identity, in: arena)), access)
+                } catch { record("authentication", "the token is not valid for \(provider.name): \(error)") }
+            }
+        }
+        var (consumer, credential) = (
+            access.consumeAPIKey(of: head, source, request.fields, among: consumers.index), "the API key of"
+        )
+        if consumer == nil, access.acceptsPasswords {
+            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
+            defer { buffer.deallocate() }
+            if let presented = BasicCredentials(in: head, source, request.fields, decodedInto: buffer) {
+                consumer = consumers.index.consumer(named: presented.name)
+                if consumer?.pointee.passwordHash.isEmpty != false { consumer = nil }
+                credential = "if correct, the password of"
+                if consumer != nil { request.fields.drop(presented.fieldIndex) }
+            }
+        }
+        if consumer == nil, let forward = access.forwardAuth {
+            record("authentication", "the forward-auth server decides; assuming that it allows the request")
+            return arena.copy(CompiledAPIConsumer(forward.pointee.placeholderIdentity, in: arena))
+        }
+        guard let consumer else {
+            record("authentication", "there are no valid credentials")
+            document.status = 401
+            return nil
+        }
+        let name = String(decoding: consumer.pointee.name, as: UTF8.self)
+        record("authentication", "\(credential) \(name)")
+        return authorize(consumer, access)
+    }
+
+    private mutating func authorize(
+        _ consumer: UnsafePointer<CompiledAPIConsumer>, _ access: RouteAuthRules
+    ) -> UnsafePointer<CompiledAPIConsumer>? {
+        if access.authorizes(consumer) { return consumer }
+        let name = String(decoding: consumer.pointee.name, as: UTF8.self)
+        record("consumers", "\(name) may not use this route")
+        document.status = 403
+        return nil
+    }
+
+    private mutating func record(_ limit: RateLimit) {
+        let rate = limit.rate.map { "\($0.requests) requests per \(durationText($0.period)), burst \($0.burst)" }
+        let concurrent = limit.concurrent.map { "\($0) concurrent requests per node" }
+        let settings = [rate, concurrent].compactMap { $0 }.joined(separator: ", ")
+        record("rate limit", "\(limit.name): \(settings), by \(limit.keySource)\(limit.isDryRun ? " (dry run)" : "")")
+    }
+
+    private mutating func respondsToPreflight(_ request: SyntheticRequest, _ cors: CompiledCORSPolicy) -> Bool {
+        let (head, source) = (request.head, request.bytes)
+        guard CORSRequestFields.preflightMethod(head, of: source, request.fields) != nil else { return false }
+        let origin = UnsafeRawBufferPointer(
+            rebasing: source[CORSRequestFields.origin(head, of: source, request.fields).range])
+        let isAllowed = cors.allows(origin)
+        record("preflight", "\(String(decoding: origin, as: UTF8.self)) \(isAllowed ? "is allowed" : "is denied")")
+        document.status = isAllowed ? 204 : 403
+        return true
+    }
+
+    private mutating func record(_ response: ResponseSource, _ variables: RequestVariables) {
+        switch response {
+        case .fixed(let status, _):
+            record("respond", "the gateway responds with \(status)")
+            document.status = Int(status)
+        case .redirect(let status, let location):
+            let address = Self.text { location.writeRedirectURL(variables, to: &$0) }
+            record("redirect", "\(status) to \(address)")
+            document.status = Int(status)
+        }
+    }
+
+    private mutating func recordBackends(_ backends: [String], of name: String) {
+        let algorithm = configuration.upstreams.first { $0.name == name }?.algorithm.rawValue ?? ""
+        switch backends.count {
+        case 0: record("backend", "no backend of \(name) is available")
+        case 1: record("backend", "\(backends[0]) of \(name)")
+        case _: record("backend", "one of \(backends.joined(separator: ", ")) of \(name), by \(algorithm)")
+        }
+    }
+
+    private static let bufferSize = 64 << 10
+
+    private static func text(_ write: (inout HeadWriter) -> Void) -> String {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: bufferSize, alignment: 1)
+        defer { buffer.deallocate() }
+        var output = HeadWriter(buffer)
+        write(&output)
+        return String(decoding: buffer[..<(output.count ?? 0)], as: UTF8.self)
+    }
+
+    /// Returns the lines of the request head that the backend would receive.
+    private func head(
+        _ request: SyntheticRequest, _ plan: RoutePlan, _ variables: RequestVariables,
+        _ consumer: UnsafePointer<CompiledAPIConsumer>?, backend: String?,
+        _ buffer: UnsafeMutableRawBufferPointer
+    ) -> [String]? {
+        guard let backend = backend.flatMap({ SocketAddress($0) }) else { return nil }
+        let route = RouteRequestHeadEdits(plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer)
+        let context = ForwardingContext(client: client, scheme: request.isSecure ? .https : .http, backend: backend)
+        let result = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
+        defer { result.deallocate() }
+        var headers = BackendRequestHeaders(request.head, of: request.bytes, context, .none, route, headBuffer: result)
+        guard let head = headers.completeHead(request.fields) else { return nil }
+        return String(decoding: head, as: UTF8.self).split(whereSeparator: \.isNewline).map(String.init)
+    }
+}
+
+extension ExplanationDocument {
+    /// Explains how the gateway would handle `request`, without sending it.
+    ///
+    /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
+    ///   requests.
+    package init(
+        of request: RequestToExplain, in configuration: GatewayConfiguration, consumers: APIConsumers = APIConsumers(),
+        usableBackends: (String) -> [String]
+    ) throws(RequestToExplainError) {
+        let sample = try SyntheticRequest(method: request.method, url: request.url, headers: request.headers)
+        self =
+            RequestRoutingExplainer(
+                sample, from: request.client, in: configuration, APIConsumerDirectory(consumers),
+                usableBackends: usableBackends
+            )
+            .document
+    }
+
+    @Sendable package static func explain(
+        _ request: RequestToExplain, in configuration: GatewayConfiguration, consumers: APIConsumers,
+        usableBackends: (String) -> [String]
+    ) -> Result<ExplanationDocument, RequestToExplainError> {
+        Result { () throws(RequestToExplainError) in
+            try ExplanationDocument(
+                of: request, in: configuration, consumers: consumers, usableBackends: usableBackends)
+        }
+    }
+}

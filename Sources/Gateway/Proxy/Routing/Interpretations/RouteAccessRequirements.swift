@@ -1,0 +1,102 @@
+import HTTP
+import Model
+import Posix
+
+/// The access restrictions of a route, compiled so that two routes can be compared for strictness.
+///
+/// Client certificates are not included: listeners require them, and no path interpretation changes the listener.
+struct RouteAccessRequirements {
+    /// A sorted set of interned IDs, each of which stands for a name or a network.
+    private typealias IDSet = UnsafeBufferPointer<Int32>
+
+    /// Whether the route responds to every request with a fixed error status.
+    private let deniesAll: Bool
+    private let authMethods: IDSet
+    private let consumers: IDSet
+    private let allow: IDSet
+    private let deny: IDSet
+    private let rateLimits: IDSet
+
+    /// Whether every request that meets this route's access requirements also meets `other`. Returns false when in
+    /// doubt.
+    func implies(_ other: RouteAccessRequirements) -> Bool {
+        // A network in a route's allow list can be an exception to a denied network, so a route with an allow list is
+        // not known to be as strict as one with only a deny list.
+        let impliesAddresses =
+            other.allow.isEmpty && other.deny.isEmpty
+            || allow.isEmpty == other.allow.isEmpty && Self.isSubset(allow, of: other.allow)
+                && Self.isSubset(other.deny, of: deny)
+        return !other.deniesAll && impliesAddresses && Self.narrows(authMethods, other.authMethods)
+            && Self.narrows(consumers, other.consumers) && Self.isSubset(other.rateLimits, of: rateLimits)
+    }
+
+    /// Whether the list of accepted auth methods or consumers in `alternatives` admits no more clients than `other`
+    /// does. An empty list admits everyone.
+    private static func narrows(_ alternatives: IDSet, _ other: IDSet) -> Bool {
+        other.isEmpty || !alternatives.isEmpty && isSubset(alternatives, of: other)
+    }
+
+    private static func isSubset(_ subset: IDSet, of superset: IDSet) -> Bool {
+        var found = 0
+        for member in superset where found < subset.count && subset[found] == member { found += 1 }
+        return found == subset.count
+    }
+}
+
+extension RouteAccessRequirements {
+    /// The settings of a route that restrict access. Many routes have equal settings and share one compiled copy.
+    struct Settings: Hashable {
+        fileprivate let deniesAll: Bool
+        fileprivate let auth: [AuthMethod]
+        fileprivate let consumers: [String]
+        fileprivate let allow: [IPNetwork]
+        fileprivate let deny: [IPNetwork]
+        fileprivate let rateLimits: [String]
+
+        /// Extracts the settings that restrict access from a route.
+        ///
+        /// - Parameter dryRuns: The names of the rate limits in dry-run mode, which restrict nothing.
+        init(_ route: Route, dryRuns: Set<String>) {
+            switch route.action {
+            case .respond(let response): deniesAll = response.status >= 400
+            case .upstream, .split, .redirect: deniesAll = false
+            }
+            let behavior = route.behavior
+            (auth, consumers, allow, deny) = (behavior.auth, behavior.consumers, behavior.allow, behavior.deny)
+            rateLimits = behavior.rateLimits.filter { !dryRuns.contains($0) }
+        }
+
+        var isUnrestricted: Bool { !deniesAll && auth.isEmpty && allow.isEmpty && deny.isEmpty && rateLimits.isEmpty }
+    }
+
+    /// Compiles and deduplicates the access requirements of routes. Only results of the same compiler are comparable,
+    /// because each compiler assigns its own IDs to names and networks.
+    struct Compiler {
+        private let arena: MemoryArena
+        private var ids: [AnyHashable: Int32] = [:]
+        private var compiled: [Settings: UnsafePointer<RouteAccessRequirements>] = [:]
+
+        init(in arena: MemoryArena) { self.arena = arena }
+
+        mutating func compile(_ settings: Settings) -> UnsafePointer<RouteAccessRequirements> {
+            if let requirements = compiled[settings] { return requirements }
+            let requirements = RouteAccessRequirements(
+                deniesAll: settings.deniesAll, authMethods: intern(settings.auth),
+                consumers: intern(settings.consumers),
+                allow: intern(settings.allow), deny: intern(settings.deny), rateLimits: intern(settings.rateLimits))
+            let copy = arena.copy(requirements)
+            compiled[settings] = copy
+            return copy
+        }
+
+        private mutating func intern(_ values: [some Hashable]) -> UnsafeBufferPointer<Int32> {
+            var members: Set<Int32> = []
+            for value in values {
+                let id = ids[AnyHashable(value)] ?? Int32(ids.count)
+                ids[AnyHashable(value)] = id
+                members.insert(id)
+            }
+            return arena.copy(members.sorted())
+        }
+    }
+}

@@ -1,0 +1,142 @@
+import HTTP
+import Model
+
+/// The properties of a request that route matching uses, apart from its header fields.
+struct RouteMatchInput {
+    let head: RequestHead
+    let source: UnsafeRawBufferPointer
+    /// The hash of the name of the listener that accepted the request.
+    let listener: UInt64
+    /// The normalized request path, after the backend path transformations in `interpretation`, if any.
+    var path: UnsafeRawBufferPointer
+    var interpretation: BackendPathInterpretation = []
+    /// A preflight's `Access-Control-Request-Method`. If it is set, the preflight is matched as the actual request that
+    /// will follow it.
+    var preflightMethod: HeadByteRange?
+
+    var method: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: source[(preflightMethod ?? head.methodName).range])
+    }
+}
+
+/// The compiled conditions that a request must meet for a route, besides host and path: listener, method, path regex,
+/// headers and query.
+struct CompiledRouteConditions {
+    /// The route settings from which conditions are compiled. Many routes have equal settings and share one compiled
+    /// copy.
+    struct Settings: Hashable {
+        fileprivate let listeners: [String]
+        fileprivate let match: RouteMatchConditions
+
+        /// Returns nil if the route has no conditions.
+        init?(_ route: Route) {
+            if route.listeners.isEmpty, route.match == .all { return nil }
+            (listeners, match) = (route.listeners, route.match)
+        }
+    }
+
+    private struct NamedMatcher {
+        var name: UnsafeRawBufferPointer
+        var matcher: HeaderOrQueryValueMatcher
+    }
+
+    private let listeners: UnsafeBufferPointer<UInt64>
+    private let methods: UnsafeBufferPointer<UnsafeRawBufferPointer>
+    private let path: CompiledRegex?
+    private let headers: UnsafeBufferPointer<NamedMatcher>
+    private let parameters: UnsafeBufferPointer<NamedMatcher>
+
+    init(_ settings: Settings, in arena: MemoryArena) {
+        let match = settings.match
+        func compile(_ conditions: [RouteMatchConditions.Condition]) -> UnsafeBufferPointer<NamedMatcher> {
+            arena.copy(
+                conditions.map { NamedMatcher(name: arena.copy($0.name), matcher: HeaderOrQueryValueMatcher($0.test, in: arena)) })
+        }
+        listeners = arena.copy(settings.listeners.map { StableHash.hash($0) })
+        // A route that accepts GET also accepts HEAD (RFC 9110 section 9.3.2).
+        methods = arena.copy((match.methods + (match.methods.contains("GET") ? ["HEAD"] : [])).map { arena.copy($0) })
+        path = match.path.map { CompiledRegex(source: $0, in: arena) }
+        headers = compile(match.headers)
+        parameters = compile(match.query)
+    }
+
+    func matches(for request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Bool {
+        guard listeners.isEmpty || listeners.contains(request.listener),
+            path?.matches(request.path, ignoringCase: request.interpretation.contains(.pathCase)) ?? true
+        else { return false }
+        let (head, source, method) = (request.head, request.source, request.method)
+        let ignoresCase = request.interpretation.contains(.methodCase)
+        guard
+            methods.isEmpty
+                || methods.contains(where: {
+                    ignoresCase ? $0.isEqualIgnoringCase(to: method) : $0.equalsExactly(method)
+                })
+        else { return false }
+        let query = UnsafeRawBufferPointer(rebasing: source[head.query.range])
+        for parameter in parameters {
+            guard parameter.matcher.matches(for: DecodedQueryComponent.value(of: parameter.name, in: query)) else {
+                return false
+            }
+        }
+        for header in headers {
+            let isMatch =
+                request.preflightMethod == nil
+                ? header.matcher.matches(for: head.value(of: header.name, in: source, fields))
+                : (header.matcher.requiresAbsence != isListedInPreflight(header.name, request, fields))
+            guard isMatch else { return false }
+        }
+        return true
+    }
+
+    /// Whether `Access-Control-Request-Headers` lists `name`. A preflight gives the names of the actual request's
+    /// headers, but not their values.
+    private func isListedInPreflight(
+        _ name: UnsafeRawBufferPointer, _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable
+    ) -> Bool {
+        guard let list = CORSRequestFields.preflightHeaders(request.head, of: request.source, fields) else {
+            return false
+        }
+        var position = list.start
+        while let element = CommaSeparatedList.next(request.source.bytes, at: &position, to: list.end) {
+            if element.count == name.count, request.source.equalsIgnoringCase(element, name) { return true }
+        }
+        return false
+    }
+}
+
+/// A compiled test on the value of a header or query parameter.
+private enum HeaderOrQueryValueMatcher {
+    case present, absent
+    case equal(UnsafeRawBufferPointer)
+    case prefix(UnsafeRawBufferPointer)
+    case regex(CompiledRegex)
+
+    init(_ test: RouteMatchConditions.ValueTest, in arena: MemoryArena) {
+        switch test {
+        case .present: self = .present
+        case .absent: self = .absent
+        case .equal(let text): self = .equal(arena.copy(text))
+        case .prefix(let text): self = .prefix(arena.copy(text))
+        case .regex(let settings): self = .regex(CompiledRegex(source: settings, in: arena))
+        }
+    }
+
+    var requiresAbsence: Bool {
+        switch self {
+        case .absent: true
+        case .present, .equal, .prefix, .regex: false
+        }
+    }
+
+    @inline(__always)
+    func matches(for value: (some Sequence<UInt8>)?) -> Bool {
+        guard let value else { return requiresAbsence }
+        return switch self {
+        case .present: true
+        case .absent: false
+        case .equal(let text): value.elementsEqual(text)
+        case .prefix(let text): value.starts(with: text)
+        case .regex(let regex): regex.matches(value)
+        }
+    }
+}

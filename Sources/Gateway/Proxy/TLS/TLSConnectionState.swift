@@ -1,0 +1,83 @@
+import Posix
+import TLS
+
+/// The state that `TLSLayer` keeps for one TLS connection.
+struct TLSConnectionState {
+    enum State {
+        /// The handshake has not started: no ClientHello has been processed from a client or sent to a backend.
+        case initial
+        case handshake
+        case open
+        /// The peer has sent close_notify.
+        case peerClosed
+        /// TLS or the underlying connection has failed or ended, so nothing more can be read.
+        case failed
+    }
+
+    /// The gateway's role in the handshake, with its TLS configuration. The configuration is retained until the channel
+    /// is freed, because OpenSSL calls back into it or the connection pool compares its identity.
+    enum TLSRole {
+        /// The gateway is the TLS server, and the peer is a client.
+        case server(Unmanaged<TLSServerContext>)
+        /// The gateway is the TLS client, and the peer is a backend.
+        case client(Unmanaged<TLSClientContext>)
+    }
+
+    let role: TLSRole
+    let peer: SocketAddress
+    var link: SSLHandle?
+    var state = State.initial
+    /// Decrypted bytes that the next receive delivers first.
+    var unread = PooledBuffer.none
+    /// For a backend, the cleartext bytes, such as a PROXY header, to send before the TLS handshake. For a client, its
+    /// ClientHello while it waits in the handshake queue.
+    var preamble = PooledBuffer.none
+    /// The subject of the client's certificate, in the form that is forwarded to backends.
+    var subject = PooledBuffer.none
+    /// The maximum number of bytes that the worker's pending receive on this TLS connection asks for.
+    var receiveLimit = 0
+    var wantsReceive = false
+    var hasSentCloseNotify = false
+    /// True if the pending receive completes only when new bytes arrive, not for bytes that the worker put back.
+    var wantsMore = false
+    /// True while the connection is in the list of TLS connections that can make progress without an I/O event.
+    var isQueued = false
+    /// True if the connection ended without a close_notify from the peer.
+    var wasTruncated = false
+    /// The total number of bytes handed to the I/O engine for this TLS connection, including the handshake and any
+    /// PROXY header before it.
+    var ciphertextBytesSent: UInt64 = 0
+    /// The reason why TLS with a backend failed, whichever side rejected the other.
+    var backendError: OutboundTLSFailure?
+
+    init(asServer server: TLSServerContext, peer: SocketAddress) {
+        role = .server(.passRetained(server))
+        self.peer = peer
+    }
+
+    /// Creates the TLS state for a backend connection. `link` is its OpenSSL connection, or nil if that could not be
+    /// allocated.
+    init(asClient client: TLSClientContext, peer: SocketAddress, link: SSLHandle?) {
+        role = .client(.passRetained(client))
+        self.peer = peer
+        self.link = link
+    }
+
+    var isBackend: Bool {
+        switch role {
+        case .server: false
+        case .client: true
+        }
+    }
+
+    var isClientHandshakePending: Bool { !isBackend && (state == .handshake || state == .initial && !preamble.isEmpty) }
+
+    /// Frees the OpenSSL connection and releases the retained TLS configuration.
+    func free() {
+        link?.free()
+        switch role {
+        case .server(let server): server.release()
+        case .client(let client): client.release()
+        }
+    }
+}

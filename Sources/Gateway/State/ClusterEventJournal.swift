@@ -1,0 +1,165 @@
+import Model
+import Posix
+import Raft
+
+/// A bounded list of the most recent cluster events, oldest first.
+package struct ClusterEventJournal: Equatable, Sendable {
+    package internal(set) var entries: [ClusterEventEntry] = []
+    package internal(set) var nextSequence: UInt64 = 1
+    /// Whether a full journal evicts from its largest event group, so that a flapping backend cannot push out an
+    /// election. This is off at feature level 1, where older versions always evict the oldest entry, because equal logs
+    /// must produce equal states.
+    var evictsByGroup = false
+
+    package init() {}
+
+    mutating func append(_ event: ClusterEvent, at time: WallTime) {
+        if entries.count == ClusterState.Limit.journal { entries.remove(at: evictionIndex) }
+        entries.append(ClusterEventEntry(sequence: nextSequence, at: time, event: event))
+        nextSequence += 1
+    }
+
+    /// The index of the event to evict from the full journal: the oldest of the most numerous category if
+    /// `evictsByGroup` is set, and the oldest overall otherwise.
+    private var evictionIndex: Int {
+        guard evictsByGroup else { return 0 }
+        let counts = Dictionary(grouping: entries, by: \.event.group).mapValues(\.count)
+        let largestCount = counts.values.max()
+        return entries.firstIndex { counts[$0.event.group] == largestCount } ?? 0
+    }
+}
+
+package struct ClusterEventEntry: Equatable, Sendable {
+    /// Increases by one with every event in the cluster's lifetime, so that a client can request the events after a
+    /// given one.
+    package var sequence: UInt64
+    /// The time of the event by the proposer's wall clock.
+    package var at: WallTime
+    package var event: ClusterEvent
+}
+
+package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
+    case leaderElected(NodeID, term: Term)
+    case virtualAddressesTaken(by: NodeID, term: Term)
+    case virtualAddressesReleased(term: Term)
+    case configurationApplied(ConfigurationRevision, author: String)
+    case backendModeChanged(BackendKey, BackendAdminMode, author: String)
+    /// The cluster's combined health verdict for the backend changed.
+    case backendHealthChanged(BackendKey, HealthVerdict)
+    case memberDescribed(NodeID, name: String, version: String)
+    case memberAdded(NodeID, name: String, author: String)
+    case memberPromoted(NodeID, author: String)
+    case memberRemoved(NodeID, author: String)
+    case memberDrained(NodeID, author: String)
+    case memberUndrained(NodeID, author: String)
+    case leadershipTransferRequested(to: NodeID?, author: String)
+    case backendRegistered(BackendKey, id: String)
+    case backendDeregistered(BackendKey, id: String)
+    case registrationExpired(BackendKey, id: String)
+    /// A backend DNS name now resolves to different addresses.
+    case nameResolved(BackendDNSNameKey, addresses: Int, new: Int, gone: Int)
+    /// The leader lent the virtual address to the given node, which holds it for as long as the leader keeps renewing
+    /// the loan.
+    case addressLent(IPAddress, to: NodeID)
+    /// A lent virtual address returned to the leader.
+    case addressReturned(IPAddress)
+    case scalingDecided(String, desired: Int, number: UInt64)
+    case scalingHookEnded(String, number: UInt64, ScalingHookResult)
+    case levelRaised(FeatureLevel, author: String)
+    case consumerChanged(String, ConsumerChangeKind, author: String)
+    case cachePurged(String, author: String)
+    case certificateIssued(String)
+    case certificateFailed(String, reason: String)
+
+    /// A category of cluster events that occur at a similar rate and that operators look for together. A full journal
+    /// can evict from its largest category, so that frequent events do not push out rare ones.
+    enum Group: Hashable {
+        case nodes, configuration, backends, scaling
+    }
+
+    var group: Group {
+        switch self {
+        case .leaderElected, .virtualAddressesTaken, .virtualAddressesReleased, .memberDescribed, .memberAdded,
+            .memberPromoted, .memberRemoved, .memberDrained, .memberUndrained, .leadershipTransferRequested,
+            .addressLent,
+            .addressReturned, .levelRaised:
+            .nodes
+        case .configurationApplied, .backendModeChanged, .consumerChanged, .cachePurged, .certificateIssued,
+            .certificateFailed:
+            .configuration
+        case .backendHealthChanged, .backendRegistered, .backendDeregistered, .registrationExpired, .nameResolved:
+            .backends
+        case .scalingDecided, .scalingHookEnded: .scaling
+        }
+    }
+
+    /// The stable, machine-readable name of the event type.
+    package var kind: String {
+        switch self {
+        case .leaderElected: "leader-elected"
+        case .virtualAddressesTaken: "virtual-addresses-taken"
+        case .virtualAddressesReleased: "virtual-addresses-released"
+        case .configurationApplied: "configuration-applied"
+        case .backendModeChanged: "backend-mode-changed"
+        case .backendHealthChanged: "backend-health-changed"
+        case .memberDescribed: "member-described"
+        case .memberAdded: "member-added"
+        case .memberPromoted: "member-promoted"
+        case .memberRemoved: "member-removed"
+        case .memberDrained: "member-drained"
+        case .memberUndrained: "member-undrained"
+        case .leadershipTransferRequested: "leadership-move-wanted"
+        case .backendRegistered: "backend-registered"
+        case .backendDeregistered: "backend-deregistered"
+        case .registrationExpired: "registration-expired"
+        case .nameResolved: "name-resolved"
+        case .addressLent: "virtual-address-lent"
+        case .addressReturned: "virtual-address-returned"
+        case .scalingDecided: "scaling-decided"
+        case .levelRaised: "feature-level-raised"
+        case .consumerChanged: "consumer-changed"
+        case .cachePurged: "cache-purged"
+        case .certificateIssued: "certificate-issued"
+        case .certificateFailed: "certificate-failed"
+        case .scalingHookEnded(_, _, let result): result.hasSucceeded ? "scaling-hook-ended" : "scaling-hook-failed"
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .leaderElected(let node, let term): "node \(node) was elected leader for term \(term)"
+        case .virtualAddressesTaken(let node, let term): "node \(node) took over the virtual addresses in term \(term)"
+        case .virtualAddressesReleased(let term): "virtual addresses released in term \(term)"
+        case .configurationApplied(let revision, let author): "configuration \(revision) applied by \(author)"
+        case .backendModeChanged(let backend, let mode, let author): "backend \(backend) \(mode.rawValue) by \(author)"
+        case .backendHealthChanged(let backend, let verdict):
+            "backend \(backend) \(verdict.status.rawValue): \(verdict.reason)"
+        case .memberDescribed(let node, let name, let version): "node \(node) is \(name), version \(version)"
+        case .memberAdded(let node, let name, let author): "node \(node) (\(name)) added by \(author)"
+        case .memberPromoted(let node, let author): "node \(node) promoted to voter by \(author)"
+        case .memberRemoved(let node, let author): "node \(node) removed by \(author)"
+        case .memberDrained(let node, let author): "node \(node) drained by \(author)"
+        case .memberUndrained(let node, let author): "node \(node) undrained by \(author)"
+        case .backendRegistered(let backend, let id): "backend \(backend) registered as \(id)"
+        case .backendDeregistered(let backend, let id): "backend \(backend) deregistered (\(id))"
+        case .registrationExpired(let backend, let id):
+            "backend \(backend) removed: registration \(id) expired"
+        case .nameResolved(let name, let addresses, let new, let gone):
+            "\(name) has \(counted(addresses, "address", plural: "addresses")), \(new) new, \(gone) gone"
+        case .addressLent(let address, let node): "virtual address \(address) moved to node \(node)"
+        case .addressReturned(let address): "virtual address \(address) moved back to the leader"
+        case .scalingDecided(let upstream, let desired, let number):
+            "upstream \(upstream) needs \(desired) backends, decision \(number)"
+        case .scalingHookEnded(let upstream, let number, let result):
+            "scaling hook of upstream \(upstream), decision \(number): \(result.text)"
+        case .consumerChanged(let name, let event, let author): "consumer \(name) \(event.text) by \(author)"
+        case .cachePurged(let target, let author): "\(target) purged from the caches by \(author)"
+        case .certificateIssued(let name): "new certificate for \(name)"
+        case .certificateFailed(let name, let reason): "no new certificate for \(name): \(reason)"
+        case .levelRaised(let level, let author):
+            "feature level raised to \(level.rawValue) by \(author)"
+        case .leadershipTransferRequested(let node, let author):
+            "leadership transfer to \(node.map { "node \($0)" } ?? "another node") requested by \(author)"
+        }
+    }
+}

@@ -1,0 +1,76 @@
+import Raft
+
+/// The next action that the leader takes to reconcile the Raft membership with the roles that the operator wants.
+///
+/// Members are added before any are removed. The leader itself is removed last, after a leadership transfer, so that
+/// its removal disturbs clients no more than a planned move of the virtual addresses.
+package enum MembershipReconcileStep: Equatable, Sendable {
+    case change(MembershipChange)
+    /// Transfers leadership to another voter, because the leader is drained or about to be removed.
+    case handOver(to: NodeID)
+    /// Deletes what the replicated state still stores about these members, which have left the Raft membership.
+    case cleanUp([NodeID])
+
+    /// Returns the next step, or nil if the membership is as desired or another change is still in progress. Raft
+    /// itself refuses to promote a learner that lags behind, in which case the step must be retried.
+    ///
+    /// - Parameter reachable: The nodes that currently respond.
+    package static func next(
+        for state: ClusterState, leader raft: RaftCoreStatus, reachable: Set<NodeID>, eligibility: LeaderEligibility
+    ) -> MembershipReconcileStep? {
+        if let step = drainHandover(of: raft, state, reachable.subtracting(eligibility.ineligible)) { return step }
+        let membership = raft.membership
+        guard raft.role == .leader, !membership.isJoint, membership == raft.committedMembership else { return nil }
+        func nodesWithRole(_ role: DesiredMemberRole) -> [NodeID] {
+            state.desiredRoles.filter { $0.value == role }.keys.sorted()
+        }
+        if let node = nodesWithRole(.voter).first(where: { !membership.contains($0) }) {
+            return .change(.addVoter(node))
+        }
+        if let node = nodesWithRole(.learner).first(where: { !membership.contains($0) }) {
+            return .change(.addLearner(node))
+        }
+        let leaving = nodesWithRole(.removed).filter(membership.contains)
+        if let step = removal(of: leaving, drained: state.drained, eligibility, raft) { return step }
+        let departed = nodesWithRole(.removed).filter { !membership.contains($0) && state.hasRecords(of: $0) }
+        if !departed.isEmpty { return .cleanUp(Array(departed.prefix(ClusterStateCommand.Limit.nodes))) }
+        // Learners are promoted to voters last, because Raft may refuse a promotion for as long as the learner is down.
+        return nodesWithRole(.voter).first(where: membership.learners.contains).map { .change(.promote($0)) }
+    }
+
+    /// Returns the step that transfers leadership from a drained leader to a reachable voter. Voters that are drained
+    /// or being removed are skipped, because they would have to transfer it again.
+    private static func drainHandover(of raft: RaftCoreStatus, _ state: ClusterState, _ reachable: Set<NodeID>)
+        -> MembershipReconcileStep?
+    {
+        guard raft.role == .leader, state.drained.contains(raft.id) else { return nil }
+        let candidates = raft.peers.filter { peer in
+            reachable.contains(peer.id) && raft.membership.voters.contains(peer.id) && !state.drained.contains(peer.id)
+                && state.desiredRoles[peer.id] != .removed
+        }
+        return mostUpToDate(candidates).map { .handOver(to: $0.id) }
+    }
+
+    private static func mostUpToDate(_ peers: [PeerReplicationStatus]) -> PeerReplicationStatus? {
+        peers.max { ($0.matched, $1.id) < ($1.matched, $0.id) }
+    }
+
+    private static func removal(
+        of leaving: [NodeID], drained: Set<NodeID>, _ eligibility: LeaderEligibility, _ raft: RaftCoreStatus
+    ) -> MembershipReconcileStep? {
+        let membership = raft.membership
+        let isLastVoter = { (node: NodeID) in membership.voters == [node] }
+        if let node = leaving.first(where: { $0 != raft.id && !isLastVoter($0) }) { return .change(.remove(node)) }
+        guard leaving.contains(raft.id) else { return nil }
+        let candidates = raft.peers.filter { membership.voters.contains($0.id) && !leaving.contains($0.id) }
+        let lastResorts = eligibility.lastResorts(avoiding: drained, successors: candidates.map(\.id))
+        let preferred = candidates.filter { !lastResorts.contains($0.id) }
+        return mostUpToDate(preferred.isEmpty ? candidates : preferred).map { .handOver(to: $0.id) }
+    }
+}
+
+extension ClusterState {
+    fileprivate func hasRecords(of node: NodeID) -> Bool {
+        members[node] != nil || backends.values.contains { $0.verdict(of: node) != nil }
+    }
+}

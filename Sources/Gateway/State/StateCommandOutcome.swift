@@ -1,0 +1,71 @@
+import Model
+import Posix
+import Raft
+
+/// The result of applying a command, which is the same on every node.
+package enum StateCommandOutcome: Equatable, Sendable {
+    case applied
+    /// A configuration was applied and has this revision.
+    case configured(ConfigurationRevision)
+    /// A key was set or deleted, and the key-value store now has this revision.
+    case keyChanged(KeyValueRevision)
+    /// The command had no effect because the state already matched it.
+    case unchanged
+    /// The command was refused, and the state is unchanged.
+    case refused(StateCommandRefusal)
+}
+
+package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConvertible {
+    case revisionConflict(expected: ConfigurationRevision, current: ConfigurationRevision)
+    /// A conditional write to the key-value store failed its precondition. `current` is the key's revision, or nil if
+    /// the key does not exist.
+    case keyConflict(KeyValueKey, current: KeyValueRevision?)
+    case unknownBackend(BackendKey)
+    case unknownUpstream(String)
+    case staleTerm(Term, current: Term)
+    case member(MemberChangeRefusal)
+    case registration(BackendRegistrationRefusal)
+    case consumer(APIConsumerChangeRefusal)
+    case tooMany(what: String, limit: Int)
+    /// The change contains a value that exceeds the limits of the log format.
+    case beyondLimit(BinaryDecodingError)
+    /// The change needs a cluster feature level that the software versions of the listed members do not support.
+    case unsupportedByMembers(FeatureLevelRequirement, [String])
+
+    /// Whether the same command can succeed later without another change by the operator.
+    package var isRetryable: Bool {
+        switch self {
+        case .member(let refusal): refusal.isRetryable
+        case .revisionConflict, .keyConflict, .unknownBackend, .unknownUpstream, .staleTerm, .registration, .tooMany,
+            .consumer, .beyondLimit, .unsupportedByMembers:
+            false
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .revisionConflict(let expected, let current):
+            "the configuration is at revision \(current), not \(expected); someone else changed it: read it again and repeat your change"
+        case .keyConflict(let key, let current):
+            current.map { "the key \(key) exists, at revision \($0)" } ?? "there is no key \(key)"
+        case .unknownBackend(let backend):
+            "upstream \(backend.upstream) has no backend \(backend.address)"
+        case .unknownUpstream(let name):
+            "there is no upstream \(name)"
+        case .staleTerm(let term, let current):
+            "term \(term) has ended; the current term is \(current)"
+        case .member(let refusal):
+            refusal.description
+        case .registration(let refusal):
+            refusal.description
+        case .consumer(let refusal):
+            refusal.description
+        case .tooMany(let what, let limit):
+            "more than \(limit) \(what)"
+        case .beyondLimit(let error):
+            "the cluster cannot store this change (\(error.problem)); check the value, or make it smaller"
+        case .unsupportedByMembers(let requirement, let members):
+            "\(requirement.feature) is not known to \(members.joined(separator: ", ")); start or upgrade these nodes first"
+        }
+    }
+}

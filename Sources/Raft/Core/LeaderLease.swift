@@ -1,0 +1,76 @@
+import Posix
+
+/// Records when this node last heard from a leader, and from which one.
+struct LeaderContact: Hashable, Sendable {
+    var leader: NodeID?
+    /// The term of the leader that this node last heard from, or nil if it has heard from none since it started. A
+    /// restart may have erased an earlier contact.
+    var term: Term?
+    var at: Instant
+    /// Whether there is proof that this leader's process is dead.
+    var isGone = false
+}
+
+/// Leader leases (Raft thesis section 6.4.1), measured from the time at which heartbeats are sent.
+///
+/// A lease ends `leaseDuration` after the leader sent the newest heartbeat that a majority acknowledged. Any later
+/// leader needs a vote from that majority, and that voter's last contact is no older than the heartbeat. The new leader
+/// waits until `leaseWaitTime` after the last contact of every granting voter before it commits, claims or reads
+/// anything. It is this wait that prevents overlapping leases. Rejecting votes only protects a healthy leader from
+/// disruption.
+extension Raft {
+    /// The current leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered
+    /// it.
+    package var lease: LeaderLease? {
+        guard let leadership, !leadership.leaseSurrendered else { return nil }
+        let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id) }
+        guard let acknowledged, acknowledged > .never else {
+            return longLeaseEnd.map { LeaderLease(term: term, validUntil: $0, claimableFrom: leadership.claimableFrom) }
+        }
+        var lease = LeaderLease(
+            term: term, validUntil: acknowledged.sentAt + timing.leaseDuration, claimableFrom: leadership.claimableFrom)
+        if let end = longLeaseEnd { lease.validUntil = max(lease.validUntil, end) }
+        return lease
+    }
+
+    var contactAge: LeaderContactAge {
+        var age = LeaderContactAge(
+            term: contact.term, age: now - contact.at, newestLeaderTerm: newestLeaderTerm, uptime: now - startedAt)
+        if let promise = activePromise {
+            (age.promisedTerm, age.promiseRemaining) = (promise.term, promise.until - now)
+        }
+        return age
+    }
+
+    mutating func recordContact(with leader: NodeID) {
+        contact = LeaderContact(leader: leader, term: term, at: now)
+        clearExpiredPromise()
+        newestLeaderTerm = max(newestLeaderTerm, term)
+        electionDeadline = randomElectionDeadline()
+    }
+
+    /// Returns whether `request` must be rejected because a leader is, or may be, alive and holding a lease.
+    func mayHaveLiveLeader(given request: VoteRequest) -> Bool {
+        if leadership != nil { return true }
+        let released = max(releasedThrough, request.releasedThrough)
+        if let promise = activePromise, promise.term > released, !contact.isGone { return true }
+        guard now - contact.at < timing.leaseWaitTime else { return false }
+        guard let term = contact.term else { return true }
+        return !contact.isGone && term > released
+    }
+
+    /// Returns the latest time until which an old leader's lease may last, given when a voter last heard from that
+    /// leader. Returns nil if the lease is known to be released.
+    func leaseEnd(after contact: LeaderContactAge) -> Instant? {
+        let promise = contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil
+        if let term = contact.term, term <= releasedThrough { return promise }
+        return max(now + (timing.leaseWaitTime - contact.age), promise ?? .zero)
+    }
+
+    mutating func handleLeaseReleased(_ released: LeaseReleased, from sender: NodeID) {
+        releasedThrough = max(releasedThrough, released.term)
+        guard leadership == nil, released.term == term, leader == sender else { return }
+        leader = nil
+        campaignSoon(after: sender, steps: 1)
+    }
+}

@@ -1,0 +1,178 @@
+import Posix
+
+/// Tracks a leader's request for a long lease (an extended leader lease that covers an in-place upgrade) and the voters
+/// that have granted it.
+struct LongLeaseRound: Hashable, Sendable {
+    let sentAt: Instant
+    /// The peers that have promised to honor the extended lease that the leader requested for its in-place upgrade.
+    var granted: Set<NodeID> = []
+}
+
+/// This voter's promise to honor a long lease, with which the leader stays in office while it pauses for an in-place
+/// upgrade.
+struct LongLeasePromise: Hashable, Sendable {
+    let term: Term
+    /// The time on the local clock by which the extended lease that this voter promised the leader has certainly
+    /// expired.
+    let until: Instant
+}
+
+/// The in-memory Raft state that a new process of the same node needs, in addition to the disk, to resume where the old
+/// process stopped.
+package struct RaftResumeState: Equatable, Sendable {
+    package struct LeaderResumeState: Equatable, Sendable {
+        package var heartbeatRound: UInt64
+        package var claimableFrom: Instant
+        package var longLeaseSentAt: Instant
+        package var granted: [NodeID]
+
+        package init(heartbeatRound: UInt64, claimableFrom: Instant, longLeaseSentAt: Instant, granted: [NodeID]) {
+            self.heartbeatRound = heartbeatRound
+            self.claimableFrom = claimableFrom
+            self.longLeaseSentAt = longLeaseSentAt
+            self.granted = granted
+        }
+    }
+
+    package var term: Term
+    /// The position of the last entry in the Raft log when the old process stopped for an in-place upgrade. The whole
+    /// log is durable.
+    package var last: LogPosition
+    package var commit: LogIndex
+    package var releasedThrough: Term
+    /// The state that the new process needs to remain leader after an in-place upgrade, or nil if the node was not the
+    /// leader or had no extended lease to cover the pause.
+    package var leaderState: LeaderResumeState?
+    /// The random ID by which the leader identifies the process that an in-place upgrade replaces. The new process
+    /// adopts it, and so keeps the borrowed virtual addresses.
+    package var boot: UInt64
+    /// The newest heartbeat of the current term that this node replied to before its process was replaced in an
+    /// in-place upgrade.
+    package var lastHeartbeat: HeartbeatStamp
+    package var borrowed: LoansFromLeader?
+
+    package init(
+        term: Term, last: LogPosition, commit: LogIndex, releasedThrough: Term, leaderState: LeaderResumeState?,
+        boot: UInt64,
+        lastHeartbeat: HeartbeatStamp, borrowed: LoansFromLeader?
+    ) {
+        self.boot = boot
+        self.lastHeartbeat = lastHeartbeat
+        self.borrowed = borrowed
+        self.term = term
+        self.last = last
+        self.commit = commit
+        self.releasedThrough = releasedThrough
+        self.leaderState = leaderState
+    }
+}
+
+/// Long leases, which cover the planned pause while a node's process is replaced by a new one.
+///
+/// To the other nodes the pause looks like any stalled process. A leader would lose its lease meanwhile, so it first
+/// asks the voters for a lease of `RaftTiming.longLeaseDuration`. Voters persist this promise: a heartbeat binds a
+/// voter for less time than a restart takes, but a long lease binds it for longer. A leader that is elected later
+/// learns of the promise from the voters and waits for it like for any other lease.
+///
+/// The old process writes nothing after it has handed over its resume state, and no resume state is given to two
+/// processes. The new process can therefore continue in the same term. It has the same log and relearns the progress of
+/// its peers.
+extension Raft {
+    /// Asks the voters for a long lease, which keeps this node leader during an in-place upgrade. `status.longLeaseEnd`
+    /// is set once a majority has promised it.
+    package mutating func requestLongLease(at now: Instant) {
+        advanceClock(to: now)
+        guard let leadership, leadership.handover == nil, now >= leadership.claimableFrom else { return }
+        self.leadership?.longLease = LongLeaseRound(sentAt: self.now)
+        let request = RaftMessage.longLeaseRequest(LongLeaseRequest(term: term, sentAt: self.now))
+        for peer in leadership.peers where peer.removal == nil { send(request, to: peer.id) }
+    }
+
+    /// The end of the extended leader lease that covers an in-place upgrade, or nil unless a majority has promised it.
+    var longLeaseEnd: Instant? {
+        guard let request = leadership?.longLease, leadership?.leaseSurrendered == false else { return nil }
+        guard membership.hasMajority(where: { $0 == id || request.granted.contains($0) }) else { return nil }
+        return request.sentAt + timing.longLeaseDuration
+    }
+
+    /// The state from which the node's next process resumes after an in-place upgrade, or nil while any write is not
+    /// durable yet. After passing it on, this process must not use the Raft core again.
+    package var resumeState: RaftResumeState? {
+        guard writes.durable == log.last.index, writes.isDurable(hardState) else { return nil }
+        var resumeState = RaftResumeState(
+            term: term, last: log.last, commit: commit, releasedThrough: releasedThrough, leaderState: nil, boot: boot,
+            lastHeartbeat: following.lastHeartbeat, borrowed: borrowed)
+        if let leadership, let request = leadership.longLease, longLeaseEnd != nil, leadership.handover == nil {
+            resumeState.leaderState = RaftResumeState.LeaderResumeState(
+                heartbeatRound: leadership.stamp.round, claimableFrom: leadership.claimableFrom,
+                longLeaseSentAt: request.sentAt,
+                granted: request.granted.sorted())
+        }
+        return resumeState
+    }
+
+    /// Resumes from the state that the previous process passed on in an in-place upgrade, if the log on disk matches
+    /// it. Otherwise the node starts normally.
+    mutating func resume(_ resumeState: RaftResumeState) {
+        guard term == resumeState.term, log.last == resumeState.last, resumeState.commit <= log.last.index else {
+            return
+        }
+        commit = max(commit, resumeState.commit)
+        following = FollowerState(matched: commit)
+        releasedThrough = resumeState.releasedThrough
+        boot = resumeState.boot
+        // Keep ignoring heartbeats that predate the upgrade, so that a delayed one cannot replace the current loan of
+        // virtual addresses with an older one.
+        following.lastHeartbeat = resumeState.lastHeartbeat
+        borrowed = resumeState.borrowed
+        guard let leaderState = resumeState.leaderState else { return }
+        leader = id
+        var leadership = LeaderState(
+            log: log, commit: commit, self: id, claimableFrom: leaderState.claimableFrom, formerLeader: nil,
+            now: now)
+        // The process that this one replaces may have lent virtual addresses right until it stopped, so assume that
+        // such loans date from now.
+        leadership.lastInheritedGrantAt = now
+        leadership.isResumed = true
+        leadership.stamp = HeartbeatStamp(round: leaderState.heartbeatRound, sentAt: .zero)
+        leadership.longLease = LongLeaseRound(sentAt: leaderState.longLeaseSentAt, granted: Set(leaderState.granted))
+        self.leadership = leadership
+        // Replicating a no-op establishes each follower's match index, as it does after an election.
+        appendAsLeader(.noop)
+    }
+
+    // MARK: Voter side
+
+    var activePromise: LongLeasePromise? { promise.flatMap { now < $0.until ? $0 : nil } }
+
+    mutating func handleLongLeaseRequest(_ request: LongLeaseRequest, from sender: NodeID) {
+        guard acceptLeader(of: request.term, sender) else { return }
+        promise = LongLeasePromise(term: term, until: now + timing.longLeaseWaitTime)
+        hardState.promisedTerm = term
+        electionDeadline = randomElectionDeadline()
+        following.pendingLongLeaseGrant = request.sentAt
+        sendPendingLongLeaseGrant()
+    }
+
+    mutating func sendPendingLongLeaseGrant() {
+        // Confirm the leader's long lease only once no hard state write is pending. The promise to honor it can be
+        // cleared and made again, so the durable hard state may equal the current one while a different one is still
+        // being written.
+        guard let sentAt = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else { return }
+        following.pendingLongLeaseGrant = nil
+        send(.longLeaseGrant(LongLeaseGrant(term: term, sentAt: sentAt)), to: leader)
+    }
+
+    mutating func handleLongLeaseGrant(_ grant: LongLeaseGrant, from sender: NodeID) {
+        guard grant.term == term, leadership?.longLease?.sentAt == grant.sentAt else { return }
+        leadership?.longLease?.granted.insert(sender)
+    }
+
+    /// Removes this voter's expired promise of an extended leader lease from the hard state, so that the node does not
+    /// wait for that lease again after a restart.
+    mutating func clearExpiredPromise() {
+        guard hardState.promisedTerm > .zero, activePromise == nil else { return }
+        promise = nil
+        hardState.promisedTerm = .zero
+    }
+}

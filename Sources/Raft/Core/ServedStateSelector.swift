@@ -1,0 +1,39 @@
+/// Decides which version of the applied state a node serves, so that a restart never reverts to an older one.
+///
+/// A change that clients depend on is served once a commit index that covers it is on disk. Other changes are served
+/// immediately, unless they follow a change that is still waiting.
+package struct ServedStateSelector<State> {
+    /// The version of the replicated state that this node serves to clients, or nil until the log has been replayed.
+    package private(set) var current: State?
+    /// The version of the replicated state that will be served once a commit index covering `lastChange` is on disk.
+    /// Later changes do not replace it, so a steady stream of them cannot starve it.
+    private var waiting: (lastChange: LogIndex, state: State)?
+    private var isBehind = true
+
+    package init() {}
+
+    /// Serves `state`, the result of applying the whole log, until a leader reveals how much of the log is committed.
+    package mutating func serveProvisionally(_ state: State) { current = state }
+
+    /// Updates the served state (`current`) from the applied one, holding back changes that a restart would revert.
+    ///
+    /// - Parameter lastChange: The newest entry in `applied` that must survive a restart.
+    /// - Parameter recordedCommit: The commit index that is durable on disk.
+    /// - Returns: True if `current` has caught up with changes that were held back earlier.
+    package mutating func update(_ applied: State, lastChange: LogIndex, recordedCommit: LogIndex, isReplaying: Bool)
+        -> Bool
+    {
+        if isReplaying { return false }
+        let wasBehind = isBehind
+        isBehind = lastChange > recordedCommit
+        guard isBehind else {
+            (current, waiting) = (applied, nil)
+            return wasBehind
+        }
+        if let waiting, waiting.lastChange > recordedCommit { return false }
+        let recorded = waiting?.state
+        waiting = (lastChange, applied)
+        current = recorded ?? current
+        return recorded != nil
+    }
+}

@@ -1,0 +1,35 @@
+import Posix
+
+/// Tracks the write tickets that the disk has not completed, in order to detect a stalled disk.
+package struct DiskStallDetector {
+    private let stallTimeout: Nanoseconds
+    private var tickets: [(id: RaftDiskWrite.ID, since: Instant, bytes: Int)] = []
+    private var isStalled = false
+
+    package init(stallTimeout: Nanoseconds) { self.stallTimeout = stallTimeout }
+
+    package mutating func add(_ id: RaftDiskWrite.ID, bytes: Int = 0, at now: Instant) {
+        tickets.append((id, now, bytes))
+    }
+
+    package var bytes: Int { tickets.reduce(0) { $0 + $1.bytes } }
+
+    package mutating func recordCompletion(through id: RaftDiskWrite.ID) {
+        tickets.removeAll { $0.id <= id }
+        isStalled = false
+    }
+
+    /// The time at which the oldest write counts as stalled. It is `distantFuture` if no write is pending or the stall
+    /// was already reported.
+    package var nextDeadline: Instant {
+        guard !isStalled, let oldest = tickets.first else { return .distantFuture }
+        return oldest.since + stallTimeout
+    }
+
+    /// Returns how long the oldest write has been waiting if it has stalled. Each stall is reported only once.
+    package mutating func detectStall(at now: Instant) -> Nanoseconds? {
+        guard nextDeadline <= now, let oldest = tickets.first else { return nil }
+        isStalled = true
+        return now - oldest.since
+    }
+}

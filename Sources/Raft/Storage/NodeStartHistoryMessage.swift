@@ -1,0 +1,45 @@
+import Posix
+
+/// The first message on every connection that a node dials. It carries the node's start history and last log index, so
+/// that the peer can detect a rolled-back data directory. It is sent as a peer message, which older versions ignore.
+package struct NodeStartHistoryMessage: Equatable, Sendable {
+    package var history: NodeStartHistory
+    /// The index of the last entry in the sender's log.
+    package var last: LogIndex
+
+    /// The first byte of the message, which distinguishes it from the application's messages between nodes.
+    private static let kind: UInt8 = 0xC5
+    private static let version: UInt8 = 1
+
+    package init(history: NodeStartHistory, last: LogIndex) {
+        self.history = history
+        self.last = last
+    }
+
+    package func encoded() -> [UInt8] {
+        var writer = BinaryWriter()
+        writer.write(Self.kind)
+        writer.write(Self.version)
+        writer.write(last)
+        writer.write(history.count)
+        writer.write(UInt32(history.marks.count))
+        for mark in history.marks { writer.write(mark) }
+        return writer.bytes
+    }
+
+    /// Decodes the message. Returns nil if `bytes` is another kind of peer message.
+    package init?(_ bytes: [UInt8]) throws(BinaryDecodingError) {
+        guard bytes.first == Self.kind, bytes.dropFirst().first == Self.version else { return nil }
+        var reader = BinaryReader(bytes, in: 2..<bytes.count)
+        last = try reader.readLogIndex()
+        let count = try reader.read(UInt64.self)
+        let markCount = Int(try reader.read(UInt32.self))
+        guard markCount <= NodeStartHistory.maxMarks, UInt64(markCount) <= count else {
+            throw .unexpected(at: reader.offset - 4, expected: "at most \(NodeStartHistory.maxMarks) marks")
+        }
+        var marks: [UInt64] = []
+        for _ in 0..<markCount { marks.append(try reader.read(UInt64.self)) }
+        // Ignore trailing bytes, because a later version may add fields.
+        history = NodeStartHistory(marks: marks, count: count)
+    }
+}

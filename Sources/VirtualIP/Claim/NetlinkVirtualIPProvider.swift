@@ -1,0 +1,276 @@
+import CLinux
+import Glibc
+import Posix
+
+/// Manages virtual addresses on a real interface: rtnetlink assigns them, gratuitous ARP or an unsolicited neighbour
+/// advertisement announces them, and the kernel gate fences them if nftables is available.
+package final class NetlinkVirtualIPProvider: VirtualIPProvider {
+    private let name: String
+    private var attachment: InterfaceSocketsAndThreads
+    private let onChange: @Sendable () -> Void
+    private var netlink: NetlinkSocket
+    /// The nftables rules that drop packets for a virtual address once the lease has expired, or nil if the kernel does
+    /// not support or permit them.
+    private var gate: NftablesLeaseGate?
+    private let fallbackFence: VirtualIPFenceKind
+    private let claim: NetworkInterfaceLock?
+    private var configured: Set<IPAddress> = []
+    /// The configured virtual addresses that are in fact the machine's own, due to a configuration mistake. They are
+    /// never filtered, added or removed.
+    private var hostAddresses: Set<IPAddress> = []
+    private var claimed: Set<IPAddress> = []
+    /// The number of address removals that the link monitor had counted when the held addresses were last verified. Nil
+    /// after the interface was recreated, which forces a new verification.
+    private var seenRemovals: UInt64?
+    private var seenAdditions: UInt64
+    private var lifetimesSetAt = Instant.zero
+    private var nextReattachAt = Instant.zero
+
+    private static let lifetimeRenewalInterval = Nanoseconds.seconds(1)
+    private static let reattachInterval = Nanoseconds.seconds(1)
+    /// The time allowed for the last admitted client to get its response from a fast backend, before the lease expires
+    /// and the kernel drops its packets.
+    private static let lastExchangeAllowance = Nanoseconds.milliseconds(2)
+
+    /// Looks up the interface, checks the process's privileges and warns about sysctl settings that would delay a
+    /// failover.
+    ///
+    /// - Parameters:
+    ///   - fallbackFence: The mechanism that stops this node from serving after its lease if nftables is unavailable.
+    ///   - claim: The lock on the interface, which is held for the provider's lifetime.
+    ///   - onChange: Called on another thread when the link or its addresses change, so that the caller can react.
+    package init(
+        interface name: String, fallbackFence: VirtualIPFenceKind, claim: NetworkInterfaceLock? = nil,
+        onChange: @escaping @Sendable () -> Void
+    ) throws(VirtualIPError) {
+        let index = if_nametoindex(name)
+        guard index != 0 else {
+            throw VirtualIPError(
+                "there is no interface \(name)", hint: "set virtualAddress.interface to one that `ip link` lists")
+        }
+        self.name = name
+        self.fallbackFence = fallbackFence
+        self.claim = claim
+        self.onChange = onChange
+        do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name) } catch {
+            Log.warning(
+                "vip: no kernel fence on \(name), so a hanging node could keep the address for too long: \(error)")
+            gate = nil
+        }
+        netlink = try Self.mapErrors(name) { () throws(SystemError) in try NetlinkSocket() }
+        attachment = try Self.mapErrors(name) { () throws(SystemError) in
+            try InterfaceSocketsAndThreads(
+                index, name: name, try Self.privilegedSocket(interface: index), onChange: onChange)
+        }
+        seenRemovals = attachment.monitor.removals
+        seenAdditions = attachment.monitor.additions
+        for warning in FailoverSysctlCheck.warnings(interface: name) { Log.warning("vip: \(warning)") }
+    }
+
+    deinit {
+        attachment.stop()
+        // Keep the nftables gate if a virtual address could not be removed, so that the kernel continues to drop its
+        // packets.
+        if let present = try? presentAddresses(), present.isDisjoint(with: configured.subtracting(hostAddresses)) {
+            try? gate?.remove()
+        }
+    }
+
+    private func presentAddresses() throws(SystemError) -> Set<IPAddress> {
+        Set(try netlink.addresses().filter { $0.interface == attachment.interface }.map(\.address))
+    }
+
+    package var fence: VirtualIPFenceKind { gate == nil ? fallbackFence : .kernel }
+
+    package var hasCarrier: Bool { attachment.monitor.hasCarrier }
+
+    package func pollChanges() {
+        if let replacement = attachment.monitor.replacement, Instant.now() >= nextReattachAt { reattach(replacement) }
+        let additions = attachment.monitor.additions
+        guard additions != seenAdditions else { return }
+        seenAdditions = additions
+        closeGate()
+    }
+
+    /// Attaches to an interface that was deleted and recreated, because everything bound to the old index is invalid.
+    private func reattach(_ interface: UInt32) {
+        nextReattachAt = .now() + Self.reattachInterval
+        do throws(SystemError) {
+            let next = try InterfaceSocketsAndThreads(
+                interface, name: name, try Self.privilegedSocket(interface: interface), onChange: onChange)
+            attachment.abandon()
+            attachment = next
+        } catch {
+            return Log.error("vip: \(name) was recreated but cannot be used yet: \(error); \(error.hint)")
+        }
+        (seenRemovals, seenAdditions) = (nil, attachment.monitor.additions)
+        if gate != nil {
+            // The kernel may have deleted the nftables gate's rules together with the old interface, so recreate the
+            // gate.
+            try? gate?.remove()
+            do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name) } catch { disableGate(error) }
+        }
+        closeGate()
+        Log.info("vip: \(name) was recreated; using it again", [.event("interface-followed")])
+    }
+
+    package func configure(addresses: [IPAddress], ports: [UInt16]) {
+        configured = Set(addresses)
+        closeGate()
+    }
+
+    /// Puts the configured virtual addresses behind the nftables gate, which drops their packets unless a lease is
+    /// valid. The machine's own addresses are exempt.
+    private func closeGate() {
+        let present = try? netlink.addresses()
+        if let present { hostAddresses = present.hostAddresses.intersection(configured) }
+        let virtual = configured.subtracting(hostAddresses)
+        let isClean =
+            present?.allSatisfy { $0.interface != attachment.interface || !virtual.contains($0.address) } ?? false
+        do throws(SystemError) {
+            try gate?.setGatedAddresses(virtual, keepingOthers: !isClean)
+            try gate?.ungate(hostAddresses)
+        } catch { disableGate(error) }
+    }
+
+    private func disableGate(_ error: SystemError) {
+        Log.error("vip: continuing without the kernel fence: \(error)")
+        gate = nil
+    }
+
+    package func claim(_ address: IPAddress, until end: Instant) throws(VirtualIPError) {
+        if hostAddresses.contains(address) {
+            throw VirtualIPError(
+                "\(address) is this machine's own address", hint: "remove it from virtualAddresses in the gateway file")
+        }
+        try Self.mapErrors(name) { () throws(SystemError) in
+            // If the nftables gate does not open for the address in time here, the `extend` call that follows opens it.
+            _ = try openGate([address], until: end)
+            try attachment.addresses.add(address)
+            claimed.insert(address)
+            attachment.conflictMonitor.setHeld(claimed)
+        }
+    }
+
+    package func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool {
+        try Self.mapErrors(name) { () throws(SystemError) in
+            let isOpen = try openGate(held, until: end)
+            let now = Instant.now()
+            guard now - lifetimesSetAt >= Self.lifetimeRenewalInterval else { return isOpen }
+            lifetimesSetAt = now
+            attachment.addresses.renew()
+            return isOpen
+        }
+    }
+
+    /// Lets packets for `addresses` through the nftables gate until `end`. Recreates the gate if a reload of the
+    /// machine's firewall has removed it.
+    private func openGate(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
+        do throws(SystemError) { return try gate?.open(addresses, until: end) ?? true } catch {
+            guard error.code == ENOENT else { throw error }
+            Log.warning("vip: another program removed the kernel fence of \(name); restoring it")
+            gate = try NftablesLeaseGate.makeClosed(name)
+            try gate?.setGatedAddresses(configured.subtracting(hostAddresses), keepingOthers: true)
+            return try gate?.open(addresses, until: end) ?? true
+        }
+    }
+
+    package func announce(_ address: IPAddress) throws(VirtualIPError) {
+        try Self.mapErrors(name) { () throws(SystemError) in try attachment.announcer.announce(address) }
+    }
+
+    package var expiryLeadTime: Nanoseconds? {
+        guard let earliness = gate?.maxEarlyClose else { return nil }
+        return earliness + Self.lastExchangeAllowance
+    }
+
+    package func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) throws(VirtualIPError) {
+        guard gate != nil else { return }
+        try Self.mapErrors(name) { () throws(SystemError) in
+            switch block {
+            case .nothing:
+                try gate?.blockNewConnections([])
+                attachment.relay.deliverLocally(claimed)
+            case .newConnections: try blockAndBuffer(addresses, .newConnections)
+            case .everything:
+                try blockAndBuffer(addresses, .everything)
+                for address in addresses { try gate?.close(address) }
+            }
+        }
+    }
+
+    /// Starts buffering packets for the virtual `addresses` until the node that takes them over has restored the open
+    /// connections.
+    ///
+    /// - Returns: The packet relay, which must be notified once the connections are restored.
+    package func bufferPackets(for addresses: [IPAddress]) -> HandoverPacketRelay {
+        attachment.relay.start(Set(addresses), .everything, awaitsConnections: true)
+        return attachment.relay
+    }
+
+    private func blockAndBuffer(
+        _ addresses: [IPAddress], _ scope: HandoverPacketRelayBuffer.Scope
+    ) throws(SystemError) {
+        if !addresses.isEmpty { attachment.relay.start(Set(addresses), scope) }
+        try gate?.blockNewConnections(Set(addresses))
+    }
+
+    package func release(_ address: IPAddress) throws(VirtualIPError) {
+        if hostAddresses.contains(address), !claimed.contains(address) { return }
+        if claimed.remove(address) != nil {
+            attachment.conflictMonitor.setHeld(claimed)
+            attachment.relay.start([address])
+        }
+        try Self.mapErrors(name) { () throws(SystemError) in
+            // A failure to close the nftables gate is harmless: the address is removed next, and the gate closes by
+            // itself when the lease ends.
+            try? gate?.close(address)
+            try attachment.addresses.remove(address)
+        }
+    }
+
+    /// Returns the held addresses that have disappeared. Netlink notifications arrive late and include this process's
+    /// own removals, so they only trigger a check of the actual address list.
+    package func lostAddresses(among held: [IPAddress]) -> [IPAddress] {
+        let unrenewed = attachment.addresses.takeLost()
+        let removals = attachment.monitor.removals
+        guard removals != seenRemovals || !unrenewed.isEmpty else { return [] }
+        seenRemovals = removals
+        guard let present = try? presentAddresses() else { return held }
+        return held.filter { !present.contains($0) || unrenewed.contains($0) }
+    }
+
+    package var conflicts: [IPAddress: [UInt8]] { attachment.conflictMonitor.conflicts }
+
+    /// Opens a netlink socket and tests for privileges by deleting a documentation address (RFC 5737) that cannot be
+    /// present. Checking capabilities instead would be unreliable in a container.
+    private static func privilegedSocket(interface: UInt32) throws(SystemError) -> NetlinkSocket {
+        var socket = try NetlinkSocket()
+        let testAddress = IPAddress(v4: 0xc000_0201)
+        try socket.deleteIfPresent(testAddress, interface: interface)
+        return socket
+    }
+
+    private static func mapErrors<Result: ~Copyable>(
+        _ interface: String, _ body: () throws(SystemError) -> Result
+    ) throws(VirtualIPError) -> Result {
+        do throws(SystemError) { return try body() } catch { throw makeError(error, interface) }
+    }
+
+    private static func makeError(_ error: SystemError, _ interface: String) -> VirtualIPError {
+        let hint =
+            switch error.code {
+            case EACCES:
+                "IPv6 is disabled: enable it (`sysctl net.ipv6.conf.\(interface).disable_ipv6=0`), or remove "
+                    + "the address from virtualAddresses"
+            case EPERM:
+                "run as root, or give gwnode CAP_NET_ADMIN and CAP_NET_RAW"
+                    + " (AmbientCapabilities= in the systemd unit, or `setcap cap_net_admin,cap_net_raw+ep`)"
+            case ENETDOWN: "bring the interface up: `ip link set \(interface) up`"
+            case ENODEV, ENXIO: "the interface is gone; see `ip link`"
+            case EAGAIN: "the netlink request timed out"
+            default: "see `ip address show dev \(interface)`"
+            }
+        return VirtualIPError("cannot manage addresses of \(interface): \(error)", hint: hint)
+    }
+}

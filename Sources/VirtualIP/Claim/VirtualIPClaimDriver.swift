@@ -1,0 +1,267 @@
+import Posix
+import Raft
+
+/// Executes the decisions of `VirtualIPClaimStateMachine` synchronously in the calling process, through a `VirtualIPProvider`.
+package final class VirtualIPClaimDriver: VirtualIPController {
+    package static let removalRetryInterval = Nanoseconds.milliseconds(10)
+
+    private let provider: any VirtualIPProvider
+    private var claim = VirtualIPClaimStateMachine()
+    private var configured: [IPAddress] = []
+    private var extendedUntil = Instant.zero
+    /// The time since which the nftables gate has been dropping packets because a lease extension reached the kernel
+    /// too late, or nil if it is open.
+    private var gateClosedSince: Instant?
+    private var pendingRemoval: Set<IPAddress> = []
+    /// The held virtual addresses for which all inbound traffic is blocked because they are about to move to another
+    /// node.
+    private var blocked: Set<IPAddress> = []
+    /// Whether new connections are blocked because the lease is about to expire.
+    private var isBlockingForExpiry = false
+    /// The virtual addresses that this machine should hold but does not, each with the reason.
+    private var refusals: [IPAddress: VirtualIPProblem] = [:]
+    package private(set) var problems: [VirtualIPProblem] = []
+    private let onProblemsChanged: ([VirtualIPProblem]) -> Void
+
+    package init(provider: any VirtualIPProvider, onProblemsChanged: @escaping ([VirtualIPProblem]) -> Void = { _ in }) {
+        self.provider = provider
+        self.onProblemsChanged = onProblemsChanged
+    }
+
+    private var isDetached = false
+
+    package func detachForUpgrade() { isDetached = true }
+
+    /// Releases all addresses, so that no error path can leave them on the machine.
+    deinit {
+        if isDetached { return }
+        for address in pendingRemoval.union(claim.held) { remove(address) }
+    }
+
+    package var held: [IPAddress] { claim.held }
+    package var fence: VirtualIPFenceKind { provider.fence }
+    package var canHoldAddresses: Bool { provider.canHoldAddresses }
+    package var isClear: Bool { claim.held.isEmpty && pendingRemoval.isEmpty }
+    package var occupied: Set<IPAddress> { pendingRemoval.union(claim.held) }
+    package var refused: Set<IPAddress> { problems.refused }
+
+    package func configure(addresses: [IPAddress], ports: [UInt16]) {
+        guard provider.canHoldAddresses else { return }
+        let added = addresses.filter { !configured.contains($0) && !claim.held.contains($0) }
+        configured = addresses
+        provider.configure(addresses: addresses, ports: ports)
+        for address in added { remove(address) }
+    }
+
+    package private(set) var ingressBlock = IngressBlockLevel.nothing
+
+    package func blockIngress(_ block: IngressBlockLevel, for addresses: Set<IPAddress>) {
+        ingressBlock = block
+        switch block {
+        case .nothing, .newConnections: blocked = []
+        case .everything: blocked = addresses
+        }
+        // Forget the last extension time, so that the lease is passed to the kernel again and unblocked addresses
+        // receive packets.
+        extendedUntil = .zero
+        isBlockingForExpiry = false
+        applyBlock(block, for: claim.held.filter(addresses.contains))
+    }
+
+    private func applyBlock(_ block: IngressBlockLevel, for addresses: [IPAddress]) {
+        do throws(VirtualIPError) { try provider.blockIngress(block, for: addresses) } catch {
+            Log.warning("vip: cannot block new connections: \(error)")
+        }
+    }
+
+    /// Blocks new connections shortly before an unrenewed lease expires. Their SYNs wait for the renewal or for the
+    /// next node that holds the virtual addresses, which may be this one again.
+    ///
+    /// - Returns: The time at which blocking should start, or `distantFuture` if nothing is to be scheduled.
+    private func blockBeforeExpiry(_ conditions: VirtualIPClaimStateMachine.Conditions) -> Instant {
+        guard !claim.held.isEmpty, let end = conditions.lease?.validUntil, let expiryLeadTime = provider.expiryLeadTime
+        else {
+            return .distantFuture
+        }
+        let start = end - expiryLeadTime
+        let isDue = conditions.now >= start
+        if isDue != isBlockingForExpiry, ingressBlock == .nothing {
+            isBlockingForExpiry = isDue
+            applyBlock(isDue ? .newConnections : .nothing, for: isDue ? claim.held : [])
+        }
+        return isDue ? .distantFuture : start
+    }
+
+    package func turn(
+        now: Instant, lease: LeaderLease?, share: VirtualIPsToHold = .all, isShuttingDown: Bool = false
+    ) -> VirtualIPTurnResult {
+        let before = claim.held
+        provider.pollChanges()
+        let conditions = VirtualIPClaimStateMachine.Conditions(
+            now: now, lease: lease.map(subtractingMargin), wanted: share.wanted(of: configured), tenure: share.tenure,
+            hasCarrier: provider.hasCarrier,
+            isShuttingDown: isShuttingDown)
+        for address in pendingRemoval { remove(address) }
+        var resignation = execute(claim.turn(conditions), conditions)
+        for address in claim.held.isEmpty ? [] : provider.lostAddresses(among: claim.held)
+        where claim.held.contains(address) {
+            resignation =
+                refuse(
+                    VirtualIPProblem(address, .removedExternally, "another program removed it"),
+                    because: .removedExternally,
+                    conditions)
+                ?? resignation
+        }
+        resignation = extend(conditions) ?? resignation
+        updateProblems(conditions)
+        let blockDeadline = blockBeforeExpiry(conditions)
+        let retry = pendingRemoval.isEmpty ? Instant.distantFuture : now + Self.removalRetryInterval
+        return VirtualIPTurnResult(
+            nextDeadline: min(claim.nextDeadline, retry, blockDeadline), resignation: resignation,
+            didHeldAddressesChange: claim.held != before)
+    }
+
+    package func didExtendLease(to lease: LeaderLease) -> Instant? {
+        guard !provider.needsLeaseUpdates, pendingRemoval.isEmpty, claim.extend(subtractingMargin(lease)) else {
+            return nil
+        }
+        return claim.nextDeadline
+    }
+
+    private func refuse(
+        _ problem: VirtualIPProblem, because reason: VirtualIPClaimStateMachine.Reason,
+        _ conditions: VirtualIPClaimStateMachine.Conditions
+    ) -> VirtualIPClaimStateMachine.Reason? {
+        let address = problem.address
+        if refusals.updateValue(problem, forKey: address) != problem {
+            Log.error(
+                "vip: cannot hold \(address): \(problem.detail)",
+                [.event("address-refused"), .address("\(address)"), .reason(problem.detail)])
+        }
+        return execute(claim.refuse(address, because: reason, conditions), conditions)
+    }
+
+    private func updateProblems(_ conditions: VirtualIPClaimStateMachine.Conditions) {
+        if !refusals.isEmpty {
+            let hasLease = conditions.lease != nil
+            refusals = refusals.filter { hasLease && configured.contains($0.key) && !claim.held.contains($0.key) }
+        }
+        let others = provider.conflicts
+        guard !(refusals.isEmpty && others.isEmpty && problems.isEmpty) else { return }
+        let found =
+            configured.compactMap { address in refusals[address] }
+            + claim.held.compactMap { address in
+                others[address].map { VirtualIPProblem.heldElsewhere(address, by: $0) }
+            }
+        guard found != problems else { return }
+        for problem in found where problem.kind == .heldElsewhere && !problems.contains(problem) {
+            Log.error(
+                "vip: another machine, \(problem.detail), also answers for \(problem.address): remove the address there",
+                [.event("address-held-elsewhere"), .address("\(problem.address)"), .reason(problem.detail)])
+        }
+        problems = found
+        onProblemsChanged(found)
+    }
+
+    private func subtractingMargin(_ lease: LeaderLease) -> LeaderLease {
+        var lease = lease
+        lease.validUntil = lease.validUntil - provider.fence.safetyMargin
+        return lease
+    }
+
+    private func extend(_ conditions: VirtualIPClaimStateMachine.Conditions) -> VirtualIPClaimStateMachine.Reason? {
+        let open = claim.held.filter { !blocked.contains($0) }
+        guard !open.isEmpty, let end = conditions.lease?.validUntil, end != extendedUntil else { return nil }
+        do throws(VirtualIPError) {
+            let isOpen = try provider.extend(open, until: end)
+            if isOpen { extendedUntil = end }
+            recordGateState(!isOpen, at: conditions.now)
+            return nil
+        } catch {
+            Log.error("vip: \(error)")
+            return execute(claim.fail(because: .leaseExpired, conditions), conditions)
+        }
+    }
+
+    /// Logs when the nftables gate starts dropping packets because a lease extension came late, and when it reopens. No
+    /// virtual address is released for this: a later extension reopens the gate, and only the lease's expiry ends the
+    /// claim.
+    private func recordGateState(_ isClosed: Bool, at now: Instant) {
+        if isClosed, gateClosedSince == nil {
+            gateClosedSince = now
+            Log.warning(
+                "vip: the kernel renewed the lease too late; packets are blocked until the next renewal",
+                [.event("gate-late")])
+        } else if !isClosed, let since = gateClosedSince.take() {
+            Log.info("vip: packets are accepted again after \((now - since).milliseconds) ms")
+        }
+    }
+
+    /// Claims, announces and releases virtual addresses as `actions` say. Returns the reason to resign as leader, if
+    /// there is one.
+    private func execute(
+        _ actions: [VirtualIPClaimStateMachine.Action], _ conditions: VirtualIPClaimStateMachine.Conditions
+    ) -> VirtualIPClaimStateMachine.Reason? {
+        var resignation: VirtualIPClaimStateMachine.Reason?
+        for action in actions {
+            switch action {
+            case .claim(let address):
+                if let error = tryClaim(address, conditions) {
+                    let own = refuse(
+                        VirtualIPProblem(address, .refused, "\(error)"), because: .claimFailed, conditions)
+                    resignation = own ?? resignation
+                }
+            case .announce(let address):
+                // Announce only an address that is still held, because the claim just before this action may have
+                // failed.
+                if claim.held.contains(address) { announce(address) }
+            case .release(let address, let reason):
+                remove(address)
+                // The address was never assigned, so do not log a release.
+                if reason == .claimFailed, refusals[address] != nil { continue }
+                Log.info(
+                    "vip: released \(address), \(reason)",
+                    [.event("address-released"), .address("\(address)"), .reason("\(reason)")])
+            case .resign(let reason):
+                reason.logResignation()
+                resignation = reason
+            }
+        }
+        return resignation
+    }
+
+    private func tryClaim(_ address: IPAddress, _ conditions: VirtualIPClaimStateMachine.Conditions) -> VirtualIPError? {
+        blocked.remove(address)
+        do throws(VirtualIPError) {
+            try provider.claim(address, until: conditions.lease?.validUntil ?? conditions.now)
+        } catch { return error }
+        pendingRemoval.remove(address)
+        Log.info(
+            "vip: claimed \(address) term=\(conditions.lease?.term.description ?? "?")",
+            [.event("address-claimed"), .address("\(address)"), .term(conditions.lease?.term.number ?? 0)])
+        return nil
+    }
+
+    /// Announces the address and only logs a failure, because a lost announcement delays clients but does not justify a
+    /// release.
+    private func announce(_ address: IPAddress) {
+        do throws(VirtualIPError) { try provider.announce(address) } catch {
+            Log.warning("vip: \(error)")
+        }
+    }
+
+    private func remove(_ address: IPAddress) {
+        do throws(VirtualIPError) {
+            try provider.release(address)
+            pendingRemoval.remove(address)
+        } catch {
+            if pendingRemoval.insert(address).inserted { Log.error("vip: \(error)") }
+        }
+    }
+}
+
+extension VirtualIPClaimStateMachine.Reason {
+    func logResignation() {
+        Log.warning("vip: resigning as leader, \(self)", [.event("leadership-resigned"), .reason("\(self)")])
+    }
+}

@@ -1,0 +1,77 @@
+import Posix
+import Raft
+
+/// Claims and releases virtual addresses as this node's lease comes and goes. Confined to the consensus thread; no call
+/// blocks.
+package protocol VirtualIPController: AnyObject {
+    /// The virtual addresses that this node currently holds, as far as this process knows.
+    var held: [IPAddress] { get }
+    var fence: VirtualIPFenceKind { get }
+    var canHoldAddresses: Bool { get }
+    /// The helper process (the guard) that adds and removes the virtual addresses, or nil if there is none.
+    var guardIdentity: GuardPIDAndVersion? { get }
+    /// Whether the virtual addresses are off this machine, with no removal pending. Check it after calling `turn`
+    /// without a lease, to confirm that the release is complete.
+    var isClear: Bool { get }
+    /// The virtual addresses that may still be assigned on this machine, including those whose removal is pending.
+    var occupied: Set<IPAddress> { get }
+    /// The virtual addresses that this node should hold but failed to claim.
+    var refused: Set<IPAddress> { get }
+    /// Sets the configured virtual addresses and ports. A newly configured address that a killed process left on the
+    /// machine is removed. The next call of `turn` claims and releases whatever changed.
+    func configure(addresses: [IPAddress], ports: [UInt16])
+    /// Blocks inbound traffic to `addresses` before they move to another node. It affects only virtual addresses that
+    /// this node holds, and only if the implementation can block traffic.
+    func blockIngress(_ block: IngressBlockLevel, for addresses: Set<IPAddress>)
+    /// The kind of inbound traffic to the virtual addresses that is blocked, according to the last `blockIngress`
+    /// request that has taken effect.
+    var ingressBlock: IngressBlockLevel { get }
+    /// Claims or releases virtual addresses so that this node holds those in `share` while `lease` is valid. Call it
+    /// after each event on the consensus thread and at `nextDeadline`. A nil lease (this node is not the leader, or is
+    /// surrendering its lease) releases every address.
+    func turn(now: Instant, lease: LeaderLease?, share: VirtualIPsToHold, isShuttingDown: Bool) -> VirtualIPTurnResult
+    /// A cheaper alternative to `turn` for when nothing has changed except that the lease was extended. Returns the
+    /// time at which `turn` is next due, or nil if `turn` must be called now.
+    func didExtendLease(to lease: LeaderLease) -> Instant?
+    /// Leaves the addresses in place when this controller is destroyed, because the new process of an upgrade takes
+    /// them over.
+    func detachForUpgrade()
+}
+
+extension VirtualIPController {
+    package var guardIdentity: GuardPIDAndVersion? { nil }
+    package func didExtendLease(to lease: LeaderLease) -> Instant? { nil }
+}
+
+/// The subset of the configured virtual addresses that a node should hold under its lease.
+package enum VirtualIPsToHold: Equatable, Sendable {
+    case all
+    /// The node is the leader and holds these virtual addresses, which are the ones that it has not lent to other
+    /// nodes.
+    case leader([IPAddress])
+    /// The node holds these virtual addresses on loan from the leader. `bootID` identifies the run of the borrowing
+    /// process.
+    case borrowed([IPAddress], bootID: UInt64)
+
+    package func wanted(of configuredAddresses: [IPAddress]) -> [IPAddress] {
+        switch self {
+        case .all: configuredAddresses
+        case .leader(let addresses), .borrowed(let addresses, _): configuredAddresses.filter(addresses.contains)
+        }
+    }
+
+    package var tenure: VirtualIPClaimStateMachine.Tenure {
+        switch self {
+        case .all: .sole
+        case .leader: .shared
+        case .borrowed: .borrowed
+        }
+    }
+}
+
+package struct VirtualIPTurnResult: Sendable {
+    package var nextDeadline: Instant
+    /// The reason why this node should give up leadership, or nil if it should not.
+    package var resignation: VirtualIPClaimStateMachine.Reason?
+    package var didHeldAddressesChange: Bool
+}

@@ -1,0 +1,220 @@
+import CLinux
+import Glibc
+import Posix
+
+/// Fences virtual addresses with nftables. The kernel drops inbound packets for an address unless it is in the `alive`
+/// set, whose elements expire with the lease even if no gwnode process is running.
+///
+/// A timeout can expire up to one tick early but never late. However, it counts from when the kernel commits the
+/// transaction, and other nf_tables users can delay that indefinitely. So every transaction that adds an element also
+/// deletes a self-expiring one, and fails as a whole if that has expired. The deleted element is either the address's
+/// previous element or a short-lived *permit*.
+package struct NftablesLeaseGate: ~Copyable {
+    /// The time that submitting a lease renewal to nftables may take. Set element timeouts are shortened by this
+    /// amount, so that they do not outlast the lease.
+    private static let tolerance = Nanoseconds.milliseconds(1)
+    private static let maxAttempts = 5
+
+    private var table: NftablesTable
+    private let timeouts = NftablesGateTimeout(tick: NftablesLeaseGate.tick(), tolerance: tolerance)
+    /// The virtual addresses that the nftables rules filter, or nil if they are unknown because an earlier process may
+    /// have left some.
+    private var gated: Set<IPAddress>?
+    /// The virtual addresses whose packets nftables currently accepts, each with the latest time at which the kernel
+    /// starts dropping them again.
+    private var openUntil: [IPAddress: Instant] = [:]
+    private var permitCounter: UInt32 = 0
+    private static let blockMilliseconds: UInt64 = 1000
+
+    /// Creates the nftables gate on `interface` in its closed state, in which it drops packets for virtual addresses.
+    /// It covers the addresses that an earlier process gated there and those passed to `setGatedAddresses` later.
+    /// Throws if nf_tables is unavailable or not permitted.
+    package static func makeClosed(_ interface: String) throws(SystemError) -> NftablesLeaseGate {
+        var gate = NftablesLeaseGate(table: try NftablesTable(tableName(for: interface), .netdev))
+        do throws(SystemError) {
+            try gate.table.commit("close the gate of \(interface)") { batch in
+                batch.addTable()
+                batch.addIngressChain(on: interface)
+                for set in NftablesBatch.AddressSet.gateSets { batch.add(set) }
+                batch.addGateRules()
+            }
+        } catch {
+            guard error.code == EEXIST else { throw error }
+            // An address from an earlier process may still be assigned, so keep the existing rules. A packet could slip
+            // through while they are replaced.
+            try gate.table.commit("close the gate of \(interface)") { batch in
+                batch.clear(.alive4)
+                batch.clear(.alive6)
+            }
+            try gate.restoreChain(interface)
+        }
+        return gate
+    }
+
+    /// Recreates the nftables chain and rules that filter the virtual addresses, if they are missing. Some kernels
+    /// delete them with the interface but keep the table and sets.
+    private mutating func restoreChain(_ interface: String) throws(SystemError) {
+        do throws(SystemError) {
+            try table.commit("close the gate of \(interface)") { batch in
+                batch.addIngressChain(on: interface)
+                batch.addGateRules()
+            }
+        } catch {
+            if error.code != EEXIST { throw error }
+        }
+    }
+
+    private init(table: consuming NftablesTable) { self.table = table }
+
+    /// Returns the kernel's tick length, at least one millisecond, from the resolution of the coarse monotonic clock.
+    package static func tick() -> Nanoseconds {
+        var resolution = timespec()
+        clock_getres(CLOCK_MONOTONIC_COARSE, &resolution)
+        return max(Nanoseconds(UInt64(resolution.tv_nsec)), .milliseconds(1))
+    }
+
+    package var maxEarlyClose: Nanoseconds? { timeouts.maxEarlyClose }
+
+    package static func tableName(for interface: String) -> String { "gwnode-\(interface)" }
+
+    /// Sets the addresses whose packets are dropped unless the gate is open for them. Pass `keepingOthers` to add to
+    /// the current set while any of its addresses may be assigned, because a packet can slip through while a set is
+    /// replaced.
+    package mutating func setGatedAddresses(_ addresses: Set<IPAddress>, keepingOthers: Bool) throws(SystemError) {
+        guard addresses != gated else { return }
+        try table.commit("add addresses to the gate") { batch in
+            if !keepingOthers {
+                batch.clear(.virtual4)
+                batch.clear(.virtual6)
+            }
+            for address in addresses { batch.add(address, to: .virtual(address)) }
+        }
+        gated = keepingOthers ? nil : addresses
+    }
+
+    /// Accepts packets for `addresses` until `end`, the expiry of a currently valid lease. Returns false if the kernel
+    /// did not commit the change in time; the addresses then stay closed until the next call.
+    package mutating func open(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
+        if try renew(addresses, until: end) { return true }
+        for attempt in 1...Self.maxAttempts where Instant.now() < end {
+            guard try openWithPermit(addresses, until: end) else { continue }
+            // Opening the gate with a permit (a short-lived set element that acts as a commit deadline) shortens the
+            // timeout by the permit's lifetime. On the first attempt, renew to recover that time.
+            if attempt > 1 { return true }
+            if try renew(addresses, until: end) { return true }
+        }
+        for address in addresses { try close(address) }
+        return false
+    }
+
+    /// Extends the nftables timeouts of virtual addresses that are accepting packets. Returns false if one had already
+    /// expired, or if the commit took so long that packets might be accepted after `end`.
+    private mutating func renew(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
+        let now = Instant.now()
+        guard addresses.allSatisfy({ openUntil[$0].map { $0 > now } ?? false }),
+            let timeout = timeouts.milliseconds(from: now + Self.tolerance, until: end)
+        else { return false }
+        do throws(SystemError) {
+            try table.commit("open the gate") { batch in
+                for address in addresses {
+                    batch.delete(address, from: .alive(address))
+                    batch.add(address, to: .alive(address), timeoutMilliseconds: timeout)
+                }
+            }
+        } catch {
+            guard error.code == ENOENT else { throw error }
+            for address in addresses { openUntil[address] = nil }
+            return false
+        }
+        let done = Instant.now()
+        for address in addresses { openUntil[address] = done + .milliseconds(timeout) }
+        return done - now <= Self.tolerance
+    }
+
+    /// Makes nftables accept packets for `addresses` until `end`, in a transaction that a short-lived set element (the
+    /// permit) makes fail if it commits late. It is for addresses that are closed or may be open for too long. Returns
+    /// false if the caller must retry.
+    private mutating func openWithPermit(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
+        let now = Instant.now()
+        guard timeouts.milliseconds(from: now + (timeouts.permitDuration ?? Self.tolerance), until: end) != nil else {
+            return false
+        }
+        let permit = try addPermit()
+        let latest = permit?.end ?? now + Self.tolerance
+        guard let timeout = timeouts.milliseconds(from: latest, until: end) else { return false }
+        // The nftables sets of accepted addresses are flushed below, so add the other accepted addresses again with
+        // their remaining time.
+        var open = openUntil.compactMapValues { timeouts.milliseconds(from: latest, until: min($0, end)) }
+        for address in addresses { open[address] = timeout }
+        do throws(SystemError) {
+            try table.commit("open the gate") { batch in
+                if let permit { batch.delete(permit.name, from: .alive4) }
+                batch.clear(.alive4)
+                batch.clear(.alive6)
+                for (address, timeout) in open {
+                    batch.add(address, to: .alive(address), timeoutMilliseconds: timeout)
+                }
+            }
+        } catch {
+            // ENOENT means that the permit, the set element that acts as the transaction's deadline, expired before the
+            // kernel committed.
+            guard error.code == ENOENT, permit != nil else { throw error }
+            return false
+        }
+        let done = Instant.now()
+        let committedAt = permit == nil ? done : min(latest, done)
+        openUntil = open.mapValues { committedAt + .milliseconds($0) }
+        return permit != nil || done <= latest
+    }
+
+    /// Adds a permit: a short-lived set element that matches no packet and serves as a deadline for the next
+    /// transaction. Returns nil if the kernel tick is too coarse.
+    private mutating func addPermit() throws(SystemError) -> (name: IPAddress, end: Instant)? {
+        guard let duration = timeouts.permitDuration else { return nil }
+        permitCounter = permitCounter % 0xff_ffff + 1
+        // The permit is only a self-expiring marker in the nftables set, so use an address in 0.0.0.0/8 ("this
+        // network", RFC 1122), to which no packet is sent.
+        let name = IPAddress(v4: permitCounter)
+        try table.commit("prepare to open the gate") {
+            $0.add(name, to: .alive4, timeoutMilliseconds: duration.count / 1_000_000)
+        }
+        return (name, .now() + duration)
+    }
+
+    /// Drops SYNs to `addresses` for one second, replacing any earlier block.
+    package mutating func blockNewConnections(_ addresses: Set<IPAddress>) throws(SystemError) {
+        try table.commit("block new connections") { batch in
+            batch.clear(.held4)
+            batch.clear(.held6)
+            for address in addresses {
+                batch.add(address, to: .held(address), timeoutMilliseconds: Self.blockMilliseconds)
+            }
+        }
+    }
+
+    package mutating func close(_ address: IPAddress) throws(SystemError) {
+        guard openUntil.removeValue(forKey: address) != nil else { return }
+        do throws(SystemError) {
+            try table.commit("close the gate") { $0.delete(address, from: .alive(address)) }
+        } catch {
+            // ENOENT means that the nftables set element has already expired, so there is nothing to delete.
+            if error.code != ENOENT { throw error }
+        }
+    }
+
+    /// Stops filtering `addresses` with nftables, because they are the machine's own and must stay reachable without a
+    /// lease.
+    package mutating func ungate(_ addresses: Set<IPAddress>) throws(SystemError) {
+        guard !addresses.isEmpty else { return }
+        try table.commit("remove addresses from the gate") { batch in
+            for address in addresses {
+                // Add the element first, because deleting a missing element would fail the whole nftables transaction.
+                batch.add(address, to: .virtual(address))
+                batch.delete(address, from: .virtual(address))
+            }
+        }
+    }
+
+    /// Deletes the gate's nftables table. Call this only when none of the virtual addresses is assigned on the machine.
+    package mutating func remove() throws(SystemError) { try table.commit("remove the gate") { $0.deleteTable() } }
+}

@@ -1,0 +1,51 @@
+import Posix
+import Synchronization
+
+/// Drops outgoing TCP RSTs, so that the kernel does not reset connections that have not been restored yet after their
+/// address moved here. It uses nftables output rules with self-expiring set elements.
+///
+/// Only the set elements change; the table, rules and socket are permanent. Deleting a chain or closing the socket
+/// holds the nf_tables lock for up to tens of milliseconds, which would delay the gate's renewal and let leases expire.
+package final class OutgoingTCPResetFilter: Sendable {
+    /// The netfilter socket, which is valid for the filter's lifetime. If another process holds a duplicate, this
+    /// process exits without waiting for the kernel's slow close.
+    let socket: Int32
+    private let table: Lock<NftablesTable>
+
+    /// Sets up the nftables table and rules that can drop outgoing RSTs, reusing those of an earlier process. Throws if
+    /// nf_tables is unavailable or not permitted.
+    package init(interface: String) throws(SystemError) {
+        var table = try NftablesTable("gwnode-rebuild-\(interface)", .inet)
+        try table.commit("set up the TCP reset filter") { batch in
+            batch.ensureTable()
+            batch.addOutputChain()
+            for set in NftablesBatch.AddressSet.resetFilterSets { batch.add(set) }
+            batch.clearRules()
+            batch.addResetDropRules()
+        }
+        socket = table.socket
+        self.table = Lock(table)
+    }
+
+    /// Drops RSTs from `addresses` until `timeout` elapses, replacing any earlier addresses.
+    package func enable(_ addresses: [IPAddress], for timeout: Nanoseconds) throws(SystemError) {
+        try table.withLock { table throws(SystemError) in
+            try table.commit("enable the TCP reset filter") { batch in
+                batch.clear(.muted4)
+                batch.clear(.muted6)
+                for address in addresses {
+                    batch.add(address, to: .muted(address), timeoutMilliseconds: timeout.count / 1_000_000)
+                }
+            }
+        }
+    }
+
+    package func disable() throws(SystemError) {
+        try table.withLock { table throws(SystemError) in
+            try table.commit("disable the TCP reset filter") { batch in
+                batch.clear(.muted4)
+                batch.clear(.muted6)
+            }
+        }
+    }
+}

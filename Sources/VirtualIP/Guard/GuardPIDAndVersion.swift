@@ -1,0 +1,13 @@
+/// The PID and program version of a guard process. The version may be older than the gateway's, because an upgrade does
+/// not restart the guard.
+package struct GuardPIDAndVersion: Codable, Equatable, Sendable {
+    package static let maxVersionBytes = 64
+
+    package var pid: Int32
+    package var version: String
+
+    package init(pid: Int32, version: String) {
+        self.pid = pid
+        self.version = version
+    }
+}

@@ -1,0 +1,154 @@
+import Posix
+import Raft
+
+/// The `VirtualIPController` that delegates to the guard process: it forwards the lease and tracks the guard's reports.
+/// While no guard is running, the node holds no address and resigns as leader.
+package final class GuardVirtualIPController: VirtualIPController {
+    /// A guard process that does not confirm a command from the gateway within this time is killed and replaced.
+    private static let confirmationTimeout = Nanoseconds.seconds(1)
+    /// The guard process counts as failed if it still reports virtual addresses this long after the expiry of its last
+    /// lease, because it must have missed the extension.
+    private static let expiryGrace = Nanoseconds.milliseconds(50)
+
+    private let supervisor: VirtualIPGuardSupervisor
+    private var configured: [IPAddress] = []
+    private var lease: LeaderLease?
+    private var share = VirtualIPsToHold.all
+    /// The virtual addresses that the guard process was told to claim by commands that it may not have executed yet.
+    private var requested: Set<IPAddress> = []
+    private var isShuttingDown = false
+    private var resignationBackoff = VirtualIPClaimBackoff()
+    private var lastHeld: [IPAddress] = []
+
+    /// Starts the guard process, which adds and removes the virtual addresses, and waits until it is ready. Both
+    /// callbacks run on another thread. `onChange` signals that the guard's state changed and that `turn` must be
+    /// called.
+    package init(
+        interface: String, interfaceLock: NetworkInterfaceLock, descriptorStore: DescriptorStore?,
+        onChange: @escaping @Sendable () -> Void,
+        onProblemsChanged: @escaping @Sendable ([VirtualIPProblem]) -> Void
+    ) throws(VirtualIPError) {
+        supervisor = try VirtualIPGuardSupervisor(
+            interface: interface, interfaceLock: interfaceLock, descriptorStore: descriptorStore, onChange: onChange,
+            onProblemsChanged: onProblemsChanged)
+    }
+
+    package init(
+        adopting handoff: VirtualIPGuardUpgradeHandoff, interface: String, descriptorStore: DescriptorStore?,
+        onChange: @escaping @Sendable () -> Void,
+        onProblemsChanged: @escaping @Sendable ([VirtualIPProblem]) -> Void
+    ) throws(VirtualIPError) {
+        supervisor = try VirtualIPGuardSupervisor(
+            adopting: handoff, interface: interface, descriptorStore: descriptorStore, onChange: onChange,
+            onProblemsChanged: onProblemsChanged)
+    }
+
+    deinit { supervisor.stop() }
+
+    package func detachForUpgrade() { supervisor.detachForUpgrade() }
+
+    /// A function that stops supervising the guard process and returns what the new process of an upgrade needs to
+    /// adopt it, or nil if no guard is running. Call it after `detachForUpgrade`, on any thread except the one that
+    /// calls `turn`.
+    package var handOffGuard: @Sendable () -> VirtualIPGuardUpgradeHandoff? { { [supervisor] in supervisor.handOffGuard() } }
+
+    package var held: [IPAddress] { supervisor.view.state?.held ?? [] }
+    package var fence: VirtualIPFenceKind { supervisor.view.state?.fence ?? .guard }
+
+    package var canHoldAddresses: Bool { true }
+
+    package var guardIdentity: GuardPIDAndVersion? { supervisor.view.identity }
+
+    package var isClear: Bool {
+        let view = supervisor.view
+        guard let state = view.state else { return view.isCleared }
+        return state.isClear && state.sequence == view.lastSequence
+    }
+
+    package func configure(addresses: [IPAddress], ports: [UInt16]) {
+        configured = addresses
+        supervisor.set(addresses: addresses)
+    }
+
+    /// The virtual addresses that may be assigned on this machine. This includes all requested addresses until the
+    /// guard process confirms the last command.
+    package var occupied: Set<IPAddress> {
+        let view = supervisor.view
+        guard let state = view.state else { return view.isCleared ? [] : Set(configured) }
+        return Set(state.held + state.pendingRemoval).union(state.sequence == view.lastSequence ? [] : requested)
+    }
+
+    package var refused: Set<IPAddress> { supervisor.view.refused }
+
+    package func blockIngress(_ block: IngressBlockLevel, for addresses: Set<IPAddress>) {
+        supervisor.blockIngress(block, for: block == .nothing ? [] : Array(addresses))
+    }
+
+    package var ingressBlock: IngressBlockLevel { supervisor.view.state?.ingressBlock ?? .nothing }
+
+    /// A function that sets the nodes that the guard process notifies when it releases the virtual addresses. It may be
+    /// called on any thread.
+    package var setNoticePeers: @Sendable (ReleaseNoticeRecipients) -> Void { { [supervisor] in supervisor.set(noticePeers: $0) } }
+
+    package func turn(now: Instant, lease: LeaderLease?, share: VirtualIPsToHold, isShuttingDown: Bool) -> VirtualIPTurnResult {
+        let view = supervisor.takeView()
+        // Ignore the lease if the guard process exited in its term, because the virtual addresses that it held must not
+        // be claimed again in that term.
+        let usable = lease.flatMap { isUsable($0, by: share, view) ? $0 : nil }
+        if usable != self.lease || share != self.share || isShuttingDown != self.isShuttingDown || view.needsLease {
+            // The guard process may still execute an unconfirmed command, so keep treating that command's virtual
+            // addresses as possibly assigned.
+            requested = view.unconfirmedSince == nil ? [] : requested
+            if usable != nil { requested.formUnion(share.wanted(of: configured)) }
+            self.lease = usable
+            self.share = share
+            self.isShuttingDown = isShuttingDown
+            supervisor.sendLease(lease: usable, share: share, isShuttingDown: isShuttingDown, at: now)
+        }
+        if let since = view.unconfirmedSince, now - since > Self.confirmationTimeout {
+            supervisor.replaceGuard("does not respond")
+        }
+
+        if view.resignation == .carrierLost, supervisor.hasStaleInterface() {
+            supervisor.replaceGuard("uses an interface that no longer exists")
+        }
+
+        var turn = VirtualIPTurnResult(
+            nextDeadline: view.unconfirmedSince.map { $0 + Self.confirmationTimeout + .milliseconds(1) }
+                ?? .distantFuture,
+            resignation: view.resignation, didHeldAddressesChange: held(in: view) != lastHeld)
+        lastHeld = held(in: view)
+        guard let lease, !share.wanted(of: configured).isEmpty, !isShuttingDown else { return turn }
+        if isGuardLost(lease, share, view, now) {
+            if now >= resignationBackoff.nextAllowedAt {
+                resignationBackoff.record(at: now)
+                turn.resignation = .guardLost
+                Log.warning(
+                    "vip: resigning as leader, \(VirtualIPClaimStateMachine.Reason.guardLost)",
+                    [.event("leadership-resigned"), .reason("\(VirtualIPClaimStateMachine.Reason.guardLost)")])
+            }
+            turn.nextDeadline = min(turn.nextDeadline, resignationBackoff.nextAllowedAt)
+        } else if let end = view.state?.holdsUntil, !lastHeld.isEmpty {
+            turn.nextDeadline = min(turn.nextDeadline, end + Self.expiryGrace)
+        }
+        return turn
+    }
+
+    /// Returns whether virtual addresses may be claimed under `lease`, which is false for a leader's lease from a term
+    /// in which the guard process exited. Borrowed addresses are exempt, because the leader decides whether to lend
+    /// them again.
+    private func isUsable(_ lease: LeaderLease, by share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View) -> Bool {
+        share.tenure == .borrowed || lease.term > view.lastLostTerm
+    }
+
+    private func held(in view: VirtualIPGuardSupervisor.View) -> [IPAddress] { view.state?.held ?? [] }
+
+    /// Returns whether the guard process cannot hold the virtual addresses under this lease, because it is not running,
+    /// exited earlier in this term or missed a lease extension.
+    private func isGuardLost(_ lease: LeaderLease, _ share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View, _ now: Instant)
+        -> Bool
+    {
+        guard let state = view.state, isUsable(lease, by: share, view) else { return true }
+        return !state.held.isEmpty && now >= state.holdsUntil + Self.expiryGrace
+    }
+}

@@ -1,0 +1,40 @@
+import Posix
+import Raft
+
+/// The services that connection migration needs from its node. The methods may be called on any thread.
+package protocol ConnectionMigrationDelegate: Sendable {
+    /// The current view of the cluster, or nil before the first iteration of the consensus loop.
+    var view: ConnectionMigrationContext? { get }
+
+    func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID])
+
+    /// Hands client connections from another node or process to the worker threads, which continue to serve them.
+    func adopt(_ connections: [MigratedConnection])
+
+    /// Makes the workers drop their connections to `addresses` without sending a FIN or RST, because another node now
+    /// holds those virtual addresses.
+    func abandon(_ addresses: Set<IPAddress>)
+}
+
+/// A snapshot of the cluster state that connection migration depends on.
+package struct ConnectionMigrationContext: Sendable {
+    package typealias Report = (heldAddresses: [IPAddress], at: Instant)
+
+    var raft: RaftCoreStatus
+    var loans: VirtualIPLoanTable
+    var connectedPeers: [NodeID]
+    var heldAddresses: [IPAddress]
+    /// The virtual addresses that each other node last reported holding, with the time of the report.
+    var reports: [NodeID: Report]
+
+    package init(
+        raft: RaftCoreStatus, loans: VirtualIPLoanTable, connectedPeers: [NodeID], heldAddresses: [IPAddress],
+        reports: [NodeID: Report]
+    ) {
+        self.raft = raft
+        self.loans = loans
+        self.connectedPeers = connectedPeers
+        self.heldAddresses = heldAddresses
+        self.reports = reports
+    }
+}

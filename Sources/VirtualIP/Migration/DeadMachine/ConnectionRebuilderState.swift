@@ -1,0 +1,141 @@
+import Posix
+import Raft
+
+/// The state and the message handlers of the `ConnectionRebuilder` thread.
+struct ConnectionRebuilderState: ~Copyable {
+    private let host: any ConnectionMigrationDelegate
+    private let stats: ConnectionRebuildStats
+    private let resetFilter: OutgoingTCPResetFilter?
+    private var connections = ConnectionRebuildRecordTable()
+    private var ownership = VirtualIPOwnershipTracker()
+    private var orphans = UnresolvedOrphanConnections()
+    private(set) var resetter = ConnectionResetter()
+
+    init(_ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats) {
+        self.host = host
+        self.resetFilter = resetFilter
+        self.stats = stats
+    }
+
+    /// The time at which the rebuild thread must call `turn` to reset clients, even if no message arrives.
+    var nextDeadline: Instant? { [orphans.deadline, resetter.nextDeadline].compactMap(\.self).min() }
+
+    /// Resets the clients of lost connections whose timers are due, and updates the statistics. The rebuild thread
+    /// calls it after each batch of messages.
+    mutating func turn() {
+        resetOrphans(orphans.expire(at: .now()))
+        resetter.turn()
+        stats.setKnown(connections.idleCount)
+    }
+
+    mutating func handleSharedRecords(_ bytes: [UInt8], by node: NodeID) {
+        let records = decodeRecords(bytes, from: node)
+        store(records, from: node)
+        abandon(ownership.concede(records.lazy.map(\.local.ip)), for: node)
+    }
+
+    mutating func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) {
+        connections.removeRecords(for: Set(offer.addresses))
+        store(offer.toReset, from: node)
+    }
+
+    /// Handles the encoded list of client connections that `node` has dropped. Resets the clients of those whose
+    /// virtual address this node holds but which do not exist here.
+    mutating func handleAbandonedRecords(_ bytes: [UInt8], by node: NodeID) {
+        let records = decodeRecords(bytes, from: node).filter { ownership.held.contains($0.local.ip) }
+        let present = Set(SocketDiagnostics.knownFlows(to: Set(records.map(\.local.ip))))
+        let absent = records.filter { !present.contains($0.flow) }
+        if absent.isEmpty { return }
+        resetClients(absent)
+        Log.info("vip: closed \(absent.count) connections that another node had dropped")
+    }
+
+    mutating func store(_ records: [ConnectionRebuildRecord], from node: NodeID) {
+        stats.addRefused(connections.insert(records, from: node, at: .now()))
+    }
+
+    mutating func didCancelMove(of addresses: Set<IPAddress>) { connections.removeRecords(for: addresses) }
+
+    mutating func handleKilledGateway(on node: NodeID) { connections.markOrphaned(from: node) }
+
+    mutating func didImport(_ flows: Set<ConnectionRebuildRecord.Flow>, ended: [ConnectionRebuildRecord.Flow]) {
+        resetOrphans(orphans.resolve(resumed: flows, ended: ended.filter { ownership.held.contains($0.local.ip) }))
+    }
+
+    func handleLeaderLoss() { resetFilter?.suppressResets(connections.addresses) }
+
+    /// Sets the virtual addresses that this node holds, and rebuilds the connections that a dead machine had on the
+    /// newly gained ones.
+    mutating func setHeld(_ addresses: Set<IPAddress>) {
+        let gained = ownership.setHeld(addresses)
+        resetter.retain(for: addresses)
+        let taken = connections.takeRecords(for: gained, at: .now())
+        rebuild(taken.records)
+        orphans.add(taken.orphaned, at: .now())
+    }
+
+    func stop() { resetFilter?.allowResets() }
+
+    /// Resets the clients of a killed gateway's lost connections. Its guard process sends only one RST, which can be
+    /// lost, and only for the connections that it knows.
+    private mutating func resetOrphans(_ records: [ConnectionRebuildRecord]) {
+        if records.isEmpty { return }
+        resetClients(records)
+        Log.info("vip: closed \(records.count) connections of a killed gateway")
+    }
+
+    /// Stops dropping outgoing RSTs and starts probing the clients of these lost connections, so that the kernel
+    /// answers their ACKs with RSTs.
+    private mutating func resetClients(_ records: [ConnectionRebuildRecord]) {
+        resetFilter?.allowResets()
+        resetter.add(records)
+    }
+
+    /// Drops the local connections to virtual addresses that `node` now holds, and sends it their 4-tuples so that it
+    /// can reset their clients. It would not otherwise know of new connections, or of those that were busy during a
+    /// move.
+    private func abandon(_ addresses: Set<IPAddress>, for node: NodeID) {
+        if addresses.isEmpty { return }
+        for records in ConnectionRebuildRecordBatch.batches(of: SocketDiagnostics.knownFlows(to: addresses)) {
+            host.send(.abandoned(records.encoded()), to: [node])
+        }
+        host.abandon(addresses)
+    }
+
+    private mutating func rebuild(_ records: [ConnectionRebuildRecord]) {
+        if records.isEmpty { return }
+        let startedAt = Instant.now()
+        resetFilter?.suppressResets(Set(records.map(\.local.ip)))
+        var driver = ConnectionRebuildDriver(records, host)
+        driver.run(&resetter) { [resetFilter] in resetFilter?.allowResets() }
+        stats.add(driver.outcome)
+        Log.info(
+            "vip: \(records.count) connections of the failed node: \(driver.outcome.restored) restored, "
+                + "\(driver.outcome.ended) closed, \(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
+        )
+    }
+
+    private func decodeRecords(_ bytes: [UInt8], from node: NodeID) -> [ConnectionRebuildRecord] {
+        do throws(BinaryDecodingError) { return try ConnectionRebuildRecordBatch(decoding: bytes).records } catch {
+            Log.debug("vip: cannot read the connections that node \(node) shares: \(error)")
+            return []
+        }
+    }
+}
+
+extension OutgoingTCPResetFilter {
+    /// The time after which outgoing RSTs are allowed again automatically. It is longer than rebuilding a dead
+    /// machine's connections takes.
+    private static let filterTimeout = Nanoseconds.milliseconds(1500)
+
+    fileprivate func suppressResets(_ addresses: Set<IPAddress>) {
+        if addresses.isEmpty { return }
+        do throws(SystemError) { try enable(Array(addresses), for: Self.filterTimeout) } catch {
+            Log.warning("vip: \(error)")
+        }
+    }
+
+    fileprivate func allowResets() {
+        do throws(SystemError) { try disable() } catch { Log.warning("vip: \(error)") }
+    }
+}

@@ -1,0 +1,133 @@
+import Posix
+import Raft
+
+/// Fetches the client connections of a killed gateway from its guard process, which kept their sockets open, on this
+/// machine or another.
+struct OrphanConnectionImporter: ~Copyable {
+    enum ImportResult {
+        /// The client connections that a killed gateway on another machine left behind.
+        case list(OrphanConnectionList)
+        /// The client connections that this machine's previous gateway process left behind when it was killed.
+        case connections(LocalOrphanSocketClient.RecoveredConnections)
+        /// Fetching a killed gateway's client connections was abandoned, so none will arrive.
+        case unavailable
+    }
+
+    private var pending: RemoteOrphanConnectionFetch?
+    /// The connection to the guard process of this machine's killed previous gateway, from which that gateway's client
+    /// sockets are fetched.
+    private var previousGuard: LocalOrphanSocketClient?
+    private let previousGuardDeadline: Instant
+    /// The last notice that another node's gateway was killed, which is kept so that its UDP retransmissions do not
+    /// restart the fetch.
+    private var lastNotice: VirtualIPReleaseNotice?
+
+    init(on interface: String) {
+        previousGuard = LocalOrphanSocketClient(on: interface)
+        previousGuardDeadline = .now() + LocalOrphanSocketClient.timeout
+    }
+
+    var isEmpty: Bool { pending == nil && previousGuard == nil }
+
+    mutating func add(
+        _ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, from sender: ReleaseNoticeListener.ReplyAddress,
+        at now: Instant
+    ) {
+        guard lastNotice != notice else { return }
+        lastNotice = notice
+        pending = RemoteOrphanConnectionFetch(notice, key: key, from: sender, at: now)
+    }
+
+    mutating func handle(_ message: OrphanConnectionMessage, at now: Instant) { pending?.handle(message, at: now) }
+
+    /// Continues fetching the client connections of killed gateways, and passes each complete result to `deliver`.
+    mutating func turn(_ view: ConnectionMigrationContext?, at now: Instant, _ deliver: (ImportResult) -> Void) {
+        if previousGuard != nil, view?.heldAddresses.isEmpty == false, let recovered = previousGuard?.receive() {
+            previousGuard = nil
+            deliver(.connections(recovered))
+        }
+        if now > previousGuardDeadline { previousGuard = nil }
+        switch pending?.turn(view, at: now) {
+        case .waiting, nil: return
+        case .abandoned: deliver(.unavailable)
+        case .list(let list):
+            deliver(.list(list))
+            pending?.acknowledge(by: view)
+        }
+        pending = nil
+    }
+}
+
+/// Fetches a killed gateway's client connections over UDP from its guard process on another machine, once this node
+/// holds their virtual addresses.
+private struct RemoteOrphanConnectionFetch {
+    enum Progress {
+        case waiting
+        case abandoned
+        case list(OrphanConnectionList)
+    }
+
+    static let timeout = Nanoseconds.seconds(5)
+    /// How long a killed gateway's guard process may leave a request for its connections unanswered. It may be busy
+    /// capturing many of them with TCP_REPAIR.
+    private static let responseTimeout = Nanoseconds.seconds(2)
+
+    private let notice: VirtualIPReleaseNotice
+    private let key: ReleaseNoticeSigningKey
+    private let sender: ReleaseNoticeListener.ReplyAddress
+    private let deadline: Instant
+    /// The time by which the remote guard process must send the next chunk of its connection list, or nil before the
+    /// first request.
+    private var responseDeadline: Instant?
+    private var reassembler: OrphanConnectionReassembler
+
+    init(
+        _ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, from sender: ReleaseNoticeListener.ReplyAddress,
+        at now: Instant
+    ) {
+        self.notice = notice
+        self.key = key
+        self.sender = sender
+        deadline = now + Self.timeout
+        reassembler = OrphanConnectionReassembler(at: now)
+    }
+
+    mutating func handle(_ message: OrphanConnectionMessage, at now: Instant) {
+        guard message.node == notice.node, message.term == notice.term else { return }
+        switch message.content {
+        case .chunk(let offset, let total, let bytes):
+            reassembler.insert(offset: offset, total: total, bytes, at: now)
+            responseDeadline = now + Self.responseTimeout
+        case .request, .acknowledgement: break
+        }
+    }
+
+    mutating func turn(_ view: ConnectionMigrationContext?, at now: Instant) -> Progress {
+        guard let view, now < min(deadline, responseDeadline ?? deadline) else { return .abandoned }
+        guard view.raft.term > notice.term, let leader = view.raft.leader else { return .waiting }
+        guard leader == view.raft.id else { return .abandoned }
+        guard !view.heldAddresses.isEmpty else { return .waiting }
+        if let encodedList = reassembler.completeList {
+            do throws(BinaryDecodingError) { return .list(try OrphanConnectionList(decoding: encodedList)) } catch {
+                Log.error("vip: cannot read the connections of node \(notice.node): \(error)")
+                return .abandoned
+            }
+        }
+        if let request = reassembler.nextRequest(at: now) {
+            if responseDeadline == nil { responseDeadline = now + Self.responseTimeout }
+            send(.request(holder: view.raft.id, term: view.raft.term, offset: request.offset, count: request.count))
+        }
+        return .waiting
+    }
+
+    /// Tells the killed gateway's guard process that its client connections were restored here. The message is sent
+    /// three times, because datagrams can be lost.
+    func acknowledge(by view: ConnectionMigrationContext?) {
+        guard let view else { return }
+        for _ in 0..<3 { send(.acknowledgement(holder: view.raft.id)) }
+    }
+
+    private func send(_ content: OrphanConnectionMessage.Content) {
+        sender.send(OrphanConnectionMessage(node: notice.node, term: notice.term, content).encoded(key: key))
+    }
+}

@@ -1,0 +1,58 @@
+import Posix
+
+/// A message between two nodes that migrates open client connections from one to the other.
+package enum ConnectionMigrationMessage: Equatable, Sendable {
+    case offer(ConnectionMigrationOffer)
+    /// Confirms that all batches of the connection migration `move` have arrived. The sender will resume `count`
+    /// connections once it holds their virtual addresses.
+    case acknowledgement(move: UInt64, count: Int)
+    /// Cancels the connection migration `move`, whose client connections stay with the sender.
+    case withdrawn(move: UInt64)
+    /// An encoded `ConnectionRebuildRecordBatch` for rebuilding the sender's connections if its machine dies. It stays encoded
+    /// so that the receiving thread can leave the decoding to another.
+    case shared([UInt8])
+    /// An encoded `ConnectionRebuildRecordBatch` of the connections that the sender drops because another node holds their
+    /// addresses. That holder either continues them or resets their clients.
+    case abandoned([UInt8])
+
+    private static let maxRecordBytes = 512 << 10
+    private static let version: UInt8 = 5
+
+    package func encoded() -> [UInt8] {
+        var writer = BinaryWriter()
+        writer.write(Self.version)
+        switch self {
+        case .offer(let offer):
+            writer.write(UInt8(1))
+            writer.write(offer)
+        case .acknowledgement(let move, let count):
+            writer.write(UInt8(2))
+            writer.write(move)
+            writer.write(UInt32(clamping: count))
+        case .shared(let records):
+            writer.write(UInt8(3))
+            writer.write(bytes: records)
+        case .withdrawn(let move):
+            writer.write(UInt8(4))
+            writer.write(move)
+        case .abandoned(let records):
+            writer.write(UInt8(5))
+            writer.write(bytes: records)
+        }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
+        var reader = BinaryReader(bytes)
+        try reader.expectVersion(Self.version)
+        switch try reader.read(UInt8.self) {
+        case 1: self = .offer(try reader.read())
+        case 2: self = .acknowledgement(move: try reader.read(), count: Int(try reader.read(UInt32.self)))
+        case 3: self = .shared(try reader.readBytes("records", limit: Self.maxRecordBytes))
+        case 4: self = .withdrawn(move: try reader.read())
+        case 5: self = .abandoned(try reader.readBytes("records", limit: Self.maxRecordBytes))
+        case _: throw .invalid(label: "message kind", offset: reader.offset - 1)
+        }
+        try reader.finish()
+    }
+}

@@ -1,0 +1,94 @@
+import Posix
+import Raft
+
+/// Balances the virtual addresses across the nodes when no other loan change is pending.
+extension VirtualIPSpreader {
+    /// Moves one virtual address at a time from the node with the most to the node with the fewest, while the cluster
+    /// is stable. It is not stable right after a node lost an address that was lent to it, because the leader is still
+    /// rebuilding those connections.
+    func balance(_ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision) {
+        updatePeerHealth(conditions, &leaderState)
+        if let move = leaderState.pendingMove {
+            if !continueMove(move, conditions, &leaderState, &turn) { leaderState.pendingMove = nil }
+            return
+        }
+        let isStable =
+            leaderState.ended.isEmpty && !conditions.isUpgrading
+            && leaderState.lostAt.map { conditions.now >= $0 + stablePeriod } ?? true
+            && conditions.loans.allSatisfy { address, loan in
+                !loan.isRecalled && !loan.allowsLongGrants
+                    && (loan.node == conditions.raft.id || conditions.raft.isGranted(address))
+            }
+        let unwanted = conditions.sortedLoans.filter { _, loan in
+            !loan.isRecalled && loan.node != conditions.raft.id
+                && (!conditions.isSpread || conditions.barred.contains(loan.node))
+        }
+        for (address, loan) in unwanted { recall(address, loan, conditions, &leaderState, &turn) }
+        guard conditions.isSpread, unwanted.isEmpty, isStable, conditions.canHold else { return }
+        let leaderAddresses = conditions.addresses.filter {
+            (conditions.loans[$0]?.node ?? conditions.raft.id) == conditions.raft.id
+        }
+        var counts: [NodeID: Int] = [:]
+        for loan in conditions.loans.values where loan.node != conditions.raft.id { counts[loan.node, default: 0] += 1 }
+        let ready = leaderState.healthySince.filter {
+            conditions.now >= $0.value + self.requiredStablePeriod(for: $0.key, leaderState)
+        }.keys
+        let leastLoaded = ready.min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
+        let fewest = min(leastLoaded.map { counts[$0] ?? 0 } ?? leaderAddresses.count, leaderAddresses.count)
+        if let leastLoaded, let address = leaderAddresses.last, leaderAddresses.count >= (counts[leastLoaded] ?? 0) + 2
+        {
+            leaderState.pendingMove = PendingMove(address: address, to: leastLoaded)
+            (turn.departing, turn.nextHolder) = ([address], leastLoaded)
+        } else if let mostLoaded = counts.max(by: { ($0.value, $0.key) < ($1.value, $1.key) }),
+            mostLoaded.value >= fewest + 2,
+            let (address, loan) = conditions.sortedLoans.last(where: { $0.loan.node == mostLoaded.key })
+        {
+            recall(address, loan, conditions, &leaderState, &turn)
+        }
+    }
+
+    /// Advances the lending of one of the leader's virtual addresses to another node, which starts with moving its
+    /// clients away. Returns false once the move is complete or cancelled.
+    private func continueMove(
+        _ move: PendingMove, _ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision
+    ) -> Bool {
+        let loan = conditions.loans[move.address]
+        guard loan?.node ?? conditions.raft.id == conditions.raft.id, conditions.isSpread,
+            conditions.addresses.contains(move.address), leaderState.healthySince[move.to] != nil,
+            !conditions.isUpgrading
+        else { return false }
+        (turn.departing, turn.nextHolder) = ([move.address], move.to)
+        if conditions.evacuated.contains(move.address) {
+            propose(move.address, from: loan, to: .lent(move.to), conditions, &leaderState, &turn)
+        }
+        return true
+    }
+
+    private func recall(
+        _ address: IPAddress, _ loan: VirtualIPLoan, _ conditions: Conditions, _ leaderState: inout LeaderState,
+        _ turn: inout Decision
+    ) {
+        propose(address, from: loan, to: .recalled(loan.node), conditions, &leaderState, &turn)
+    }
+
+    private func updatePeerHealth(_ conditions: Conditions, _ leaderState: inout LeaderState) {
+        for peer in conditions.raft.peers {
+            let isHealthy =
+                peer.acceptsLoans && !peer.wantsLongGrant && conditions.raft.membership.contains(peer.id)
+                && !conditions.drained.contains(peer.id) && !conditions.barred.contains(peer.id)
+                && conditions.now < peer.lastContact + Self.contactTimeout
+            if !isHealthy {
+                leaderState.healthySince[peer.id] = nil
+            } else if leaderState.healthySince[peer.id] == nil {
+                leaderState.healthySince[peer.id] = conditions.now
+            }
+        }
+        let known = Set(conditions.raft.peers.map(\.id))
+        leaderState.healthySince = leaderState.healthySince.filter { known.contains($0.key) }
+    }
+
+    func requiredStablePeriod(for node: NodeID, _ leaderState: LeaderState) -> Nanoseconds {
+        let losses = max(leaderState.losses[node] ?? 0, 1)
+        return stablePeriod * min(1 << min(losses - 1, 8), Self.maxBackoffFactor)
+    }
+}

@@ -1,0 +1,88 @@
+import Posix
+import Raft
+
+extension VirtualIPSpreader {
+    /// A snapshot of the inputs from which `VirtualIPSpreader` decides which virtual addresses this node holds and
+    /// which it lends to other nodes.
+    package struct Conditions: Sendable {
+        package var now: Instant
+        package var raft: RaftCoreStatus
+        package var addresses: [IPAddress]
+        package var isSpread: Bool
+        package var loans: [IPAddress: VirtualIPLoan]
+        /// The nodes that should hold no address as long as other nodes can.
+        package var drained: Set<NodeID>
+        /// The nodes that must hold no virtual address but do not know that themselves, because their version is
+        /// outdated. The leader takes back the addresses that it lent to them.
+        package var barred: Set<NodeID>
+        /// The virtual addresses that may still be assigned on this machine.
+        package var occupied: Set<IPAddress>
+        /// The virtual addresses in `Decision.departing` whose clients have been migrated or told to reconnect, so that
+        /// the addresses can leave this node.
+        package var evacuated: Set<IPAddress>
+        /// The virtual addresses that this machine failed to claim.
+        package var refused: Set<IPAddress>
+        package var canHold: Bool
+        /// Whether an upgrade is about to replace this process.
+        package var isUpgrading: Bool
+
+        package init(
+            now: Instant, raft: RaftCoreStatus, addresses: [IPAddress], isSpread: Bool, loans: [IPAddress: VirtualIPLoan],
+            drained: Set<NodeID> = [], barred: Set<NodeID> = [], occupied: Set<IPAddress>,
+            evacuated: Set<IPAddress> = [], refused: Set<IPAddress> = [], canHold: Bool = true,
+            isUpgrading: Bool = false
+        ) {
+            self.now = now
+            self.raft = raft
+            self.addresses = addresses
+            self.isSpread = isSpread
+            self.loans = loans
+            self.drained = drained
+            self.barred = barred
+            self.occupied = occupied
+            self.evacuated = evacuated
+            self.refused = refused
+            self.canHold = canHold
+            self.isUpgrading = isUpgrading
+        }
+    }
+
+    package struct Decision: Sendable {
+        /// The lease under which this node holds its virtual addresses, either as the leader or on loan from the
+        /// leader. Nil if it has none.
+        package var lease: LeaderLease?
+        package var share = VirtualIPsToHold.all
+        package var lent: [NodeID: [LendableResourceID]] = [:]
+        package var longGrantees: Set<NodeID> = []
+        /// The message that tells the leader whether this node accepts lent virtual addresses and which it returns, or
+        /// nil if it takes no part in lending.
+        package var request: LoanPreferences?
+        /// The changes to virtual address loans that the leader should propose to Raft. A change that is not applied is
+        /// returned again later.
+        package var changes: [VirtualIPLoanChange] = []
+        /// The addresses that are about to leave this node. Their clients must be migrated or told to reconnect.
+        package var departing: Set<IPAddress> = []
+        /// The node that will hold the `departing` addresses, or nil while that is unknown.
+        package var nextHolder: NodeID?
+        package var deadline = Instant.distantFuture
+    }
+}
+
+extension VirtualIPSpreader.Conditions {
+    /// The loans of virtual addresses to other nodes, sorted by address so that their order is deterministic.
+    var sortedLoans: [(address: IPAddress, loan: VirtualIPLoan)] {
+        loans.sorted { LendableResourceID($0.key) < LendableResourceID($1.key) }.map { ($0.key, $0.value) }
+    }
+}
+
+extension RaftCoreStatus {
+    func peer(_ node: NodeID) -> PeerReplicationStatus? { peers.first { $0.id == node } }
+
+    func isClaimed(_ address: IPAddress) -> Bool {
+        peers.contains { $0.claims.contains(LendableResourceID(address)) }
+    }
+
+    func isGranted(_ address: IPAddress) -> Bool {
+        peers.contains { $0.granted.contains(LendableResourceID(address)) }
+    }
+}

@@ -1,0 +1,37 @@
+/// The headings under which `gwnode help` lists the commands.
+enum CommandHelpSection: String, CaseIterable {
+    case run = "Run a gateway"
+    case observe = "Observe"
+    case configure = "Change the configuration"
+    case backends = "Manage backends"
+    case consumers = "Manage consumers"
+    case nodes = "Manage nodes"
+    case recover = "Back up and recover"
+    case secure = "Certificates"
+    case keys = "Key-value store"
+    case other = "Other"
+
+    var commands: [CommandName] { CommandName.allCases.filter { $0.topic == self } }
+}
+
+extension CommandName {
+    fileprivate var topic: CommandHelpSection {
+        switch self {
+        case .run, .proxy, .demo, .demoBackend, .upgrade: .run
+        case .status, .top, .limits, .events, .explain, .drill: .observe
+        case .validate, .configShow, .configApply, .configHistory, .configDiff, .configRollback, .routeWeight,
+            .cachePurge:
+            .configure
+        case .backendList, .backendEnable, .backendDrain, .backendUndrain, .backendDisable, .backendAdd, .backendWeight,
+            .backendRegister, .backendDeregister, .backendRemove:
+            .backends
+        case .membersList, .membersAdd, .membersPromote, .membersRemove, .leaderTransfer, .nodeDrain, .nodeUndrain:
+            .nodes
+        case .snapshotSave, .snapshotShow, .snapshotRestore, .forceNewCluster: .recover
+        case .certificatesInit, .certificatesIssue: .secure
+        case .consumersList, .consumersAdd, .consumersKey, .consumersPassword, .consumersRemove: .consumers
+        case .keysList, .keysGet, .keysPut, .keysDelete: .keys
+        case .reference, .completions, .manual, .version, .help: .other
+        }
+    }
+}

@@ -1,0 +1,117 @@
+import Admin
+import Configuration
+import Glibc
+import HTTP
+import Model
+import Posix
+import State
+
+/// Implements `gwnode drill`, which injects faults into the leader and measures the failover.
+enum FailoverDrillCommand {
+    static func run(
+        _ client: ClusterAdminClient, _ kind: DrillFaultKind, count: Int, isConfirmed: Bool
+    ) throws(CommandError) -> ExitCode {
+        let status = try client.status()
+        let service = try serviceAddress(client, status)
+        try checkPreconditions(kind, status)
+        if kind.isFault, !isConfirmed, !isOnOneMachine(status) { try confirm(kind, count, status) }
+        let signalHandler: DrillSignalHandler
+        do throws(SystemError) { signalHandler = try DrillSignalHandler() } catch {
+            throw CommandError(.failure, "\(error); \(error.hint)")
+        }
+        let target =
+            status.virtualAddresses.count == 1 ? "http://\(service)/" : "a virtual address on port \(service.port)"
+        Terminal.write(
+            printable(
+                "\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(target) every 5 ms")
+                + "\n")
+        let drill = FailoverDrill(client, kind, service: service, signalHandler)
+        return runRounds(drill, count)
+    }
+
+    private static func runRounds(_ drill: FailoverDrill, _ count: Int) -> ExitCode {
+        var report = FailoverDrillFormatter()
+        var exitCode = ExitCode.success
+        Terminal.write(FailoverDrillFormatter.heading + "\n")
+        for number in 1...count {
+            do throws(FailoverDrillError) {
+                let (round, leaders) = try drill.runRound()
+                report.add(round)
+                Terminal.write(FailoverDrillFormatter.line(number, round, leaders: leaders) + "\n")
+            } catch {
+                switch error {
+                case .interrupted: Terminal.writeError("interrupted in round \(number); the fault is repaired")
+                case .failed(let reason): Terminal.writeError("round \(number) failed: \(printable(reason))")
+                }
+                exitCode = .failure
+                break
+            }
+            if exitCode != .success { break }
+        }
+        for line in report.summary { Terminal.write(line + "\n") }
+        return exitCode
+    }
+
+    /// Returns the address for test traffic: the first virtual address, with the port of the first plaintext HTTP
+    /// listener.
+    private static func serviceAddress(
+        _ client: ClusterAdminClient, _ status: StatusDocument
+    ) throws(CommandError) -> SocketAddress {
+        guard let address = status.virtualAddresses.first.flatMap({ IPAddress($0.address) }) else {
+            throw CommandError(.failure, "the cluster has no virtual address; add one to test failover")
+        }
+        let text = try client.send(.get("/v1/config")).body
+        guard
+            let configuration = try? GatewayConfiguration.load(text, file: "the configuration in force", as: .stored)
+                .value
+        else {
+            throw CommandError(
+                .failure, "cannot read the configuration in force; do the nodes run another version of gwnode?")
+        }
+        guard let listener = configuration.listeners.first(where: { $0.tls == nil }) else {
+            throw CommandError(
+                .failure,
+                "every listener uses TLS, and the drill uses plain HTTP; add a listener with `redirectTo`")
+        }
+        return SocketAddress(ip: address, port: listener.port)
+    }
+
+    /// Throws if this kind of failover drill cannot run on this machine or cluster. Call it before injecting any fault.
+    private static func checkPreconditions(_ kind: DrillFaultKind, _ status: StatusDocument) throws(CommandError) {
+        guard kind.isFault else { return }
+        let voters = status.nodes.filter { $0.member == .voter }
+        let survivors = voters.count - 1
+        guard survivors * 2 > voters.count else {
+            throw CommandError(
+                .failure,
+                "only \(survivors) of \(voters.count) voters would remain, which is not a quorum; see `gwnode status`")
+        }
+        if kind == .cut, isOnOneMachine(status) {
+            throw CommandError(
+                .failure, "cut needs nodes on different machines; on one machine, use --kind kill or stop")
+        }
+        // The failover drill injects a fault only when all nodes are up, so tell the user which ones it is waiting for.
+        for node in status.nodes where !node.alive {
+            Terminal.writeNotice("waiting for \(printable(node.name)), which is down")
+        }
+        _ = try FailoverDrill.targetProcess(status, kind)
+        guard kind == .cut else { return }
+        do throws(NetworkPartitionInjector.PartitionError) { _ = try NetworkPartitionInjector() } catch {
+            throw CommandError(.failure, error.reason)
+        }
+    }
+
+    /// Returns whether all nodes use loopback addresses, as in the demo.
+    private static func isOnOneMachine(_ status: StatusDocument) -> Bool {
+        status.nodes.allSatisfy { HostPort(parsing: $0.raft)?.numericAddress?.ip.isLoopback == true }
+    }
+
+    private static func confirm(_ kind: DrillFaultKind, _ count: Int, _ status: StatusDocument) throws(CommandError) {
+        let plan =
+            "would \(kind.actionDescription) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
+            + "and some requests fail each time"
+        guard isatty(STDIN_FILENO) == 1 else { throw CommandError(.failure, "\(plan); add --yes to confirm") }
+        Terminal.write("\(plan). Continue? [y/N] ")
+        guard readLine()?.lowercased() == "y" else { throw CommandError(.failure, "canceled; nothing was changed") }
+    }
+}

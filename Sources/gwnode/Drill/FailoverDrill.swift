@@ -1,0 +1,253 @@
+import Admin
+import Glibc
+import HTTP
+import Model
+import Posix
+import State
+
+enum FailoverDrillError: Error {
+    case interrupted
+    case failed(String)
+}
+
+/// Receives the signals that interrupt a failover drill. They are checked whenever the drill waits.
+final class DrillSignalHandler {
+    private let signals: SignalDescriptor
+
+    init() throws(SystemError) { signals = try SignalDescriptor([SIGINT, SIGTERM, SIGHUP]) }
+
+    func wait(milliseconds: Int32) throws(FailoverDrillError) {
+        var pollDescriptor = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
+        if poll(&pollDescriptor, 1, milliseconds) > 0, signals.next() != nil { throw .interrupted }
+    }
+}
+
+/// Runs failover tests on a live cluster. Each round injects a fault into the leader, observes the takeover, and
+/// reverts the fault.
+final class FailoverDrill {
+    /// The time to wait for the cluster to become healthy before and after each fault that a failover drill injects.
+    private static let healthTimeout = Nanoseconds.seconds(60)
+    private static let takeoverTimeout = Nanoseconds.seconds(20)
+    private static let responseTimeout = Nanoseconds.seconds(10)
+
+    private let client: ClusterAdminClient
+    private let kind: DrillFaultKind
+    /// The address to which the failover drill sends test requests. If the leader holds a virtual address, that
+    /// replaces the IP address here.
+    private let service: SocketAddress
+    private let signalHandler: DrillSignalHandler
+    /// The node processes that the failover drill has killed and restarted. They are retained so that they can be
+    /// reaped.
+    private var restartedNodes: [ChildProcess] = []
+
+    init(_ client: ClusterAdminClient, _ kind: DrillFaultKind, service: SocketAddress, _ signalHandler: DrillSignalHandler) {
+        self.client = client
+        self.kind = kind
+        self.service = service
+        self.signalHandler = signalHandler
+    }
+
+    /// The plan for one round of a failover drill: the fault to inject, the leader that it targets, and the cluster
+    /// status before the fault.
+    private struct RoundPlan {
+        var status: StatusDocument
+        var leader: StatusDocument.Node
+        var fault: InjectedFault
+
+        /// A virtual address that the leader holds, or nil if all are held by other nodes.
+        var address: IPAddress? {
+            status.virtualAddresses.first { $0.holder == leader.id }.flatMap { IPAddress($0.address) }
+        }
+    }
+
+    private enum InjectedFault {
+        case kill(LocalNodeProcess)
+        case stop(LocalNodeProcess)
+        case cut(NetworkPartitionInjector)
+        case transfer
+    }
+
+    /// Runs one round of the failover drill: injects a fault, measures the takeover and reverts the fault. Returns the
+    /// measurements, and the names of the leaders before and after.
+    func runRound() throws(FailoverDrillError) -> (FailoverDrillRoundResult, leaders: String) {
+        let plan = try prepare()
+        let nodes = plan.status.nodes.filter { !kind.isFault || $0.id != plan.leader.id }
+        let endpoints = nodes.compactMap { AdminAddress(parsing: $0.admin) }
+        let poller: DrillStatusPoller
+        let probe: DrillTrafficGenerator
+        let service = SocketAddress(ip: plan.address ?? service.ip, port: service.port)
+        do throws(SystemError) {
+            probe = try DrillTrafficGenerator(service)
+            poller = try DrillStatusPoller(endpoints.map(client.targeting))
+        } catch { throw .failed("\(error)") }
+        defer {
+            probe.stop()
+            poller.stop()
+        }
+        try waitForResponses(of: service, probe)
+        let timeline: FailoverDrillTimeline
+        do throws(FailoverDrillError) {
+            timeline = try watchTakeover(plan, probe, poller)
+        } catch {
+            revert(plan.fault)
+            throw error
+        }
+        revert(plan.fault)
+        let after = try waitUntilHealthy { [kind] status in
+            let leader = status.nodes.first { $0.id == plan.leader.id }
+            // The failover is complete once the term has risen. A killed leader must also have restarted with a new
+            // pid, because other nodes may still show the old process as alive.
+            return status.term > plan.status.term && (kind != .kill || leader?.pid != plan.leader.pid)
+        }
+        let next = after.nodes.first { $0.id == after.leader }
+        return (timeline.result, printable("\(plan.leader.name) -> \(next?.name ?? "?")"))
+    }
+
+    private func watchTakeover(_ plan: RoundPlan, _ probe: DrillTrafficGenerator, _ poller: DrillStatusPoller)
+        throws(FailoverDrillError)
+        -> FailoverDrillTimeline
+    {
+        let faultTime = try injectFault(plan)
+        var timeline = FailoverDrillTimeline(faultTime: faultTime, leader: plan.leader.id, term: plan.status.term)
+        while true {
+            // Read the start time of the oldest pending test request before collecting the completed ones, so that no
+            // older request can be missed in between.
+            let oldestOpen = probe.oldestPendingStart
+            for request in probe.takeCompleted() { timeline.record(request) }
+            for sample in poller.takeSamples() { timeline.record(sample) }
+            if case .stop = plan.fault, timeline.isTakenOver { revert(plan.fault) }
+            if timeline.isOver(at: Instant.now(), oldestPendingStart: oldestOpen) { return timeline }
+            if Instant.now() > faultTime + Self.takeoverTimeout {
+                throw .failed("no other node took over within \(Self.takeoverTimeout)")
+            }
+            try signalHandler.wait(milliseconds: 5)
+        }
+    }
+
+    /// Injects the planned fault into the leader and returns the instant from which the failover times are measured.
+    private func injectFault(_ plan: RoundPlan) throws(FailoverDrillError) -> Instant {
+        let faultTime = Instant.now()
+        switch plan.fault {
+        case .kill(let node): node.kill()
+        case .stop(let node): node.signal(SIGSTOP)
+        case .cut(let cut):
+            let ports = Set(plan.status.nodes.compactMap { HostPort(parsing: $0.raft)?.port })
+            do throws(NetworkPartitionInjector.PartitionError) { try cut.start(ports) } catch { throw .failed(error.reason) }
+            return Instant.now()
+        case .transfer: try send(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: nil))))
+        }
+        return faultTime
+    }
+
+    private func revert(_ fault: InjectedFault) {
+        switch fault {
+        case .kill(let node):
+            do throws(SystemError) {
+                if let process = try node.restart() { restartedNodes.append(process) }
+            } catch {
+                Terminal.writeError("cannot restart the killed node: \(error)")
+            }
+        case .stop(let node): node.signal(SIGCONT)
+        case .cut(let cut): cut.heal()
+        case .transfer: break
+        }
+    }
+
+    // MARK: Before the fault
+
+    /// Waits until the cluster is healthy and plans the drill's next fault. If the fault needs a local process, first
+    /// transfers leadership to a node on this machine.
+    private func prepare() throws(FailoverDrillError) -> RoundPlan {
+        let status = try waitUntilHealthy { _ in true }
+        guard let leader = status.nodes.first(where: { $0.id == status.leader }) else {
+            throw .failed("there is no leader")
+        }
+        if !kind.isFault { return RoundPlan(status: status, leader: leader, fault: .transfer) }
+        let node: LocalNodeProcess
+        do throws(CommandError) { node = try Self.targetProcess(status, kind) } catch {
+            throw .failed(error.lines.joined(separator: "; "))
+        }
+        guard node.id == leader.id else {
+            do throws(CommandError) { _ = try client.transferLeadership(from: status, to: node.id) } catch {
+                throw .failed(error.lines.joined(separator: "; "))
+            }
+            return try prepare()
+        }
+        return RoundPlan(status: status, leader: leader, fault: try fault(of: node))
+    }
+
+    private func fault(of node: LocalNodeProcess) throws(FailoverDrillError) -> InjectedFault {
+        switch kind {
+        case .kill: return .kill(node)
+        case .stop: return .stop(node)
+        case .cut:
+            do throws(NetworkPartitionInjector.PartitionError) { return .cut(try NetworkPartitionInjector()) } catch {
+                throw .failed(error.reason)
+            }
+        case .transfer: return .transfer
+        }
+    }
+
+    /// Returns the process to inject the fault into: the leader if it runs on this machine, or else a local voter.
+    static func targetProcess(_ status: StatusDocument, _ kind: DrillFaultKind) throws(CommandError) -> LocalNodeProcess {
+        let voters = status.nodes.filter { node in
+            node.member == .voter && node.alive
+                && (node.id == status.leader || !node.drained && status.isEligible(node))
+        }
+        var reasons: [String] = []
+        for node in voters.filter({ $0.id == status.leader }) + voters.filter({ $0.id != status.leader }) {
+            do throws(LocalNodeProcess.UnusableProcessError) {
+                return try LocalNodeProcess(node, cluster: status.cluster)
+            } catch {
+                reasons.append("\(node.name) \(error.reason)")
+            }
+        }
+        throw CommandError(
+            .failure,
+            printable(
+                "\(kind.rawValue) needs a voter's process on this machine: \(reasons.joined(separator: "; ")). "
+                    + "Run it on a node as root, or use --kind transfer"))
+    }
+
+    private func send(_ adminRequest: AdminClientRequest) throws(FailoverDrillError) {
+        do throws(CommandError) { _ = try client.send(adminRequest) } catch {
+            throw .failed(error.lines.joined(separator: "; "))
+        }
+    }
+
+    private func waitForResponses(of service: SocketAddress, _ probe: DrillTrafficGenerator) throws(FailoverDrillError) {
+        let deadline = Instant.now() + Self.responseTimeout
+        var consecutiveResponses = 0
+        while consecutiveResponses < 20 {
+            for request in probe.takeCompleted() {
+                consecutiveResponses = request.succeeded ? consecutiveResponses + 1 : 0
+            }
+            if Instant.now() > deadline {
+                throw .failed(
+                    "http://\(service)/ does not respond; is this machine on the same network?")
+            }
+            try signalHandler.wait(milliseconds: 10)
+        }
+    }
+
+    private func waitUntilHealthy(_ condition: (StatusDocument) -> Bool) throws(FailoverDrillError) -> StatusDocument {
+        let deadline = Instant.now() + Self.healthTimeout
+        while true {
+            for process in restartedNodes { _ = process.poll() }
+            let status = try? client.status()
+            if let status, Self.isHealthy(status), condition(status) { return status }
+            if Instant.now() > deadline {
+                let state = status.map { ClusterHealth($0).line } ?? "no node responds"
+                throw .failed("the cluster was not healthy after \(Self.healthTimeout): \(state)")
+            }
+            try signalHandler.wait(milliseconds: 50)
+        }
+    }
+
+    /// Returns whether there is a leader with a quorum, all nodes are up, and all virtual addresses are held. Backend
+    /// health is ignored.
+    private static func isHealthy(_ status: StatusDocument) -> Bool {
+        status.quorum && status.leader != nil && status.nodes.allSatisfy(\.alive)
+            && status.virtualAddresses.allSatisfy { $0.holder != nil }
+    }
+}

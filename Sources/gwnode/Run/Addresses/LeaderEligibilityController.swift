@@ -1,0 +1,64 @@
+import Admin
+import Model
+import Posix
+import Raft
+import State
+
+/// Moves leadership away from witnesses, which cannot hold virtual addresses, and from nodes below the cluster's
+/// feature level. Confined to the control thread.
+final class LeaderEligibilityController {
+    /// A failed leadership transfer is retried after this interval, or immediately in a new term.
+    private static let retryInterval = Nanoseconds.seconds(2)
+
+    private let node: NodeConfiguration
+    private let raft: RaftNode<GatewayRaftApplication>
+    private let mover: VirtualIPMover
+    private(set) var eligibility = LeaderEligibility()
+    private var lastAttempt: (term: Term, at: Instant)?
+
+    init(node: NodeConfiguration, raft: RaftNode<GatewayRaftApplication>, mover: VirtualIPMover) {
+        self.node = node
+        self.raft = raft
+        self.mover = mover
+    }
+
+    func update(_ view: ClusterStateView, local: NodeReportExtension, at now: Instant) {
+        let current = LeaderEligibility(of: view, local: local)
+        if current != eligibility, raft.perform({ $0.eligibility = current }) { eligibility = current }
+        guard let leader = view.raft.leader, current.ineligible.contains(leader) else { return }
+        if let lastAttempt, lastAttempt.term == view.raft.term, now - lastAttempt.at < Self.retryInterval { return }
+        let reachable = Set(view.reachable(at: now))
+        if let successor = current.successor(ofWitness: view.raft, view.state, reachable: reachable) {
+            // Delay the leadership transfer until the previous leader's lease has expired. Before that, Raft would step
+            // down without telling the successor to campaign.
+            guard let lease = view.raft.lease, now >= lease.claimableFrom else { return }
+            lastAttempt = (view.raft.term, now)
+            Log.info("members: this node cannot hold virtual addresses; asking node \(successor) to lead")
+            mover.handOver(to: successor)
+        } else if current.successor(ofOutdatedLeader: view.raft, view.state, reachable: reachable) == view.raft.id {
+            lastAttempt = (view.raft.term, now)
+            Log.warning("members: node \(leader) leads but is below the cluster's feature level; asking to take over")
+            let move = LeadershipTransferRequest(to: view.raft.id, author: node.node.name, at: .now())
+            raft.propose(ClusterStateCommand.transferLeadership(move).encoded(), timeout: Self.retryInterval) { _ in }
+        }
+    }
+}
+
+extension LeaderEligibility {
+    init(of view: ClusterStateView, local: NodeReportExtension) {
+        var nodes = [view.raft.id: local.capabilities]
+        for (id, lastReport) in view.lastReports where view.raft.membership.contains(id) {
+            nodes[id] = lastReport.capabilities
+        }
+        self.init(
+            nodes, level: Int(view.state.level.rawValue),
+            hasAddresses: view.state.configuration?.virtualAddresses.isEmpty == false)
+    }
+}
+
+extension ClusterStateView {
+    /// Returns the peers that are connected and have sent a status report recently.
+    func reachable(at now: Instant) -> [NodeID] {
+        connected.filter { id in lastReports[id].map { now - $0.at < ClusterStatusInputs.reportTimeout } ?? false }
+    }
+}

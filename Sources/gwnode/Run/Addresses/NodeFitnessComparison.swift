@@ -1,0 +1,71 @@
+import Admin
+import Control
+import Model
+import Posix
+import Raft
+import State
+import VirtualIP
+
+/// This node's view of how well each node can serve clients. Nodes that run the first gwnode release do not report the
+/// necessary data and are left out.
+struct NodeFitnessComparison {
+    private(set) var nodes: [NodeID: NodeImpairments] = [:]
+    /// The voters that are not drained and have health-checked the backends.
+    private(set) var voters: Set<NodeID> = []
+    /// The voters that are eligible to become the leader.
+    var candidates: Set<NodeID> { voters.subtracting(eligibility.ineligible) }
+    private let eligibility: LeaderEligibility
+    private let directory: MemberDirectory
+
+    /// Collects what keeps each reachable node from serving clients: closed ports, unreachable upstreams and failed
+    /// claims of virtual addresses. `reach` must have been computed from the state in `view`.
+    init(
+        of view: ClusterStateView, _ reach: UpstreamReachability, _ node: NodeConfiguration, _ dataPlane: DataPlaneState,
+        at now: Instant
+    ) {
+        directory = MemberDirectory(of: view, node)
+        let local = dataPlane.reportExtension.current
+        eligibility = LeaderEligibility(of: view, local: local)
+        func record(_ id: NodeID, _ reportExtension: NodeReportExtension) {
+            nodes[id] = NodeImpairments(
+                closedPorts: Int(reportExtension.closedPorts),
+                unreachableUpstreams: reach.unreachableUpstreams(from: id).count,
+                refusedAddresses: Int(reportExtension.refusedAddresses))
+            guard let member = directory[id], member.votingRole == .voter, member.transition != .leaving else { return }
+            if !member.isDrained && !reach.hasPendingChecks(on: id) { voters.insert(id) }
+        }
+        record(node.node.id, local)
+        for id in view.reachable(at: now) {
+            guard let lastReport = view.lastReports[id],
+                lastReport.reportExtension.newestLevel > FeatureLevel.released.rawValue
+            else { continue }
+            record(id, lastReport.reportExtension)
+        }
+    }
+
+    /// Returns why leadership and the virtual addresses should not move to `target`, or nil if they may. The target is
+    /// refused if it is ineligible or serves clients worse than `leader`. Earlier failures to claim an address are
+    /// ignored, because only a new attempt shows whether they persist.
+    func refusalReason(toLeader target: NodeID?, after leader: NodeID?) -> String? {
+        guard let target else {
+            let others = directory.members.filter { $0.votingRole == .voter && $0.id != leader }.map(\.id)
+            let reasons = others.compactMap(ineligibility)
+            return reasons.count == others.count ? reasons.first : nil
+        }
+        if let reason = ineligibility(of: target) { return reason }
+        guard let leader, var current = nodes[leader], var next = nodes[target] else { return nil }
+        (current.refusedAddresses, next.refusedAddresses) = (0, 0)
+        guard current < next else { return nil }
+        return "\(name(target)) cannot serve clients as well as \(name(leader)): \(next); see `gwnode status`"
+    }
+
+    private func ineligibility(of node: NodeID) -> String? {
+        if eligibility.outdated.contains(node) {
+            return "\(name(node)) is below the cluster's feature level; see `gwnode status`"
+        }
+        guard eligibility.witnesses.contains(node) else { return nil }
+        return "\(name(node)) is a witness: its provider is \"none\", so it cannot hold the virtual addresses"
+    }
+
+    func name(_ node: NodeID) -> String { directory[node]?.name ?? "node \(node)" }
+}

@@ -1,0 +1,120 @@
+import Admin
+import Control
+import Model
+import Posix
+import Raft
+import State
+import VirtualIP
+
+/// Moves the virtual addresses to the node that can serve clients best. Confined to the control thread.
+final class NodeFitnessController {
+    private static let interval = Nanoseconds.milliseconds(500)
+    private static let subjectPrefix = "reach of upstream "
+
+    private let node: NodeConfiguration
+    private let view: SharedClusterStateView
+    private let dataPlane: DataPlaneState
+    /// Tells the consensus thread which nodes serve clients worse than others, so that it avoids making them leader or
+    /// lending them virtual addresses.
+    private let avoid: (Set<NodeID>) -> Void
+    private let mover: VirtualIPMover
+    private let addressProblems: VirtualIPProblemReporter
+    let succession: LeaderEligibilityController
+    private var evaluator = NodeFitnessEvaluator()
+    /// Compares how well the nodes can serve clients, for problem reports only. It includes witness nodes, which cannot
+    /// take over the virtual addresses but show that an upstream is reachable.
+    private var reportingEvaluator = NodeFitnessEvaluator()
+    private var avoided: Set<NodeID> = []
+    private var nextEvaluation = Instant.zero
+    /// The upstreams that each node can reach, cached for the last applied log index.
+    private var reach = (applied: LogIndex.zero, nodes: UpstreamReachability([:]))
+
+    init(
+        node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, mover: VirtualIPMover,
+        addressProblems: VirtualIPProblemReporter, succession: LeaderEligibilityController,
+        avoid: @escaping (Set<NodeID>) -> Void
+    ) {
+        self.node = node
+        self.view = view
+        self.dataPlane = dataPlane
+        self.mover = mover
+        self.addressProblems = addressProblems
+        self.succession = succession
+        self.avoid = avoid
+    }
+
+    /// Re-evaluates how well each node can serve clients, and hands leadership to a better node if necessary. Call
+    /// after every event and periodically.
+    func update() {
+        let now = Instant.now()
+        guard let view = view.current else { return }
+        succession.update(view, local: dataPlane.reportExtension.current, at: now)
+        guard now >= nextEvaluation else { return }
+        nextEvaluation = now + Self.interval
+        checkForSkippedChanges(view)
+        addressProblems.update(held: view.heldAddresses, configured: dataPlane.configuration?.virtualAddresses ?? [])
+        if reach.applied != view.raft.applied { reach = (view.raft.applied, UpstreamReachability(view.state.backends)) }
+        let fitness = NodeFitnessComparison(of: view, reach.nodes, node, dataPlane, at: now)
+        evaluator.evaluate(fitness.nodes, candidates: fitness.candidates, leader: view.raft.leader, at: now)
+        reportingEvaluator.evaluate(fitness.nodes, candidates: fitness.voters, leader: view.raft.leader, at: now)
+        reportUnreachableUpstreams(view)
+        if evaluator.unfit != avoided {
+            avoided = evaluator.unfit
+            avoid(avoided)
+        }
+        guard view.raft.role == .leader, !view.heldAddresses.isEmpty else { return }
+        handOver(fitness, at: now)
+    }
+
+    private func handOver(_ fitness: NodeFitnessComparison, at now: Instant) {
+        let local = node.node.id
+        guard let nextHolder = evaluator.nextHolder(of: local, among: fitness.nodes, fitness.candidates, at: now),
+            let shortcomings = fitness.nodes[local]
+        else { return }
+        Log.warning(
+            "vip: moving the virtual addresses to \(fitness.name(nextHolder)), which can serve clients better: "
+                + "here, \(shortcomings)",
+            [.event("addresses-handed-over"), .node(nextHolder.number), .reason("\(shortcomings)")])
+        // Postpone the next evaluation, so that a failed leadership transfer is retried only after this delay.
+        nextEvaluation = now + NodeFitnessEvaluator.gracePeriod
+        mover.handOver(to: nextHolder)
+    }
+
+    private func checkForSkippedChanges(_ view: ClusterStateView) {
+        let (level, applied) = (view.state.level, view.raft.applied)
+        let hasSkipped = view.lastReports.values.contains {
+            $0.reportExtension.levelCheckpoint?.isMissed(byLevel: level, applied: applied) == true
+        }
+        dataPlane.reportExtension.update { reportExtension in
+            reportExtension.hasSkippedChanges = hasSkipped
+            if reportExtension.levelCheckpoint?.level != level.rawValue {
+                reportExtension.levelCheckpoint = FeatureLevelCheckpoint(level: level, index: applied)
+            }
+        }
+        let subjectPrefix = "skipped changes"
+        guard hasSkipped else { return dataPlane.reportExtension.resolveProblem(subjectPrefix) }
+        dataPlane.reportExtension.recordProblem(
+            subjectPrefix, .degraded, summary: "its data lacks changes that an older version skipped",
+            effect: "it serves clients with outdated routes and access rules; replace it with a new member",
+            command: "gwnode members remove \(node.node.name)")
+    }
+
+    /// Reports the upstreams that only this node cannot reach, which the cluster's majority verdict would hide. The
+    /// report is delayed because this node's health checks may just be the first to notice an outage.
+    private func reportUnreachableUpstreams(_ view: ClusterStateView) {
+        let local = node.node
+        let isPersistent = reportingEvaluator.unfit.contains(local.id)
+        let lost = isPersistent ? reach.nodes.unreachableUpstreams(from: local.id) : []
+        let isReported = dataPlane.reportExtension.current.problems.all.contains {
+            $0.subject.hasPrefix(Self.subjectPrefix)
+        }
+        if lost.isEmpty && !isReported { return }
+        let problems = lost.map { name in
+            ClusterProblem(
+                "\(Self.subjectPrefix)\(name)", .degraded,
+                summary: "\(local.name) cannot reach any backend of upstream \(name), but other nodes can",
+                effect: "its requests fail on \(local.name)", command: "gwnode backend list", since: .now())
+        }
+        dataPlane.reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+    }
+}

@@ -1,0 +1,115 @@
+import Posix
+import Proxy
+import Raft
+import VirtualIP
+
+/// A planned move that migrates open client connections together with the virtual addresses.
+///
+/// 1. In-flight requests get `timeout` to finish. Clients notice nothing yet.
+/// 2. New connections are held back, and the workers release each connection that is between two requests.
+/// 3. All packets for the addresses are dropped, because anything this kernel acknowledged from now on would be lost.
+/// 4. The connections are exported from the kernel and recreated on the target node, which does not use them yet.
+/// 5. Leadership is handed over, or the addresses are released to the node that borrows them or lent them. The target
+/// node claims the addresses and resumes the connections.
+///
+/// The move can be rolled back until step 5, but not afterwards, because two nodes must never serve the same
+/// connection. A later failure ends in a reset by the target node's kernel. After step 5 this kernel discards the
+/// connections. If the addresses may return within milliseconds, it discards them before the addresses leave, because
+/// it could not import them again otherwise.
+extension VirtualIPMover {
+    /// Moves the virtual `addresses` to the node `nextHolder` together with their open client connections.
+    ///
+    /// - Parameters:
+    ///   - commit: Hands the addresses to that node, or decides to do so. If it refuses, the migration is rolled back.
+    ///   - finish: Completes the move of the addresses after this kernel has discarded the connections.
+    /// - Returns: False if the migration did not start or was rolled back before `commit`. The caller must then move
+    ///   the addresses without the connections.
+    func migrateConnections(
+        _ addresses: Set<IPAddress>, to nextHolder: NodeID?, _ commit: (NodeID) -> HandoverOutcome,
+        finish: () -> Void = {}
+    ) -> Bool {
+        guard let exporter, let nextHolder, let view = view.current, view.fence == .kernel,
+            view.connected.contains(nextHolder)
+        else { return false }
+        let departing = workers.announceDeparture(from: addresses)
+        defer { workers.endDeparture() }
+        _ = wait(until: .now() + timeout) { departing.isDrained }
+        setHold(.newConnections, for: addresses)
+        workers.depart(departing)
+        let isComplete = waitUntilIdle(departing)
+        guard setHold(.everything, for: addresses) else {
+            rollBack(departing)
+            return false
+        }
+        let exported = exporter.export(departing)
+        let abandoned =
+            (isComplete ? [] : abandonedFlows(to: addresses, excluding: exported))
+            + exporter.pendingResets(to: addresses)
+        guard exporter.offer(exported, flowsToReset: abandoned, to: nextHolder) else {
+            exporter.withdraw(exported, from: nextHolder)
+            rollBack(exported, addresses)
+            return false
+        }
+        exporter.retainRecords(exported, at: nextHolder)
+        switch commit(nextHolder) {
+        case .started:
+            exporter.commit(exported)
+            finish()
+        case .refused:
+            exporter.withdraw(exported, from: nextHolder)
+            rollBack(exported, addresses)
+        }
+        return true
+    }
+
+    /// Waits until the workers have released all client connections that are about to migrate, and the clients have
+    /// acknowledged all data. Returns false on timeout.
+    private func waitUntilIdle(_ departing: DepartingConnections) -> Bool {
+        waitForConnectionCount(departing.addresses, until: .now() + Self.maxHoldTime) { open in
+            departing.count >= open && departing.descriptors.allSatisfy(Socket.isAllAcknowledged)
+        }
+    }
+
+    /// Returns the client TCP connections to `addresses` that could not be exported for migration. The node that takes
+    /// over the addresses must reset them: no packet leaves this machine any more, so their clients would otherwise
+    /// wait for a response forever.
+    private func abandonedFlows(to addresses: Set<IPAddress>, excluding exported: ExportedConnections)
+        -> [ConnectionRebuildRecord
+        .Flow]
+    {
+        do throws(SystemError) {
+            let abandoned = Set(try SocketDiagnostics().flows(to: addresses)).subtracting(exported.images.map(\.flow))
+            if !abandoned.isEmpty {
+                Log.warning("vip: \(abandoned.count) connections are still busy after \(timeout); closing them")
+            }
+            return Array(abandoned)
+        } catch {
+            Log.warning("vip: cannot list open connections: \(error)")
+            return []
+        }
+    }
+
+    private func rollBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
+        setHold(.newConnections, for: addresses)
+        workers.endDeparture()
+        // Resume the exported connections here only if this node still holds their virtual addresses. The process may
+        // have been stopped for so long that they have moved to another node.
+        if addresses.isSubset(of: view.current?.heldAddresses ?? []) {
+            workers.adoptConnections(exported.resumeLocally())
+        }
+    }
+
+    private func rollBack(_ departing: DepartingConnections) {
+        workers.endDeparture()
+        workers.adoptConnections(
+            departing.take().compactMap { socket in
+                guard let local = Socket.localAddress(of: socket.descriptor),
+                    let peer = Socket.peerAddress(of: socket.descriptor)
+                else {
+                    _ = FileDescriptor(owning: socket.descriptor)
+                    return nil
+                }
+                return MigratedConnection(socket, local: local, peer: peer)
+            })
+    }
+}

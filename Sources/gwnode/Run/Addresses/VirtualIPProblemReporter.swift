@@ -1,0 +1,66 @@
+import Admin
+import Model
+import Posix
+import Synchronization
+import VirtualIP
+
+/// Publishes this node's problems with virtual addresses, both for `gwnode status` and so that the cluster can move the
+/// addresses to a node that is able to hold them.
+final class VirtualIPProblemReporter: Sendable {
+    private static let subjectPrefix = "virtual address "
+
+    private let node: String
+    private let reportExtension: LocalNodeReportExtension
+    /// The virtual addresses that this node failed to claim on its last attempt. Their number is reported to the peers,
+    /// because another node may be able to hold them.
+    private let refused = Lock<Set<IPAddress>>([])
+
+    init(node: String, _ reportExtension: LocalNodeReportExtension) {
+        self.node = node
+        self.reportExtension = reportExtension
+    }
+
+    /// Replaces the virtual address problems shown in the cluster status with the complete current list. May be called
+    /// from any thread.
+    func report(_ addressProblems: [VirtualIPProblem]) {
+        refused.withLock { $0.formUnion(addressProblems.refused) }
+        let problems = addressProblems.map(describe)
+        reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        publish()
+    }
+
+    /// Forgets earlier failures to claim virtual addresses that this node now holds or that are no longer configured.
+    func update(held: [IPAddress], configured: [IPAddress]) {
+        let hasChanged = refused.withLock { refused in
+            let before = refused
+            refused = refused.filter { configured.contains($0) && !held.contains($0) }
+            return refused != before
+        }
+        if hasChanged { publish() }
+    }
+
+    private func publish() {
+        let count = UInt16(clamping: refused.withLock { $0.count })
+        reportExtension.update { $0.refusedAddresses = count }
+    }
+
+    private func describe(_ problem: VirtualIPProblem) -> ClusterProblem {
+        let address = problem.address
+        return switch problem.kind {
+        case .refused:
+            ClusterProblem(
+                "\(Self.subjectPrefix)\(address)", .outage,
+                summary: "\(node) cannot hold \(address): \(problem.detail)",
+                effect: "clients of \(address) get no response", command: "ip address", since: .now())
+        case .removedExternally:
+            ClusterProblem(
+                "\(Self.subjectPrefix)\(address)", .outage, summary: "\(node) lost \(address): \(problem.detail)",
+                effect: "clients of \(address) get no response until it returns", command: "ip address", since: .now())
+        case .heldElsewhere:
+            ClusterProblem(
+                "\(Self.subjectPrefix)\(address)", .outage,
+                summary: "another machine, \(problem.detail), also answers for \(address)",
+                effect: "some clients reach that machine instead of \(node)", command: "ip neighbour", since: .now())
+        }
+    }
+}

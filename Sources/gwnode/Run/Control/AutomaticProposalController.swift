@@ -1,0 +1,238 @@
+import Admin
+import Control
+import Glibc
+import HTTP
+import Model
+import Posix
+import Raft
+import State
+import Synchronization
+import TLS
+
+/// Makes the Raft proposals that this node originates without an operator: its health check results, its own member
+/// details, its election as leader, the node that holds the virtual addresses, and the first configuration. Confined to
+/// the control thread.
+///
+/// Each kind has at most one proposal in flight. Proposals are derived from the current cluster state each time, so a
+/// lost proposal is retried and an applied one is not.
+final class AutomaticProposalController {
+    enum Kind: Int, CaseIterable, Sendable {
+        case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
+    }
+
+    private static let proposalTimeout = Nanoseconds.seconds(2)
+    private static let reportExtensionInterval = Nanoseconds.seconds(2)
+
+    private let node: NodeConfiguration
+    private let view: SharedClusterStateView
+    private let dataPlane: DataPlaneState
+    private let seed: SeedConfiguration?
+    private let propose: (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+    private let takeSample: () -> NodeTrafficInterval?
+    private let publishInfo: ([UInt8]) -> Void
+    private let send: (_ message: [UInt8], _ node: NodeID) -> Void
+    private let membersBelow: (FeatureLevel) -> [String]
+    private let names: DNSController
+    private let issuerKeys: JWTIssuerKeyController
+    private let pending = InFlightProposalKinds()
+    private var reporter: HealthReporter
+    /// The applied Raft log index at the previous update. A change makes the health reporter compare its results with
+    /// the replicated state again.
+    private var applied: LogIndex?
+    private var reportSchedule = NodeReportScheduler()
+    private var lastSentExtension: (report: NodeReportExtension, openedConnections: UInt64)?
+    private var nextExtensionSend = Instant.zero
+    private var absences = AbsentNodeTracker()
+    private var leases = BackendRegistrationLeases()
+    private let renewals: SharedRegistrationRenewals
+
+    init(
+        node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, seed: SeedConfiguration?,
+        renewals: SharedRegistrationRenewals, names: DNSController, issuerKeys: JWTIssuerKeyController,
+        propose: @escaping (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
+        takeSample: @escaping () -> NodeTrafficInterval?, publishInfo: @escaping ([UInt8]) -> Void,
+        send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void, membersBelow: @escaping (FeatureLevel) -> [String]
+    ) {
+        self.node = node
+        self.view = view
+        self.dataPlane = dataPlane
+        self.seed = seed
+        self.renewals = renewals
+        self.names = names
+        self.issuerKeys = issuerKeys
+        self.propose = propose
+        self.takeSample = takeSample
+        self.publishInfo = publishInfo
+        self.send = send
+        self.membersBelow = membersBelow
+        reporter = HealthReporter(node: node.node.id)
+    }
+
+    /// The time at which `update` must run again, to propose pending health check results or DNS changes.
+    var nextDeadline: Instant { min(reporter.nextDeadline, names.nextDeadline) }
+
+    func replaceBackends(of configuration: GatewayConfiguration) { reporter.replaceBackends(of: configuration) }
+
+    func observe(_ verdict: HealthVerdict, on backend: BackendKey) {
+        reporter.observe(verdict, on: backend, at: .now())
+    }
+
+    /// Sends this node's status reports to its peers and makes the Raft proposals that are due. Call after every event
+    /// and periodically.
+    func update() {
+        guard let view = view.current else { return }
+        publishReport(view, at: .now())
+        publishReportExtension(view, at: .now())
+        let others = MemberDirectory(of: view, node).members.map(\.id).filter { $0 != node.node.id }
+        absences.update(for: others, present: view.connected, now: .now())
+        updateRegistrationLeases(view, at: .now())
+        reporter.canPropose = view.raft.hasQuorum && view.raft.leader != nil
+        guard reporter.canPropose else { return }
+        for kind in Kind.allCases where !pending.contains(kind) {
+            guard let command = command(kind, view) else { continue }
+            pending.insert(kind)
+            let pending = pending
+            propose(command, AutomaticProposalController.proposalTimeout) { pending.remove(kind) }
+        }
+        if view.raft.applied != applied { reporter.stateHasChanged = true }
+        applied = view.raft.applied
+        // Proposals of backend health need no in-flight tracking here, because the health reporter itself waits before
+        // it repeats one.
+        if let report = reporter.report(comparedWith: view.state, at: .now(), stamp: .now()) {
+            propose(.reportHealth(report), AutomaticProposalController.proposalTimeout) {}
+        }
+    }
+
+    private func publishReport(_ view: ClusterStateView, at now: Instant) {
+        if view.connected.isEmpty { return }
+        guard reportSchedule.isDue(NodeRole(view.raft.role), view.raft.term, view.heldAddresses, at: now) else {
+            return
+        }
+        let report = NodeReport(
+            of: view, dataPlane: dataPlane, renewals: renewals.serials(at: now), sample: takeSample())
+        if reportSchedule.recordIfWorthSending(report, at: now) { publishInfo(report.encoded()) }
+    }
+
+    /// Sends this node's additional status to all connected peers: immediately if it has changed or a peer has
+    /// reconnected, and periodically because messages can be lost.
+    private func publishReportExtension(_ view: ClusterStateView, at now: Instant) {
+        let report = dataPlane.reportExtension.current
+        let opened = view.openedConnections
+        let hasChanged = lastSentExtension.map { $0.report != report || $0.openedConnections != opened } ?? true
+        guard hasChanged || now >= nextExtensionSend else { return }
+        lastSentExtension = (report, opened)
+        nextExtensionSend = now + AutomaticProposalController.reportExtensionInterval
+        let message = report.encoded()
+        for peer in view.connected { send(message, peer) }
+    }
+
+    private func command(_ kind: Kind, _ view: ClusterStateView) -> ClusterStateCommand? {
+        let isLeader = view.raft.role == .leader
+        switch kind {
+        case .member: return describeMember(view)
+        case .leader: return isLeader ? leaderElectedCommand(view) : nil
+        case .virtualAddresses: return addressHolderCommand(view)
+        case .level: return isLeader ? raiseLevelCommand(view.state) : nil
+        case .seed: return isLeader && isSeedDue(view.state) ? seed?.command : nil
+        case .expire: return isLeader ? expireRegistrations() : nil
+        case .ticketKey: return isLeader ? rotateTicketKeysCommand(view) : nil
+        case .stickySecret: return isLeader ? stickySecretCommand(view.state) : nil
+        case .names: return isLeader ? names.nextCommand(view) : nil
+        case .issuerKeys: return isLeader ? issuerKeys.command(view.state) : nil
+        case .forget: return isLeader ? removeReportsOfAbsentNodes(view) : nil
+        }
+    }
+
+    private func describeMember(_ view: ClusterStateView) -> ClusterStateCommand? {
+        guard let peer = node.localPeer, view.state.desiredRoles[node.node.id] != .removed else { return nil }
+        let record = MemberRecord(
+            id: node.node.id, name: node.node.name, raft: peer.raft.description, admin: peer.admin.description,
+            version: gwnodeVersion)
+        return view.state.members[record.id] == record ? nil : .describeMember(record, at: .now())
+    }
+
+    private func leaderElectedCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
+        let known = view.state.leader?.term ?? .zero
+        guard known < view.raft.term else { return nil }
+        return .leaderElected(LeaderRecord(node: node.node.id, term: view.raft.term, at: .now()))
+    }
+
+    private func addressHolderCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
+        guard view.raft.role == .leader else { return nil }
+        let holder = view.heldAddresses.isEmpty ? nil : node.node.id
+        let known = view.state.virtualAddressHolder
+        if holder == nil && known?.term != view.raft.term { return nil }
+        guard known?.holder != holder || known?.term != view.raft.term else { return nil }
+        return .virtualAddressesMoved(VirtualAddressHolderRecord(holder: holder, term: view.raft.term, at: .now()))
+    }
+
+    private func isSeedDue(_ state: ClusterState) -> Bool {
+        state.configuration == nil && (seed?.requiredLevel?.level ?? .released) <= state.level
+    }
+
+    /// Returns the command that raises the cluster's feature level, if its first configuration needs a higher one.
+    /// Reports a problem instead if a member is too old. Later configurations raise the level when they are applied.
+    private func raiseLevelCommand(_ state: ClusterState) -> ClusterStateCommand? {
+        guard state.configuration == nil, let seed, let need = seed.requiredLevel, state.level < need.level else {
+            return nil
+        }
+        let outdatedMembers = membersBelow(need.level)
+        let subject = "first configuration"
+        guard outdatedMembers.isEmpty else {
+            dataPlane.reportExtension.recordProblem(
+                subject, .outage,
+                summary: "cannot apply \(seed.path): \(StateCommandRefusal.unsupportedByMembers(need, outdatedMembers))",
+                effect: "clients get no response")
+            return nil
+        }
+        dataPlane.reportExtension.resolveProblem(subject)
+        return .raiseLevel(need.level, author: seed.path, at: .now())
+    }
+
+    private func updateRegistrationLeases(_ view: ClusterStateView, at now: Instant) {
+        guard view.raft.role == .leader else { return leases.reset() }
+        // Ignore old status reports, or the last report of a dead node would keep renewing the backend registrations
+        // that it lists forever.
+        let fresh = view.lastReports.values.lazy.filter { now - $0.at <= RecentRegistrationRenewals.retention }
+        let renewed = fresh.flatMap(\.report.renewals) + renewals.serials(at: now)
+        leases.updateAsLeader(in: view.raft.term, view.state.registrations, renewed: renewed, now: now)
+    }
+
+    private func expireRegistrations() -> ClusterStateCommand? {
+        let expired = leases.expired(at: .now())
+        return expired.isEmpty ? nil : .expireRegistrations(expired, at: .now())
+    }
+
+    /// Returns the command that rotates the session ticket keys, if a rotation is due and a listener uses TLS.
+    private func rotateTicketKeysCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
+        guard view.state.ticketKeys.isDue(at: .now()),
+            dataPlane.configuration?.listeners.contains(where: { $0.tls != nil }) == true
+        else { return nil }
+        return .rotateTicketKeys(ReplicatedSessionTicketKeys.Entry(key: .random(), at: .now()))
+    }
+
+    /// Returns the command that stores a cluster-wide secret for sticky sessions, if an upstream needs one and has no
+    /// secret of its own.
+    private func stickySecretCommand(_ state: ClusterState) -> ClusterStateCommand? {
+        guard state.stickySecret == nil, state.level >= .second,
+            dataPlane.configuration?.upstreams.contains(where: { $0.sticky != nil && $0.sticky?.secret == nil }) == true
+        else { return nil }
+        let parts = (0..<4).map { _ in String(UInt64.random(in: .min ... .max), radix: 36) }
+        return .setStickySecret(parts.joined(separator: "-"), at: .now())
+    }
+
+    private func removeReportsOfAbsentNodes(_ view: ClusterStateView) -> ClusterStateCommand? {
+        let absent = absences.absentNodesWithReports(in: view.state, now: .now())
+        return absent.isEmpty ? nil : .removeHealthReports(of: absent, at: .now())
+    }
+}
+
+/// The kinds of Raft proposal that are in flight, so that each kind has at most one. The control thread inserts a kind,
+/// and the thread that completes the proposal removes it.
+private final class InFlightProposalKinds: Sendable {
+    private let kinds = Lock<Set<AutomaticProposalController.Kind>>([])
+
+    func contains(_ kind: AutomaticProposalController.Kind) -> Bool { kinds.withLock { $0.contains(kind) } }
+    func insert(_ kind: AutomaticProposalController.Kind) { _ = kinds.withLock { $0.insert(kind) } }
+    func remove(_ kind: AutomaticProposalController.Kind) { _ = kinds.withLock { $0.remove(kind) } }
+}

@@ -1,0 +1,68 @@
+import Admin
+import Model
+import Posix
+import Raft
+import State
+import Synchronization
+
+/// Submits the node's automatic proposals to Raft. No operator waits for their result, so a command that exceeds a
+/// limit of the log is reported as a problem in the status.
+final class AutomaticProposalSubmitter: Sendable {
+    private static let subject = "change beyond a limit"
+    /// How long the cluster status shows that a Raft command was rejected for exceeding a limit. A command that is
+    /// still needed is proposed again within this time, which renews the problem.
+    private static let problemLifetime = Nanoseconds.seconds(60)
+
+    private let raft: RaftNode<GatewayRaftApplication>
+    private let reportExtension: LocalNodeReportExtension
+    private let problemExpiry = Lock<Instant?>(nil)
+
+    init(_ raft: RaftNode<GatewayRaftApplication>, _ reportExtension: LocalNodeReportExtension) {
+        self.raft = raft
+        self.reportExtension = reportExtension
+    }
+
+    @Sendable func propose(_ command: ClusterStateCommand, timeout: Nanoseconds, done: @escaping @Sendable () -> Void) {
+        raft.propose(command.encoded(), timeout: timeout) { [self] result in
+            if case .failure(.beyondLimit(let error)) = result { report(error, in: command) }
+            done()
+        }
+    }
+
+    /// Removes the problem about an oversized Raft command from the cluster status once it has expired. Call
+    /// periodically.
+    func update() {
+        problemExpiry.withLock { expiry in
+            guard let end = expiry, end <= .now() else { return }
+            expiry = nil
+            reportExtension.resolveProblem(Self.subject)
+        }
+    }
+
+    private func report(_ error: BinaryDecodingError, in command: ClusterStateCommand) {
+        let what = "the cluster cannot store \(command.subject): \(error.problem)"
+        problemExpiry.withLock { expiry in
+            if expiry == nil { Log.error("raft: \(what)") }
+            expiry = .now() + Self.problemLifetime
+            reportExtension.recordProblem(
+                Self.subject, .degraded, summary: what, effect: "the nodes continue without this change")
+        }
+    }
+}
+
+extension ClusterStateCommand {
+    fileprivate var subject: String {
+        switch self {
+        case .applyConfiguration: "the gateway file"
+        case .reportHealth, .removeHealthReports: "the results of health checks"
+        case .changeResolvedBackends: "the addresses of DNS names"
+        case .changeCertificates: "a response of the ACME server"
+        case .changeIssuerKeys: "the keys of a token issuer"
+        case .decideScaling, .acknowledgeScaling: "a scaling decision"
+        case .setBackendMode, .leaderElected, .virtualAddressesMoved, .describeMember, .changeMember, .cleanUpMembers,
+            .transferLeadership, .register, .deregister, .expireRegistrations, .rotateTicketKeys, .setStickySecret,
+            .changeLoan, .changeConsumer, .purgeCache, .raiseLevel:
+            "a change"
+        }
+    }
+}

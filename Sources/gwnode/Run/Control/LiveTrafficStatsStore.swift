@@ -1,0 +1,85 @@
+import Admin
+import Model
+import Posix
+import Synchronization
+
+/// Stores this node's traffic statistics for the last second and the cluster's for the last five minutes. The control
+/// thread writes them, and any thread may read them.
+final class LiveTrafficStatsStore: Sendable {
+    private struct State {
+        var sampler = NodeTrafficIntervalMeter()
+        var routeSampler = RouteTrafficIntervalMeter()
+        var sample: NodeTrafficInterval?
+        /// True until the newest traffic sample has been included in a status report to the other nodes.
+        var isUnreported = false
+        var document: LiveDocument?
+        var history: [LiveDocument.Point] = []
+        var nextSample = Instant.zero
+        var nextProblemCheck = Instant.zero
+    }
+
+    private static let interval = Nanoseconds.seconds(1)
+    /// The interval between evaluations of the cluster's problems while nothing changes. They only catch problems that
+    /// arise from the passage of time.
+    private static let problemCheckInterval = Nanoseconds.seconds(30)
+    /// The number of points in the cluster's traffic history: five minutes at one point per second.
+    private static let maxHistoryPoints = 300
+    private let state = Lock(State())
+
+    var sample: NodeTrafficInterval? { state.withLock { $0.sample } }
+    /// The cluster's latest live statistics, or nil before the first sample.
+    var document: LiveDocument? { state.withLock { $0.document } }
+    var history: [LiveDocument.Point] { state.withLock { $0.history } }
+    var nextDeadline: Instant { state.withLock { $0.nextSample } }
+
+    /// Returns the newest traffic sample and marks it as reported to the peers. Returns nil if it has already been
+    /// reported.
+    func takeSample() -> NodeTrafficInterval? {
+        state.withLock { state in
+            defer { state.isUnreported = false }
+            return state.isUnreported ? state.sample : nil
+        }
+    }
+
+    /// Samples the proxy's counters and schedules the next sample. Returns true if there is a new sample.
+    func update(_ proxy: ProxyStatistics, _ upstreams: [(name: String, stats: UpstreamStats)]) -> Bool {
+        let now = Instant.now()
+        return state.withLock { state in
+            // Keep a fixed cadence, but do not catch up on samples that were missed while the thread was stalled.
+            state.nextSample = max(state.nextSample, now - Self.interval) + Self.interval
+            guard let sample = state.sampler.sample(proxy, upstreams, at: now) else { return false }
+            state.sample = sample
+            state.isUnreported = true
+            return true
+        }
+    }
+
+    /// Returns the traffic of the busiest routes, or nil if there is nothing new to report.
+    func sampleRoutes(
+        _ proxy: ProxyStatistics, _ stats: () -> [(label: String, stats: RouteStats)]
+    ) -> RouteTrafficInterval? {
+        state.withLock { $0.routeSampler.sample(proxy, stats, at: .now()) }
+    }
+
+    func scheduleProblemCheck() { state.withLock { $0.nextProblemCheck = .zero } }
+
+    /// Returns true if the cluster's problems are due to be evaluated, which is after a change and periodically, and
+    /// schedules the next evaluation.
+    func startProblemCheckIfDue() -> Bool {
+        let now = Instant.now()
+        return state.withLock { state in
+            guard now >= state.nextProblemCheck else { return false }
+            state.nextProblemCheck = now + Self.problemCheckInterval
+            return true
+        }
+    }
+
+    /// Stores the cluster's current traffic statistics and appends them to the five-minute history.
+    func record(_ document: LiveDocument) {
+        state.withLock { state in
+            state.document = document
+            if state.history.count == Self.maxHistoryPoints { state.history.removeFirst() }
+            state.history.append(document.point)
+        }
+    }
+}

@@ -1,0 +1,119 @@
+import CLinux
+import Control
+import Glibc
+import Model
+import Posix
+import Raft
+import VirtualIP
+
+/// The new process's handle on the old process during an upgrade.
+final class UpgradePredecessorProcess: Sendable {
+    /// The timeout for each message from the old process during an in-place upgrade. That process normally finishes its
+    /// part within a second or two.
+    private static let receiveTimeout = Nanoseconds.seconds(20)
+
+    private let channel: DescriptorChannel
+    private let preflight = UpgradePreflight()
+
+    /// Detaches from the parent process and connects through standard input to the old process that this one replaces
+    /// in an upgrade. Must be called before this process starts a second thread, because it forks.
+    init?() {
+        guard clinux_detach() >= 0 else { return nil }
+        let raw = FileDescriptor.duplicate(of: STDIN_FILENO)
+        guard raw >= 0 else { return nil }
+        channel = DescriptorChannel(owning: raw)
+        let devNull = open("/dev/null", O_RDONLY | O_CLOEXEC)
+        guard devNull >= 0, dup2(devNull, STDIN_FILENO) >= 0 else { return nil }
+        close(devNull)
+        guard send(.hello(pid: getpid())) else { return nil }
+    }
+
+    @discardableResult
+    func send(_ message: UpgradeMessage) -> Bool { channel.send(message.encoded()) }
+
+    /// Runs the upgrade handshake, and returns the old process's state and descriptors once that process has suspended
+    /// consensus.
+    ///
+    /// - Parameter localOffer: This process's settings, which must be compatible with those of the old process.
+    func takeOver(
+        _ node: NodeConfiguration, _ localOffer: UpgradeOffer, version: String
+    ) throws(StartupError) -> InheritedNodeState {
+        guard case (.offer(let offer), _) = try receiveMessage() else {
+            throw StartupError("the running node did not start the upgrade protocol")
+        }
+        if let reason = offer.incompatibility(for: localOffer) ?? preflight.blocker(node) { throw StartupError(reason) }
+        send(.prepared(version: version))
+        var listeners: [SocketAddress: [Int32]] = [:]
+        while true {
+            switch try receiveMessage(for: Self.receiveTimeout) {
+            case (.listeners(let address), let sockets): listeners[address, default: []] += sockets
+            case (.state(let state), let descriptors):
+                guard let inherited = InheritedNodeState(state, descriptors, listeners: listeners) else {
+                    throw StartupError("the running node sent incomplete data")
+                }
+                return inherited
+            case _: throw StartupError("the running node sent an unexpected message")
+            }
+        }
+    }
+
+    /// Receives a batch of client connections from the old process of an upgrade. Returns nil if none arrived by
+    /// `deadline`, and an empty list if the old process has closed the channel.
+    func receiveConnections(until deadline: Instant) -> [MigratedConnection]? {
+        switch channel.receive(until: deadline) {
+        case .timedOut: return nil
+        case .closed: return []
+        case .datagram(let bytes, let descriptors):
+            guard case .connections(let unread)? = try? UpgradeMessage(decoding: bytes),
+                unread.count == descriptors.count
+            else {
+                for descriptor in descriptors { close(descriptor) }
+                return nil
+            }
+            return zip(descriptors, unread).compactMap { descriptor, unread in
+                guard let local = Socket.localAddress(of: descriptor), let peer = Socket.peerAddress(of: descriptor)
+                else {
+                    close(descriptor)
+                    return nil
+                }
+                return MigratedConnection(
+                    DetachedSocket(descriptor: descriptor, unread: unread), local: local, peer: peer)
+            }
+        }
+    }
+
+    private func receiveMessage(for timeout: Nanoseconds = receiveTimeout) throws(StartupError) -> (
+        UpgradeMessage, [Int32]
+    ) {
+        switch channel.receive(until: .now() + timeout) {
+        case .timedOut: throw StartupError("the running node did not respond in time")
+        case .closed: throw StartupError("the running node canceled the upgrade")
+        case .datagram(let bytes, let descriptors):
+            do throws(BinaryDecodingError) { return (try UpgradeMessage(decoding: bytes), descriptors) } catch {
+                throw StartupError("cannot read the running node's message: \(error)")
+            }
+        }
+    }
+}
+
+/// The state and descriptors that the new process inherits from the old process in an upgrade. The receiver owns the
+/// descriptors.
+struct InheritedNodeState: Sendable {
+    let raft: InheritedRaftState
+    let admin: Int32
+    let notices: Int32?
+    let `guard`: VirtualIPGuardUpgradeHandoff?
+    let listeners: [SocketAddress: [Int32]]
+    let hadQuorum: Bool
+
+    init?(_ state: UpgradeResumeState, _ descriptors: [Int32], listeners: [SocketAddress: [Int32]]) {
+        let guardDescriptorCount = state.guardWatch == nil ? 0 : VirtualIPGuardUpgradeHandoff.descriptorCount
+        guard descriptors.count == 3 + (state.hasNoticeSocket ? 1 : 0) + guardDescriptorCount else { return nil }
+        raft = InheritedRaftState(lock: descriptors[0], listener: descriptors[1], resumeState: state.continuation)
+        admin = descriptors[2]
+        notices = state.hasNoticeSocket ? descriptors[3] : nil
+        `guard` = state.guardWatch.flatMap { VirtualIPGuardUpgradeHandoff($0, descriptors.suffix(guardDescriptorCount)) }
+        self.listeners = listeners
+        hadQuorum = state.hadQuorum
+    }
+}

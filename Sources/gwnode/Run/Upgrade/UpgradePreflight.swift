@@ -1,0 +1,35 @@
+import Configuration
+import Glibc
+import Model
+import Posix
+import VirtualIP
+
+/// Checks that the new process of an upgrade can serve everything that the old process serves, since files may have
+/// become unusable after the old process read them. The check must run while the old process can still continue.
+struct UpgradePreflight {
+    /// The environment variable with which the old process of an upgrade says that it has already checked the
+    /// certificate files. Its value is that process's pid. The first gwnode release does not set it.
+    private static let variable = "GWNODE_CERTIFICATES_COMPARED_BY"
+
+    static var environment: [String] { ["\(variable)=\(getpid())"] }
+
+    private let wereCertificatesChecked: Bool
+
+    /// Determines whether the old process of an upgrade has already checked the certificate files. Must be called while
+    /// that process is still this one's parent.
+    init() { wereCertificatesChecked = getenv(Self.variable).map { String(cString: $0) } == "\(getppid())" }
+
+    /// Returns the reason why this process must not take over in an in-place upgrade, such as an unusable certificate,
+    /// or nil if it may.
+    func blocker(_ node: NodeConfiguration) -> String? {
+        if let problem = node.certificateProblem { return problem }
+        if case .exec(let hook) = node.virtualAddress, access(hook.command, X_OK) != 0 {
+            return "virtualAddress.command: \(SystemError("run", hook.command))"
+        }
+        if wereCertificatesChecked { return nil }
+        let served = LastKnownConfiguration(dataDirectory: node.dataDirectory).load()
+        return served?.certificateDiagnostics().problems.first.map {
+            "\($0); fix it, or restart the node to run without it"
+        }
+    }
+}

@@ -33,7 +33,8 @@ extension ClusterTests {
         /// Runs a script with the program as `$0` and an empty directory as `$dir`, and returns what it prints.
         private func output(of script: String) throws -> String {
             let prologue = "dir=$(mktemp -d); trap 'rm -r \"$dir\"' EXIT; "
-            let shell = try OutputCapturingProcess("/bin/bash", ["-c", prologue + script, TestCluster.binary], keeping: 4096)
+            let shell = try OutputCapturingProcess(
+                "/bin/bash", ["-c", prologue + script, TestCluster.binary], keeping: 4096)
             _ = shell.process.wait()
             shell.read()
             return String(decoding: shell.output, as: UTF8.self)

@@ -32,7 +32,8 @@ extension ClusterTests {
             try #require(try cluster.runWithRetries(["keys", "put", "before", "one"]).status == 0)
             cluster.kill(1)
             let key = BackendRegistrationKey(upstream: String(repeating: "u", count: 257), id: "a")
-            let after = KeyValueChange(key: KeyValueKey("after")!, value: Array("two".utf8), condition: .any, at: .now())
+            let after = KeyValueChange(
+                key: KeyValueKey("after")!, value: Array("two".utf8), condition: .any, at: .now())
             let changes: [ReplicatedState.Change] = [
                 .cluster(.deregister(BackendRegistrationRemoval(key: key, at: .now()))), .key(after),
             ]

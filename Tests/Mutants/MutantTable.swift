@@ -93,17 +93,19 @@ private let durabilityMutants = [
 private let leaseMutants = [
     Mutant(
         name: "a lease is counted from its acknowledgement", source: "dissertation, section 6.4.1",
-        file: "Lease.swift",
+        file: "LeaderLease.swift",
         original: "validUntil: acknowledged.sentAt + timing.leaseDuration",
         mutated: "validUntil: (MUTANT ? now : acknowledged.sentAt) + timing.leaseDuration"),
     Mutant(
-        name: "a long lease is granted before its promise is durable", source: "found here", file: "LongLease.swift",
+        name: "a long lease is granted before its promise is durable", source: "found here",
+        file: "LongLeaseRound.swift",
         original: "guard let sentAt = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else",
         mutated:
             "guard let sentAt = following.pendingLongLeaseGrant, let leader, MUTANT || writes.isDurable(hardState) else"
     ),
     Mutant(
-        name: "a new leader does not wait for a long lease", source: "dissertation, section 6.4.1", file: "Lease.swift",
+        name: "a new leader does not wait for a long lease", source: "dissertation, section 6.4.1",
+        file: "LeaderLease.swift",
         original: "let promise = contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil",
         mutated:
             "let promise = !MUTANT && contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil",
@@ -235,7 +237,7 @@ private let storageMutants = [
     Mutant(
         name: "a file takes its name before its bytes are durable",
         source: "Pillai et al. 2014, application-level crash consistency",
-        file: "Disk.swift",
+        file: "RaftFileSystem.swift",
         original: "try write(Array(chunk), to: file, at: start)\n            try sync(file)",
         mutated: "try write(Array(chunk), to: file, at: start)\n            if !MUTANT { try sync(file) }"),
     Mutant(
@@ -267,7 +269,7 @@ private let replayMutants = [
         mutated: "commit = MUTANT ? log.base.index : recorded ?? log.base.index"),
     Mutant(
         name: "serves a change before its commit index is on disk", source: "state never goes back",
-        file: "ServedState.swift", original: "isBehind = lastChange > recordedCommit",
+        file: "ServedStateSelector.swift", original: "isBehind = lastChange > recordedCommit",
         mutated: "isBehind = !MUTANT && lastChange > recordedCommit"),
     Mutant(
         name: "the commit index is not synchronised", source: "state never goes back", file: "CommitIndexFile.swift",

@@ -4,13 +4,13 @@ let spreadMutants = lendingMutants + inheritanceMutants + longGrantMutants
 private let lendingMutants = [
     Mutant(
         name: "a grant is counted from its arrival", source: "Gray and Cheriton 1989, leases", file: "Lending.swift",
-        original: "validUntil: grant.echo.sentAt + (grant.isLong",
-        mutated: "validUntil: (MUTANT ? now : grant.echo.sentAt) + (grant.isLong"),
+        original: "validUntil: grant.echo.sentAt + (grant.isLongGrant",
+        mutated: "validUntil: (MUTANT ? now : grant.echo.sentAt) + (grant.isLongGrant"),
     Mutant(
         name: "what is called back counts as free at once", source: "Gray and Cheriton 1989, leases",
         file: "Lending.swift",
-        original: "var claims: [LendableResource] { assigned + inUse",
-        mutated: "var claims: [LendableResource] { assigned + (MUTANT ? [] : inUse)", firstSeed: 16),
+        original: "var claims: [LendableResourceID] { assigned + inUse",
+        mutated: "var claims: [LendableResourceID] { assigned + (MUTANT ? [] : inUse)", firstSeed: 16),
     Mutant(
         name: "what is called back counts as free before the borrower has confirmed it", source: "found here",
         file: "Lending.swift",
@@ -18,8 +18,9 @@ private let lendingMutants = [
         mutated: "use.revokedInRound.map { MUTANT || $0 <= report.settledGrant } ?? false", firstSeed: 179),
     Mutant(
         name: "no margin for the drift of clocks", source: "Gray and Cheriton 1989, section 5", file: "Lending.swift",
-        original: ".grant(round: round, lasting: timing.leaseWaitTime,",
-        mutated: ".grant(round: round, lasting: MUTANT ? timing.leaseDuration : timing.leaseWaitTime,", firstSeed: 61),
+        original: ".issueGrant(round: round, lasting: timing.leaseWaitTime,",
+        mutated: ".issueGrant(round: round, lasting: MUTANT ? timing.leaseDuration : timing.leaseWaitTime,",
+        firstSeed: 61),
     Mutant(
         name: "the end of one process frees what the next one has", source: "found here", file: "Lending.swift",
         original: "end { $0.boot == boot }", mutated: "end { MUTANT || $0.boot == boot }"),
@@ -29,7 +30,7 @@ private let lendingMutants = [
         mutated: "guard MUTANT ? borrowerRequest?.acceptsLoans == true : borrowerRequest != nil || borrowed != nil else"
     ),
     Mutant(
-        name: "grants what is still on its own machine", source: "found here", file: "AddressSpreader.swift",
+        name: "grants what is still on its own machine", source: "found here", file: "VirtualIPSpreader.swift",
         original: "guard !conditions.occupied.contains(address) else { continue }",
         mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }", firstSeed: 50),
 ]
@@ -37,12 +38,12 @@ private let lendingMutants = [
 private let inheritanceMutants = [
     Mutant(
         name: "a new leader does not wait for the grants of earlier ones", source: "Gray and Cheriton 1989, section 2",
-        file: "AddressSpreader.swift",
+        file: "VirtualIPSpreader.swift",
         original: "|| conditions.now >= inheritedUntil(loan, conditions.raft)",
         mutated: "|| MUTANT || conditions.now >= inheritedUntil(loan, conditions.raft)", firstSeed: 41),
     Mutant(
         name: "a new leader acts before it knows what is lent", source: "Raft paper, section 8",
-        file: "AddressSpreader.swift",
+        file: "VirtualIPSpreader.swift",
         original: "guard lease.isHeld(at: conditions.now), raft.lending.hasAppliedEarlierTerms else",
         mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.hasAppliedEarlierTerms else",
         firstSeed: 42),
@@ -50,12 +51,12 @@ private let inheritanceMutants = [
 
 private let longGrantMutants = [
     Mutant(
-        name: "a long grant is waited for like a short one", source: "found here", file: "AddressSpreader.swift",
-        original: "loan.isLong ? raft.lending.inheritedLongGrantsEnd",
-        mutated: "loan.isLong && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 41),
+        name: "a long grant is waited for like a short one", source: "found here", file: "VirtualIPSpreader.swift",
+        original: "loan.allowsLongGrants ? raft.lending.inheritedLongGrantsEnd",
+        mutated: "loan.allowsLongGrants && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 41),
     Mutant(
         name: "the next process of a leader forgets what the former one granted", source: "found here",
-        file: "LongLease.swift",
+        file: "LongLeaseRound.swift",
         original: "leadership.lastInheritedGrantAt = now",
         mutated: "if !MUTANT { leadership.lastInheritedGrantAt = now }",
         firstSeed: 238),

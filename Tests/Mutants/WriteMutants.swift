@@ -27,12 +27,13 @@ enum WriteMutants {
         }
         let addresses = project + "/Sources/VirtualIP"
         try copy(addresses + "/Spread", to: output + "/Sources/VirtualIP")
-        try copy(addresses + "/Guard", to: output + "/Sources/VirtualIP", only: ["GuardIdentity.swift"])
+        try copy(addresses + "/Guard", to: output + "/Sources/VirtualIP", only: ["GuardPIDAndVersion.swift"])
         try copy(
             addresses + "/Claim", to: output + "/Sources/VirtualIP",
             only: [
-                "AddressController.swift", "AddressProblem.swift", "ClaimBackoff.swift", "VirtualIPClaimState.swift",
-                "VirtualIPManager.swift",
+                "VirtualIPController.swift", "VirtualIPProblem.swift", "VirtualIPClaimBackoff.swift",
+                "VirtualIPClaimStateMachine.swift",
+                "VirtualIPClaimDriver.swift",
                 "VirtualIPProvider.swift",
             ])
         try write(switches, to: output + "/Sources/Raft/Switches.swift")

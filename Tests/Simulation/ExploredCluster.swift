@@ -57,14 +57,16 @@ struct ExploredCluster: Hashable {
         self.budget = budget
         nodes = initialMembership.voters.map { id in
             Node(
-                core: Self.makeCore(of: id, startCount: 1, RecoveredRaftState(initialMembership: initialMembership), .zero),
+                core: Self.makeCore(
+                    of: id, startCount: 1, RecoveredRaftState(initialMembership: initialMembership), .zero),
                 now: .zero)
         }
         links = Array(repeating: [], count: count * count)
         for nodeIndex in nodes.indices { nodes[nodeIndex].now = .zero + Self.timing.leaseWaitTime }
     }
 
-    private static func makeCore(of id: NodeID, startCount: UInt64, _ recovered: RecoveredRaftState, _ now: Instant) -> Raft
+    private static func makeCore(of id: NodeID, startCount: UInt64, _ recovered: RecoveredRaftState, _ now: Instant)
+        -> Raft
     {
         Raft(RaftSettings(id: id, timing: timing, seed: id.number * 1000 + startCount), recovered: recovered, at: now)
     }

@@ -161,7 +161,8 @@ package struct SpreadSimulation {
             case .borrower(let boot):
                 nodes[nodeIndex].core.handleBorrowerDeath(nodes[about].id, boot: boot, at: now(nodeIndex))
             case .leader(let term):
-                nodes[nodeIndex].core.handleLeaderRelease(term, by: nodes[about].id, processGone: true, at: now(nodeIndex))
+                nodes[nodeIndex].core.handleLeaderRelease(
+                    term, by: nodes[about].id, processGone: true, at: now(nodeIndex))
             }
             turn(nodeIndex)
         case .start(let nodeIndex): if nodes[nodeIndex].process == .none { start(nodeIndex) }
@@ -219,7 +220,9 @@ package struct SpreadSimulation {
         }
         if shares.reduce(0, +) != addresses.count { violation = "\(addresses.count) addresses are held as \(shares)" }
         if shares.max()! - shares.min()! > 1 { violation = "not balanced: \(shares)" }
-        if leader.loans.all.values.contains(where: \.allowsLongGrants) { violation = "a loan stays long: \(leader.loans.all)" }
+        if leader.loans.all.values.contains(where: \.allowsLongGrants) {
+            violation = "a loan stays long: \(leader.loans.all)"
+        }
     }
 
     // MARK: Turns

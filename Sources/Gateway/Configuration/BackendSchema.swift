@@ -28,7 +28,9 @@ extension Schema where Value == BackendAddressOrDNSName {
         return combined.orShorthand(Schema<HostPort>.backendAddress.shape) { [JSON5Member(implied: "address", $0)] }
     }
 
-    @Sendable private static func makeEntry(_ hostPort: HostPort, _ weight: Int, _ isBackup: Bool) -> BackendAddressOrDNSName {
+    @Sendable private static func makeEntry(_ hostPort: HostPort, _ weight: Int, _ isBackup: Bool)
+        -> BackendAddressOrDNSName
+    {
         if let address = hostPort.numericAddress {
             return .address(Backend(address: address, weight: weight, isBackup: isBackup))
         }

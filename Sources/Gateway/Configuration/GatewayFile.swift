@@ -137,7 +137,8 @@ extension SchemaField where Value == ACMESettings? {
 extension SchemaField where Value == [String] {
     fileprivate static var policies: SchemaField {
         .optional(
-            "policies", .array(of: InheritableRouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),
+            "policies",
+            .array(of: InheritableRouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),
             default: [],
             "Named sets of route settings that routes can share. Each has a name and any of "
                 + InheritableRouteSettings.keyList + "."

@@ -35,7 +35,8 @@ extension Schema where Value == VirtualIPProviderSettings {
                 providerField, command, timeout, statusInterval,
                 make: { _, command, timeout, interval in
                     .exec(
-                        VirtualIPHookSettings(command: command, limits: .init(timeout: timeout, statusInterval: interval))
+                        VirtualIPHookSettings(
+                            command: command, limits: .init(timeout: timeout, statusInterval: interval))
                     )
                 })
         case .none: object(providerField, make: { _ in .none })

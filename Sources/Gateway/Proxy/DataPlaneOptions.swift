@@ -30,7 +30,8 @@ package struct DataPlaneOptions: Sendable {
     package var peerCacheServer: TLSServerContext?
 
     package init(
-        workers: Int = 1, threadName: String = "worker", pinsWorkers: Bool = false, limits: ConnectionLimits = .standard,
+        workers: Int = 1, threadName: String = "worker", pinsWorkers: Bool = false,
+        limits: ConnectionLimits = .standard,
         timings: DataPlaneTimings = DataPlaneTimings(), memory: WorkerMemoryLimits = WorkerMemoryLimits(),
         engine: IOEngineKind = .auto, accessLog: AccessLogOptions? = nil,
         descriptorStore: DescriptorStore? = nil, connectionPublisher: ConnectionRebuildPublisher? = nil,

@@ -38,7 +38,9 @@ package final class ListenerSettings: @unchecked Sendable {
     /// Whether another node can take over this listener's connections from their TCP state alone.
     var allowsMigration: Bool { tlsServer == nil && proxyProtocolSources.isEmpty }
 
-    func allowsPeer(_ peer: IPAddress) -> Bool { proxyProtocolSources.isEmpty || proxyProtocolSources.contains { $0.contains(peer) } }
+    func allowsPeer(_ peer: IPAddress) -> Bool {
+        proxyProtocolSources.isEmpty || proxyProtocolSources.contains { $0.contains(peer) }
+    }
 }
 
 /// The settings of all listeners, keyed by listening address or port.

@@ -135,7 +135,9 @@ package final class WorkerPool: Sendable {
         }
         let (descriptors, bound) = try openSockets(address, options.union(.reusePort))
         let id = state.withLock { state -> ListenerID? in
-            guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.allocateListenerID() else { return nil }
+            guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.allocateListenerID() else {
+                return nil
+            }
             state.listeners[id.value] = descriptors
             state.addresses[id.value] = address
             // Post the command to the workers while holding the lock, so that a command to remove this listener cannot

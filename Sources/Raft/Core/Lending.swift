@@ -208,7 +208,9 @@ struct LoansToPeer: Hashable, Sendable {
     /// Returns the loan of virtual addresses to send in heartbeat number `round`, and extends the recorded expiry times
     /// accordingly. `short` is the maximum duration of a regular loan on the leader's clock, and `long` is that of one
     /// that covers an in-place upgrade.
-    mutating func issueGrant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds) -> LoanGrantToFollower? {
+    mutating func issueGrant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds)
+        -> LoanGrantToFollower?
+    {
         guard isActive, let stamp = report?.stamp else { return nil }
         if isLongGrant {
             firstLongRound = firstLongRound ?? round
@@ -245,7 +247,9 @@ extension Raft {
     /// effect on a follower.
     ///
     /// - Parameter longGrantees: The nodes whose loans must last long enough to cover an in-place upgrade.
-    package mutating func lend(_ resources: [NodeID: [LendableResourceID]], longGrantees: Set<NodeID> = [], at now: Instant) {
+    package mutating func lend(
+        _ resources: [NodeID: [LendableResourceID]], longGrantees: Set<NodeID> = [], at now: Instant
+    ) {
         advanceClock(to: now)
         guard let peers = leadership?.peers else { return }
         for (position, peer) in peers.enumerated() {

@@ -195,7 +195,8 @@ extension Raft {
                 acceptsLoans: peer.loans.report?.acceptsLoans == true, returned: peer.loans.report?.returned ?? [],
                 claims: peer.loans.claims, granted: peer.loans.inUse.map(\.resource),
                 wantsLongGrant: peer.loans.report?.wantsLongGrant == true,
-                hasLongGrant: peer.loans.holdsLongGrant(asOf: peer.acknowledged.round), longGrantsEnd: peer.loans.longGrantsEnd)
+                hasLongGrant: peer.loans.holdsLongGrant(asOf: peer.acknowledged.round),
+                longGrantsEnd: peer.loans.longGrantsEnd)
         }
         return RaftCoreStatus(
             id: id, role: role, term: term, leader: leader, commit: commit, applied: applied, last: log.last,

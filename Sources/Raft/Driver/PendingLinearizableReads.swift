@@ -25,7 +25,9 @@ package struct PendingLinearizableReads: ~Copyable {
 
     /// Registers a read and returns its ID, or returns nil if too many are pending. The read is retried at `retryAt`,
     /// because requests and replies can be lost.
-    package mutating func add(deadline: Instant, retryAt: Instant, _ completion: @escaping Completion) -> LinearizableReadID? {
+    package mutating func add(deadline: Instant, retryAt: Instant, _ completion: @escaping Completion)
+        -> LinearizableReadID?
+    {
         guard pending.count < Self.maxCount else { return nil }
         let id = nextID()
         pending[id] = Pending(deadline: deadline, retryAt: retryAt, completion: completion)

@@ -62,7 +62,9 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
 
     package mutating func handleDurableCommit(through commit: LogIndex) {
         for id in unrecorded {
-            if case .applied(let outcome, let index) = pending[id]?.state, index <= commit { handleApplied(id, outcome) }
+            if case .applied(let outcome, let index) = pending[id]?.state, index <= commit {
+                handleApplied(id, outcome)
+            }
         }
     }
 

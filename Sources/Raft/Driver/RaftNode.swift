@@ -230,7 +230,8 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
             case .read(_, let completion): completion(.failure(.stopping))
             case .transfer(_, let completion): completion(.notLeader(leader: nil))
             case .change(_, let completion): completion(.notLeader(leader: nil))
-            case .perform, .inspect, .publish, .peerMessage, .connect, .didWithdrawLease, .leaderReleased, .handleBorrowerDeath,
+            case .perform, .inspect, .publish, .peerMessage, .connect, .didWithdrawLease, .leaderReleased,
+                .handleBorrowerDeath,
                 .stepDown,
                 .deprioritize, .requestLongLease, .suspend, .stop:
                 break

@@ -15,7 +15,9 @@ struct NewestWALSegmentMarker {
         } catch { throw .system(error) }
     }
 
-    static func load<D: RaftFileSystem>(from directory: String, _ disk: D) throws(StorageError) -> NewestWALSegmentMarker {
+    static func load<D: RaftFileSystem>(from directory: String, _ disk: D) throws(StorageError)
+        -> NewestWALSegmentMarker
+    {
         let path = "\(directory)/\(fileName)"
         do throws(BinaryDecodingError) {
             let text = try ChecksummedTextFile.decode(try contents(of: path, disk), title: title)

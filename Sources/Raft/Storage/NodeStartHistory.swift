@@ -62,7 +62,9 @@ package struct NodeStartHistory: Equatable, Sendable {
         return history
     }
 
-    private static func load<D: RaftFileSystem>(from directory: String, _ disk: D) throws(StorageError) -> NodeStartHistory {
+    private static func load<D: RaftFileSystem>(from directory: String, _ disk: D) throws(StorageError)
+        -> NodeStartHistory
+    {
         let bytes: [UInt8]
         do throws(SystemError) {
             guard try disk.names(in: directory).contains(fileName) else { return NodeStartHistory() }

@@ -24,7 +24,8 @@ extension NodeStorage {
             .reset(LogPosition(term: snapshot.term, index: snapshot.index)),
         ])
         do throws(SystemError) {
-            try disk.replace(PeerIncarnationFile.fileName, in: directory, with: PeerIncarnationFile(cluster: cluster).encoded())
+            try disk.replace(
+                PeerIncarnationFile.fileName, in: directory, with: PeerIncarnationFile(cluster: cluster).encoded())
         } catch { throw .system(error) }
         try save(identity, directory, disk)
     }

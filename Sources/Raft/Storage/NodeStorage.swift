@@ -202,7 +202,9 @@ package struct NodeStorage<D: RaftFileSystem>: ~Copyable, Sendable {
     }
 
     /// Loads and verifies the identity file, or creates one that is marked as incomplete.
-    private static func loadOrCreateIdentity(_ directory: String, _ disk: D, _ owner: Owner) throws(StorageError) -> DataDirectoryIdentity {
+    private static func loadOrCreateIdentity(_ directory: String, _ disk: D, _ owner: Owner) throws(StorageError)
+        -> DataDirectoryIdentity
+    {
         guard let bytes = try contents(of: DataDirectoryIdentity.fileName, in: directory, disk) else {
             return try newIdentity(directory, disk, owner)
         }
@@ -260,7 +262,9 @@ package struct NodeStorage<D: RaftFileSystem>: ~Copyable, Sendable {
     }
 
     private static func peers(_ directory: String, _ disk: D) throws(StorageError) -> PeerIncarnationFile {
-        guard let bytes = try contents(of: PeerIncarnationFile.fileName, in: directory, disk) else { return PeerIncarnationFile() }
+        guard let bytes = try contents(of: PeerIncarnationFile.fileName, in: directory, disk) else {
+            return PeerIncarnationFile()
+        }
         do throws(BinaryDecodingError) { return try PeerIncarnationFile.decode(bytes) } catch {
             let file = "\(directory)/\(PeerIncarnationFile.fileName)"
             throw .damaged(file: file, offset: error.offset, problem: error.problem)

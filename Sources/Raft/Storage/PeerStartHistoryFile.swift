@@ -26,7 +26,9 @@ package struct PeerStartHistoryFile: Equatable, Sendable {
         case rolledBack
     }
 
-    package mutating func register(_ node: NodeID, incarnation: UInt64, _ message: NodeStartHistoryMessage) -> CheckResult {
+    package mutating func register(_ node: NodeID, incarnation: UInt64, _ message: NodeStartHistoryMessage)
+        -> CheckResult
+    {
         guard let newest = message.history.newest else { return .known }
         guard let record = nodes[node], record.incarnation == incarnation else {
             nodes[node] = Record(incarnation: incarnation, start: newest, committed: .zero)
@@ -69,7 +71,9 @@ package struct PeerStartHistoryFile: Equatable, Sendable {
     }
 
     /// Loads the registry, or returns an empty one if the file does not exist yet.
-    package static func load<D: RaftFileSystem>(from directory: String, _ disk: D) throws(StorageError) -> PeerStartHistoryFile {
+    package static func load<D: RaftFileSystem>(from directory: String, _ disk: D) throws(StorageError)
+        -> PeerStartHistoryFile
+    {
         let bytes: [UInt8]
         do throws(SystemError) {
             guard try disk.names(in: directory).contains(fileName) else { return PeerStartHistoryFile() }

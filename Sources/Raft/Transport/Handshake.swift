@@ -97,7 +97,8 @@ extension PeerFrameBody {
         switch try reader.read(UInt8.self) {
         case 1: body = .hello(try reader.readHello())
         case 2:
-            body = .welcome(PeerHandshakeWelcome(from: try reader.readNodeID(), incarnation: try reader.read(UInt64.self)))
+            body = .welcome(
+                PeerHandshakeWelcome(from: try reader.readNodeID(), incarnation: try reader.read(UInt64.self)))
         case 3: body = .refusal(try reader.readString("reason", limit: maxRefusalBytes))
         case 4: body = .info(try reader.readBytes("information", limit: maxInfoBytes))
         case 5: body = .message(try reader.readMessage())
@@ -118,7 +119,8 @@ extension BinaryReader {
         let version = try read(UInt16.self)
         // Only the magic number and the version are fixed across protocol versions. The remaining fields may differ.
         guard version == PeerHandshakeHello.version else {
-            throw .unexpected(at: offset - 2, expected: "protocol version \(PeerHandshakeHello.version), not \(version)")
+            throw .unexpected(
+                at: offset - 2, expected: "protocol version \(PeerHandshakeHello.version), not \(version)")
         }
         let isBulk = try readBool("lane")
         let from = try readNodeID()

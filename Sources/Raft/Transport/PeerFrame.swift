@@ -44,7 +44,9 @@ package struct PeerFrameParser: Sendable {
     /// nil and leaves them for `next`.
     package mutating func nextFastPathFrame() -> FastPathHeartbeatFrame? {
         let first = start
-        guard let frame = bytes.withUnsafeBytes({ FastPathHeartbeatFrame(UnsafeRawBufferPointer(rebasing: $0[first...])) })
+        guard
+            let frame = bytes.withUnsafeBytes({ FastPathHeartbeatFrame(UnsafeRawBufferPointer(rebasing: $0[first...])) }
+            )
         else {
             return nil
         }

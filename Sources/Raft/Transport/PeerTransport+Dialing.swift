@@ -70,7 +70,8 @@ extension PeerTransport {
         for id in links.keys where links[id]!.address == resolution.address {
             links[id]!.setCandidates(resolution.found)
             for lane in [RaftMessage.Lane.control, .bulk] where links[id]![lane].state == .resolving {
-                links[id]![lane].recordLoss(at: resolution.found.isEmpty ? now + PeerReconnectStateMachine.refusalBackoff : now)
+                links[id]![lane].recordLoss(
+                    at: resolution.found.isEmpty ? now + PeerReconnectStateMachine.refusalBackoff : now)
             }
             if resolution.found.isEmpty {
                 warnThrottled(

@@ -17,7 +17,8 @@ package final class PeerTransport {
         package var starts: NodeStartHistory
 
         package init(
-            cluster: ClusterNameAndIncarnation, id: NodeID, incarnation: UInt64, starts: NodeStartHistory = NodeStartHistory()
+            cluster: ClusterNameAndIncarnation, id: NodeID, incarnation: UInt64,
+            starts: NodeStartHistory = NodeStartHistory()
         ) {
             self.cluster = cluster
             self.id = id

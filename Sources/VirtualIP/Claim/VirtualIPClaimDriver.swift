@@ -23,7 +23,8 @@ package final class VirtualIPClaimDriver: VirtualIPController {
     package private(set) var problems: [VirtualIPProblem] = []
     private let onProblemsChanged: ([VirtualIPProblem]) -> Void
 
-    package init(provider: any VirtualIPProvider, onProblemsChanged: @escaping ([VirtualIPProblem]) -> Void = { _ in }) {
+    package init(provider: any VirtualIPProvider, onProblemsChanged: @escaping ([VirtualIPProblem]) -> Void = { _ in })
+    {
         self.provider = provider
         self.onProblemsChanged = onProblemsChanged
     }
@@ -230,7 +231,8 @@ package final class VirtualIPClaimDriver: VirtualIPController {
         return resignation
     }
 
-    private func tryClaim(_ address: IPAddress, _ conditions: VirtualIPClaimStateMachine.Conditions) -> VirtualIPError? {
+    private func tryClaim(_ address: IPAddress, _ conditions: VirtualIPClaimStateMachine.Conditions) -> VirtualIPError?
+    {
         blocked.remove(address)
         do throws(VirtualIPError) {
             try provider.claim(address, until: conditions.lease?.validUntil ?? conditions.now)

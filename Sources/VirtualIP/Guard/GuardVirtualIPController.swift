@@ -50,7 +50,9 @@ package final class GuardVirtualIPController: VirtualIPController {
     /// A function that stops supervising the guard process and returns what the new process of an upgrade needs to
     /// adopt it, or nil if no guard is running. Call it after `detachForUpgrade`, on any thread except the one that
     /// calls `turn`.
-    package var handOffGuard: @Sendable () -> VirtualIPGuardUpgradeHandoff? { { [supervisor] in supervisor.handOffGuard() } }
+    package var handOffGuard: @Sendable () -> VirtualIPGuardUpgradeHandoff? {
+        { [supervisor] in supervisor.handOffGuard() }
+    }
 
     package var held: [IPAddress] { supervisor.view.state?.held ?? [] }
     package var fence: VirtualIPFenceKind { supervisor.view.state?.fence ?? .guard }
@@ -88,9 +90,13 @@ package final class GuardVirtualIPController: VirtualIPController {
 
     /// A function that sets the nodes that the guard process notifies when it releases the virtual addresses. It may be
     /// called on any thread.
-    package var setNoticePeers: @Sendable (ReleaseNoticeRecipients) -> Void { { [supervisor] in supervisor.set(noticePeers: $0) } }
+    package var setNoticePeers: @Sendable (ReleaseNoticeRecipients) -> Void {
+        { [supervisor] in supervisor.set(noticePeers: $0) }
+    }
 
-    package func turn(now: Instant, lease: LeaderLease?, share: VirtualIPsToHold, isShuttingDown: Bool) -> VirtualIPTurnResult {
+    package func turn(now: Instant, lease: LeaderLease?, share: VirtualIPsToHold, isShuttingDown: Bool)
+        -> VirtualIPTurnResult
+    {
         let view = supervisor.takeView()
         // Ignore the lease if the guard process exited in its term, because the virtual addresses that it held must not
         // be claimed again in that term.
@@ -137,7 +143,9 @@ package final class GuardVirtualIPController: VirtualIPController {
     /// Returns whether virtual addresses may be claimed under `lease`, which is false for a leader's lease from a term
     /// in which the guard process exited. Borrowed addresses are exempt, because the leader decides whether to lend
     /// them again.
-    private func isUsable(_ lease: LeaderLease, by share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View) -> Bool {
+    private func isUsable(_ lease: LeaderLease, by share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View)
+        -> Bool
+    {
         share.tenure == .borrowed || lease.term > view.lastLostTerm
     }
 
@@ -145,7 +153,9 @@ package final class GuardVirtualIPController: VirtualIPController {
 
     /// Returns whether the guard process cannot hold the virtual addresses under this lease, because it is not running,
     /// exited earlier in this term or missed a lease extension.
-    private func isGuardLost(_ lease: LeaderLease, _ share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View, _ now: Instant)
+    private func isGuardLost(
+        _ lease: LeaderLease, _ share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View, _ now: Instant
+    )
         -> Bool
     {
         guard let state = view.state, isUsable(lease, by: share, view) else { return true }

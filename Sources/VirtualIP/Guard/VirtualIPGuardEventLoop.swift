@@ -46,7 +46,9 @@ final class VirtualIPGuardEventLoop {
         self.linkChanged = linkChanged
         noticeSocket = try Self.mapErrors { () throws(SystemError) in try ReleaseNoticeSocket() }
         timer = try Self.mapErrors { () throws(SystemError) in try TimerDescriptor() }
-        provider = try NetlinkVirtualIPProvider(interface: interface, fallbackFence: .guard) { linkChanged.event.signal() }
+        provider = try NetlinkVirtualIPProvider(interface: interface, fallbackFence: .guard) {
+            linkChanged.event.signal()
+        }
         manager = VirtualIPClaimDriver(provider: provider)
         self.channel = channel
     }

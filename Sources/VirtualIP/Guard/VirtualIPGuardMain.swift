@@ -21,7 +21,9 @@ package enum VirtualIPGuardMain {
         Log.inheritFormat()
         let channel = VirtualIPGuardChannel(owning: STDIN_FILENO)
         defer { Log.flush() }
-        _ = channel.send(MessageFromVirtualIPGuard.handshake(protocolVersion: MessageToVirtualIPGuard.version, version: version).encoded())
+        _ = channel.send(
+            MessageFromVirtualIPGuard.handshake(protocolVersion: MessageToVirtualIPGuard.version, version: version)
+                .encoded())
         do throws(VirtualIPError) {
             let lock = try VirtualIPGuardLock(interface: interface, gateway: clinux_peer_pid(STDIN_FILENO))
             let orphans = try runSession(of: interface, channel)

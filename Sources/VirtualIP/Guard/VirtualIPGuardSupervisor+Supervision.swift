@@ -122,7 +122,9 @@ extension VirtualIPGuardSupervisor {
             let count = retryingOnInterrupt { recv(raw, &buffer, buffer.count, Int32(MSG_DONTWAIT)) }
             if count < 0 && errno == EAGAIN { continue }
             guard count > 0 else { return nil }
-            do throws(BinaryDecodingError) { return try MessageFromVirtualIPGuard(decoding: Array(buffer[..<count])) } catch {
+            do throws(BinaryDecodingError) {
+                return try MessageFromVirtualIPGuard(decoding: Array(buffer[..<count]))
+            } catch {
                 Log.error("vip: cannot read the guard's message: \(error)")
             }
         }

@@ -218,7 +218,8 @@ final class VirtualIPGuardSupervisor: Sendable {
                 state.interfaceLock = nil
             }
             return VirtualIPGuardUpgradeHandoff(
-                snapshot: VirtualIPGuardUpgradeState(sequence: state.view.lastSequence, state: lastState, identity: identity),
+                snapshot: VirtualIPGuardUpgradeState(
+                    sequence: state.view.lastSequence, state: lastState, identity: identity),
                 channelDescriptor: FileDescriptor.duplicate(of: channel.raw), pidfd: descriptor,
                 lockDescriptor: FileDescriptor.duplicate(of: interfaceLock.raw))
         }

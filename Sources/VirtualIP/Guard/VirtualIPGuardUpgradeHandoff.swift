@@ -18,7 +18,8 @@ package struct VirtualIPGuardUpgradeState: Equatable, Sendable, BinaryCodable {
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         sequence = try reader.read()
-        let report = try MessageFromVirtualIPGuard(decoding: reader.readBytes("report", limit: MessageToVirtualIPGuard.Limit.maxBytes))
+        let report = try MessageFromVirtualIPGuard(
+            decoding: reader.readBytes("report", limit: MessageToVirtualIPGuard.Limit.maxBytes))
         guard case .state(let state) = report else { throw .invalid(label: "report", offset: reader.offset) }
         self.state = state
         identity = try GuardPIDAndVersion(from: &reader)

@@ -78,7 +78,9 @@ package final class HookVirtualIPController: VirtualIPController {
         }
     }
 
-    package func turn(now: Instant, lease: LeaderLease?, share: VirtualIPsToHold, isShuttingDown: Bool) -> VirtualIPTurnResult {
+    package func turn(now: Instant, lease: LeaderLease?, share: VirtualIPsToHold, isShuttingDown: Bool)
+        -> VirtualIPTurnResult
+    {
         let before = held
         let failures = runner.takeCompletions().compactMap { end in
             handleCompletion(end, at: now).map { (end.call.address, $0) }
@@ -113,7 +115,9 @@ package final class HookVirtualIPController: VirtualIPController {
             didHeldAddressesChange: held != before)
     }
 
-    private func handleCompletion(_ completion: VirtualIPHookRunner.Completion, at now: Instant) -> VirtualIPHookStateMachine.Failure? {
+    private func handleCompletion(_ completion: VirtualIPHookRunner.Completion, at now: Instant)
+        -> VirtualIPHookStateMachine.Failure?
+    {
         let failure = machines[completion.call.address]?.handleExit(completion.outcome, at: now)
         let text = "vip: `\(completion.call)` ended after \(completion.duration): \(completion.outcome)"
         switch completion.outcome {

@@ -27,7 +27,8 @@ final class ConnectionImporter: Sendable {
     private let thread = Lock<Posix.Thread?>(nil)
 
     init(
-        on interface: String, _ host: any ConnectionMigrationDelegate, stats: ConnectionMigrationStats, rebuilder: ConnectionRebuilder?
+        on interface: String, _ host: any ConnectionMigrationDelegate, stats: ConnectionMigrationStats,
+        rebuilder: ConnectionRebuilder?
     ) throws(SystemError) {
         self.interface = interface
         self.host = host
@@ -43,7 +44,9 @@ final class ConnectionImporter: Sendable {
     /// Discards the client connections that `node` offered in the migration `move`, because it keeps them after all.
     func handleWithdrawal(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
-    func handleOrphanNotice(_ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, by sender: ReleaseNoticeListener.ReplyAddress) {
+    func handleOrphanNotice(
+        _ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, by sender: ReleaseNoticeListener.ReplyAddress
+    ) {
         mailbox.post(.orphaned(notice, key, sender))
     }
 

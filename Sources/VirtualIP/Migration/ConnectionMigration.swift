@@ -15,11 +15,13 @@ package final class ConnectionMigration: Sendable {
     ///   - interface: The interface that carries the virtual addresses.
     ///   - sharing: Sends connection state to other nodes. Nil if connections need not survive a machine failure.
     package init(
-        on interface: String, _ host: any ConnectionMigrationDelegate, sharing: ConnectionRebuildPublisher?, resetFilter: OutgoingTCPResetFilter?,
+        on interface: String, _ host: any ConnectionMigrationDelegate, sharing: ConnectionRebuildPublisher?,
+        resetFilter: OutgoingTCPResetFilter?,
         moves: ConnectionMigrationStats, rebuilds: ConnectionRebuildStats
     ) throws(SystemError) {
         recovery = try sharing.map { sharing throws(SystemError) in
-            DeadMachineConnectionRecovery(host, sharing, try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds))
+            DeadMachineConnectionRecovery(
+                host, sharing, try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds))
         }
         exporter = ConnectionExporter(host, stats: moves, rebuilder: recovery?.rebuilder)
         importer = try ConnectionImporter(on: interface, host, stats: moves, rebuilder: recovery?.rebuilder)

@@ -27,7 +27,8 @@ extension VirtualIPSpreader {
         package var isUpgrading: Bool
 
         package init(
-            now: Instant, raft: RaftCoreStatus, addresses: [IPAddress], isSpread: Bool, loans: [IPAddress: VirtualIPLoan],
+            now: Instant, raft: RaftCoreStatus, addresses: [IPAddress], isSpread: Bool,
+            loans: [IPAddress: VirtualIPLoan],
             drained: Set<NodeID> = [], barred: Set<NodeID> = [], occupied: Set<IPAddress>,
             evacuated: Set<IPAddress> = [], refused: Set<IPAddress> = [], canHold: Bool = true,
             isUpgrading: Bool = false

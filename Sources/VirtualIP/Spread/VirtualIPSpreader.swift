@@ -89,7 +89,8 @@ package struct VirtualIPSpreader: Sendable {
     /// decide which to lend to other nodes.
     private func continueAfterUpgrade(_ conditions: Conditions, _ lease: LeaderLease) -> Decision {
         Decision(
-            lease: lease, share: .leader(conditions.occupied.sorted { LendableResourceID($0) < LendableResourceID($1) }))
+            lease: lease, share: .leader(conditions.occupied.sorted { LendableResourceID($0) < LendableResourceID($1) })
+        )
     }
 
     // MARK: Borrowing

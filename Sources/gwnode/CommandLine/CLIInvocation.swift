@@ -26,8 +26,11 @@ package enum CLIInvocation: Equatable, Sendable {
     case applyConfiguration(AdminClientOptions, file: String, ifRevision: ConfigurationRevision?, message: String?)
     case listHistory(AdminClientOptions, OutputFormat, AdminServices.Consistency)
     /// Prints a diff of two configuration revisions. If `exitCode` is set, differences make the command exit with 1.
-    case compareRevisions(AdminClientOptions, from: ConfigurationRevision?, to: ConfigurationRevision?, AdminServices.Consistency, exitCode: Bool)
-    case compareFile(AdminClientOptions, from: ConfigurationRevision?, file: String, AdminServices.Consistency, exitCode: Bool)
+    case compareRevisions(
+        AdminClientOptions, from: ConfigurationRevision?, to: ConfigurationRevision?, AdminServices.Consistency,
+        exitCode: Bool)
+    case compareFile(
+        AdminClientOptions, from: ConfigurationRevision?, file: String, AdminServices.Consistency, exitCode: Bool)
     case rollBack(AdminClientOptions, to: ConfigurationRevision?, ifRevision: ConfigurationRevision?)
     case top(AdminClientOptions, OutputFormat, once: Bool)
     case limits(AdminClientOptions, OutputFormat)
@@ -249,7 +252,9 @@ package enum CLIInvocation: Equatable, Sendable {
         return document
     }
 
-    private static func modeChange(_ parsed: ParsedArguments, _ mode: BackendAdminMode) throws(UsageError) -> CLIInvocation {
+    private static func modeChange(_ parsed: ParsedArguments, _ mode: BackendAdminMode) throws(UsageError)
+        -> CLIInvocation
+    {
         let address = try address(parsed.operands[parsed.operands.count - 1])
         let upstream = parsed.operands.count == 2 ? parsed.operands[0] : nil
         return .setMode(try access(parsed), mode, upstream: upstream, address, isConfirmed: parsed.has("--yes"))

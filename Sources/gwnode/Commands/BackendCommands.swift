@@ -20,7 +20,8 @@ enum BackendCommands {
     }
 
     static func setMode(
-        _ client: ClusterAdminClient, _ mode: BackendAdminMode, upstream: String?, _ address: SocketAddress, isConfirmed: Bool
+        _ client: ClusterAdminClient, _ mode: BackendAdminMode, upstream: String?, _ address: SocketAddress,
+        isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
         let upstreams = if let upstream { [upstream] } else { try upstreamNames(with: address, client) }
         if mode != .enabled {
@@ -41,7 +42,8 @@ enum BackendCommands {
     }
 
     static func put(
-        _ client: ClusterAdminClient, _ backend: BackendKey, weight: Int?, mustExist: Bool, ifRevision: ConfigurationRevision?
+        _ client: ClusterAdminClient, _ backend: BackendKey, weight: Int?, mustExist: Bool,
+        ifRevision: ConfigurationRevision?
     ) throws(CommandError) -> ExitCode {
         if mustExist { try requireBackend(backend, client) }
         let body = MemberCommands.encoded(BackendWeightDocument(weight: weight))
@@ -74,7 +76,8 @@ enum BackendCommands {
         return .success
     }
 
-    static func deregister(_ client: ClusterAdminClient, _ key: BackendRegistrationKey) throws(CommandError) -> ExitCode {
+    static func deregister(_ client: ClusterAdminClient, _ key: BackendRegistrationKey) throws(CommandError) -> ExitCode
+    {
         _ = try client.send(.delete(target(key)))
         Terminal.write(printable("\(key) is deregistered") + "\n")
         return .success

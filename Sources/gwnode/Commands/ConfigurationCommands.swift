@@ -56,7 +56,8 @@ enum ConfigurationCommands {
 
     /// Prints the diff between two revisions. Returns true if they are identical.
     static func compare(
-        _ client: ClusterAdminClient, from: ConfigurationRevision?, to: ConfigurationRevision?, _ consistency: AdminServices.Consistency
+        _ client: ClusterAdminClient, from: ConfigurationRevision?, to: ConfigurationRevision?,
+        _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> Bool {
         let query = [from.map { "from=\($0)" }, to.map { "to=\($0)" }].compactMap(\.self)
         let response = try client.send(.get("/v1/config/diff", query, consistency))
@@ -66,14 +67,16 @@ enum ConfigurationCommands {
 
     /// Prints the diff between a revision and a local file. Returns true if they are identical.
     static func compare(
-        _ client: ClusterAdminClient, from: ConfigurationRevision?, file: String, _ consistency: AdminServices.Consistency
+        _ client: ClusterAdminClient, from: ConfigurationRevision?, file: String,
+        _ consistency: AdminServices.Consistency
     ) throws(CommandError) -> Bool {
         let source = String(decoding: try CommandLineFileIO.readConfiguration(file, as: .gateway), as: UTF8.self)
         let response = try fetchConfiguration(client, from, consistency)
         let revision = response.entityTag.map { $0.filter { $0 != "\"" } } ?? "in force"
         let difference = LineDiff(from: String(decoding: response.body, as: UTF8.self), to: source)
         Terminal.write(
-            DiffFormatter.text(difference.unified(from: "revision \(revision)", to: CommandLineFileIO.displayName(of: file))))
+            DiffFormatter.text(
+                difference.unified(from: "revision \(revision)", to: CommandLineFileIO.displayName(of: file))))
         return difference.isEmpty
     }
 

@@ -36,7 +36,8 @@ enum KeyValueCommands {
     }
 
     static func put(
-        _ client: ClusterAdminClient, _ key: KeyValueKey, _ value: KeyValueInputArgument, _ condition: KeyValueChange.Condition
+        _ client: ClusterAdminClient, _ key: KeyValueKey, _ value: KeyValueInputArgument,
+        _ condition: KeyValueChange.Condition
     ) throws(CommandError) -> ExitCode {
         let bytes =
             switch value {

@@ -43,7 +43,8 @@ enum MemberCommands {
     ) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
         try ConfirmationPrompt.require(
-            for: "Permanently remove \(member.name)", ClientDisruptionWarnings.removingMember(member, from: try client.status()),
+            for: "Permanently remove \(member.name)",
+            ClientDisruptionWarnings.removingMember(member, from: try client.status()),
             isConfirmed: isConfirmed)
         let name = "\(printable(member.name)) (\(member.id))"
         _ = try client.send(.delete("/v1/members/\(member.id)"))

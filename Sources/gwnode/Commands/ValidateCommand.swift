@@ -17,7 +17,8 @@ package enum ValidateCommand {
         var problems: [String] = []
         for file in files {
             do throws(CommandError) {
-                let result = validate(try CommandLineFileIO.readConfiguration(file), file: file) { path throws(CommandError) in
+                let result = validate(try CommandLineFileIO.readConfiguration(file), file: file) {
+                    path throws(CommandError) in
                     try CommandLineFileIO.readConfiguration(path, allowsPipes: false)
                 }
                 for line in result.warnings { Terminal.writeNotice("\(file): \(line)") }

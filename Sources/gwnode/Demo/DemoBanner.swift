@@ -67,7 +67,9 @@ enum DemoBanner {
             let pid = processes.pid(title).map { "pid \($0)" } ?? ""
             table.add([title, pid, "http://\(address)/", details].map { TextTable.Cell($0) })
         }
-        for node in 1...DemoPortsAndPaths.nodeCount { add("gw\(node)", layout.proxy(node), "admin API \(layout.admin(node))") }
+        for node in 1...DemoPortsAndPaths.nodeCount {
+            add("gw\(node)", layout.proxy(node), "admin API \(layout.admin(node))")
+        }
         for number in 1...DemoPortsAndPaths.backendCount { add("b\(number)", layout.backend(number), "sample backend") }
         let lines = table.lines(coloured: false) + ["Logs, files and data: \(layout.directory)"]
         return lines.map { "  \($0)" }.joined(separator: "\n")

@@ -132,7 +132,8 @@ struct DemoProcesses {
     /// process.
     private func externallyStartedPIDs() -> [pid_t] {
         let commands =
-            (1...DemoPortsAndPaths.nodeCount).map(nodeArguments) + (1...DemoPortsAndPaths.backendCount).map(backendArguments)
+            (1...DemoPortsAndPaths.nodeCount).map(nodeArguments)
+            + (1...DemoPortsAndPaths.backendCount).map(backendArguments)
         let childPIDs = Set(children.map(\.process.pid))
         return runningProcesses().filter { pid in
             !childPIDs.contains(pid) && commands.contains(Array(commandLine(of: pid).dropFirst()))

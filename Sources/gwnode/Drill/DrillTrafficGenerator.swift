@@ -93,7 +93,9 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     /// Advances one request without blocking. Returns whether it succeeded, or nil if it is still in flight.
-    private static func advance(_ attempt: inout PendingRequest, _ request: [UInt8], _ fields: borrowing HeaderFieldTable)
+    private static func advance(
+        _ attempt: inout PendingRequest, _ request: [UInt8], _ fields: borrowing HeaderFieldTable
+    )
         -> Bool?
     {
         var awaited = attempt.socket.pollEntry

@@ -40,7 +40,10 @@ final class FailoverDrill {
     /// reaped.
     private var restartedNodes: [ChildProcess] = []
 
-    init(_ client: ClusterAdminClient, _ kind: DrillFaultKind, service: SocketAddress, _ signalHandler: DrillSignalHandler) {
+    init(
+        _ client: ClusterAdminClient, _ kind: DrillFaultKind, service: SocketAddress,
+        _ signalHandler: DrillSignalHandler
+    ) {
         self.client = client
         self.kind = kind
         self.service = service
@@ -132,7 +135,9 @@ final class FailoverDrill {
         case .stop(let node): node.signal(SIGSTOP)
         case .cut(let cut):
             let ports = Set(plan.status.nodes.compactMap { HostPort(parsing: $0.raft)?.port })
-            do throws(NetworkPartitionInjector.PartitionError) { try cut.start(ports) } catch { throw .failed(error.reason) }
+            do throws(NetworkPartitionInjector.PartitionError) { try cut.start(ports) } catch {
+                throw .failed(error.reason)
+            }
             return Instant.now()
         case .transfer: try send(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: nil))))
         }
@@ -189,7 +194,8 @@ final class FailoverDrill {
     }
 
     /// Returns the process to inject the fault into: the leader if it runs on this machine, or else a local voter.
-    static func targetProcess(_ status: StatusDocument, _ kind: DrillFaultKind) throws(CommandError) -> LocalNodeProcess {
+    static func targetProcess(_ status: StatusDocument, _ kind: DrillFaultKind) throws(CommandError) -> LocalNodeProcess
+    {
         let voters = status.nodes.filter { node in
             node.member == .voter && node.alive
                 && (node.id == status.leader || !node.drained && status.isEligible(node))
@@ -215,7 +221,8 @@ final class FailoverDrill {
         }
     }
 
-    private func waitForResponses(of service: SocketAddress, _ probe: DrillTrafficGenerator) throws(FailoverDrillError) {
+    private func waitForResponses(of service: SocketAddress, _ probe: DrillTrafficGenerator) throws(FailoverDrillError)
+    {
         let deadline = Instant.now() + Self.responseTimeout
         var consecutiveResponses = 0
         while consecutiveResponses < 20 {

@@ -27,7 +27,9 @@ package struct FailoverDrillFormatter: Sendable {
         let lost = rounds.reduce(0) { $0 + $1.lost }
         guard !rounds.isEmpty else { return ["no round succeeded"] }
         var lines = ["", "\(count), \(counted(lost, "request")) lost"]
-        for (name, statistic) in [("minimum", \DrillDurationSummary.minimum), ("median", \.median), ("maximum", \.maximum)] {
+        for (name, statistic) in [
+            ("minimum", \DrillDurationSummary.minimum), ("median", \.median), ("maximum", \.maximum),
+        ] {
             let cells = measurements.map { times in
                 DrillDurationSummary(times).map { Self.milliseconds($0[keyPath: statistic]) }
             }

@@ -100,7 +100,9 @@ final class LocalNodeProcess {
     }
 
     private static func nodeFile(_ arguments: ArraySlice<String>) -> String? {
-        guard let invocation = try? CLIInvocation(Array(arguments)), case .run(let path) = invocation else { return nil }
+        guard let invocation = try? CLIInvocation(Array(arguments)), case .run(let path) = invocation else {
+            return nil
+        }
         return path
     }
 

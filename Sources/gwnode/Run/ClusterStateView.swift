@@ -72,7 +72,10 @@ final class SharedClusterStateView: Sendable {
 
 extension NodeReport {
     /// Builds the status report that this node sends to its peers about itself.
-    init(of view: ClusterStateView?, dataPlane: DataPlaneState, renewals: [UInt64] = [], sample: NodeTrafficInterval? = nil) {
+    init(
+        of view: ClusterStateView?, dataPlane: DataPlaneState, renewals: [UInt64] = [],
+        sample: NodeTrafficInterval? = nil
+    ) {
         self.init(
             pid: getpid(), version: gwnodeVersion, role: view.map { NodeRole($0.raft.role) } ?? .follower,
             term: view?.raft.term ?? .zero, commitIndex: view?.raft.commit ?? .zero,
@@ -80,7 +83,8 @@ extension NodeReport {
             fence: view?.fence ?? .lease, guardIdentity: view?.guardIdentity, engine: dataPlane.engine,
             noticeKey: view?.noticeKey ?? ReleaseNoticeSigningKey(first: 0, second: 0),
             activeRequests: dataPlane.activeRequests,
-            movedConnections: view?.movedConnections ?? MigratedConnectionCounts(), rebuiltConnections: view?.rebuiltConnections ?? RebuiltConnectionCounts(),
+            movedConnections: view?.movedConnections ?? MigratedConnectionCounts(),
+            rebuiltConnections: view?.rebuiltConnections ?? RebuiltConnectionCounts(),
             ejected: dataPlane.ejectedBackends(at: .now()),
             queues: dataPlane.queues, renewals: renewals,
             problems: dataPlane.problems, sample: sample)

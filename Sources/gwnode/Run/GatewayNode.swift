@@ -45,7 +45,8 @@ final class GatewayNode: Sendable {
     /// Starts all components, taking over from `oldProcess` if this is an upgrade. Errors are thrown with a one-line
     /// message.
     init(
-        _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, oldProcess: UpgradePredecessorProcess?
+        _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?,
+        oldProcess: UpgradePredecessorProcess?
     ) throws(StartupError) {
         configPath = path
         programPath = installedPath() ?? ""
@@ -68,7 +69,8 @@ final class GatewayNode: Sendable {
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in
             try WorkerPool(proxy, table: dataPlane.emptyTable())
         }
-        let localOffer = UpgradeOffer(configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)
+        let localOffer = UpgradeOffer(
+            configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)
         let inherited = try oldProcess?.takeOver(configuration, localOffer, version: gwnodeVersion)
         workers.inherit(inherited?.listeners ?? [:])
         let raft = try Self.makeRaft(configuration, inheriting: inherited?.raft)
@@ -88,7 +90,9 @@ final class GatewayNode: Sendable {
         let setGuardPeers = (virtualIP as? GuardVirtualIPController)?.setNoticePeers
         let prober = try Self.makeProber(dataPlane, events)
         let names = try StartupError.wrap { () throws(SystemError) in
-            try DNSResolverThread(DNSConfigurationSources(servers: configuration.nameServers)) { events.post(.perform {}) }
+            try DNSResolverThread(DNSConfigurationSources(servers: configuration.nameServers)) {
+                events.post(.perform {})
+            }
         }
 
         self.configuration = configuration

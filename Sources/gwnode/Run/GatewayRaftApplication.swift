@@ -59,7 +59,8 @@ final class GatewayRaftApplication: RaftApplication {
     private let tokenKeys: JWKSFetcher
 
     init(
-        on node: RaftNode<GatewayRaftApplication>, virtualIP: any VirtualIPController, noticeKey: ReleaseNoticeSigningKey,
+        on node: RaftNode<GatewayRaftApplication>, virtualIP: any VirtualIPController,
+        noticeKey: ReleaseNoticeSigningKey,
         view: SharedClusterStateView,
         reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
@@ -305,7 +306,9 @@ final class GatewayRaftApplication: RaftApplication {
         }
     }
 
-    func didReceive(hostConnection: Int32, _ word: UInt64) { mover.workers.servePeer(on: hostConnection, listener: word) }
+    func didReceive(hostConnection: Int32, _ word: UInt64) {
+        mover.workers.servePeer(on: hostConnection, listener: word)
+    }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) {
         needsLease = virtualIP.canHoldAddresses && !addresses.isEmpty
@@ -313,7 +316,9 @@ final class GatewayRaftApplication: RaftApplication {
         migration?.serve(addresses: addresses, ports: ports)
     }
 
-    func setHold(_ hold: IngressBlockLevel, for addresses: Set<IPAddress>) { virtualIP.blockIngress(hold, for: addresses) }
+    func setHold(_ hold: IngressBlockLevel, for addresses: Set<IPAddress>) {
+        virtualIP.blockIngress(hold, for: addresses)
+    }
 
     /// Leaves the virtual addresses in place for the new process of an upgrade.
     func leaveAddressesToNewProcess() { virtualIP.detachForUpgrade() }

@@ -37,7 +37,8 @@ enum RunCommand {
     /// Runs the node until it stops.
     ///
     /// - Parameter oldProcess: The process to take over from, or nil for a fresh start.
-    private static func run(_ path: String, in oldProcess: UpgradePredecessorProcess?) throws(StartupError) -> ExitCode {
+    private static func run(_ path: String, in oldProcess: UpgradePredecessorProcess?) throws(StartupError) -> ExitCode
+    {
         // nohup(1) sets SIGHUP to be ignored, and an ignored signal is never delivered. Restore the default so that
         // reloading still works.
         signal(SIGHUP, SIG_DFL)

@@ -49,6 +49,7 @@ struct SeedConfiguration: Sendable {
         _ source: String, _ configuration: GatewayConfiguration, author: String
     ) -> ConfigurationChange {
         ConfigurationChange(
-            source: source, configuration: configuration, expectedRevision: ConfigurationRevision.none, author: author, at: .now())
+            source: source, configuration: configuration, expectedRevision: ConfigurationRevision.none, author: author,
+            at: .now())
     }
 }

@@ -46,6 +46,7 @@ extension TestCluster {
     ) throws -> NodeStorage<PosixFileSystem> {
         let owner = NodeStorage<PosixFileSystem>.Owner(
             cluster: "test", node: NodeID(UInt64(id)), newIncarnation: 1, created: "now")
-        return try NodeStorage.open("\(directory)/data/gw\(id)", disk: PosixFileSystem(), owner: owner, into: &recovered)
+        return try NodeStorage.open(
+            "\(directory)/data/gw\(id)", disk: PosixFileSystem(), owner: owner, into: &recovered)
     }
 }

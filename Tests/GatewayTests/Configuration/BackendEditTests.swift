@@ -83,8 +83,12 @@ import Testing
     }
 
     @Test func redundantEditChangesNothing() throws {
-        #expect(try BackendConfigurationEdit.put(Self.key("10.0.0.1:80"), weight: nil).applied(to: Self.file(Self.lines)) == nil)
-        #expect(try BackendConfigurationEdit.put(Self.key("10.0.0.2:80"), weight: 5).applied(to: Self.file(Self.lines)) == nil)
+        #expect(
+            try BackendConfigurationEdit.put(Self.key("10.0.0.1:80"), weight: nil).applied(to: Self.file(Self.lines))
+                == nil)
+        #expect(
+            try BackendConfigurationEdit.put(Self.key("10.0.0.2:80"), weight: 5).applied(to: Self.file(Self.lines))
+                == nil)
     }
 
     @Test func unknownNameErrorListsKnownNames() {
@@ -93,10 +97,14 @@ import Testing
             try BackendConfigurationEdit.remove(Self.key("10.0.0.1:80", upstream: "aqp")).applied(to: text)
         }
         let unknown = Self.key("10.0.0.9:80")
-        #expect(throws: BackendConfigurationEdit.EditError.unknownBackend(unknown, known: ["10.0.0.1:80", "10.0.0.2:80"])) {
+        #expect(
+            throws: BackendConfigurationEdit.EditError.unknownBackend(unknown, known: ["10.0.0.1:80", "10.0.0.2:80"])
+        ) {
             try BackendConfigurationEdit.remove(unknown).applied(to: text)
         }
-        #expect(throws: BackendConfigurationEdit.EditError.unreadable) { try BackendConfigurationEdit.remove(unknown).applied(to: "{") }
+        #expect(throws: BackendConfigurationEdit.EditError.unreadable) {
+            try BackendConfigurationEdit.remove(unknown).applied(to: "{")
+        }
     }
 
     /// After any sequence of additions and removals, the text is a valid file with exactly the expected backends.

@@ -52,7 +52,8 @@ import Testing
         #expect(throws: TestSocket.TransferError.reset) { try client.readMessage() }
     }
 
-    @Test(arguments: EngineHarness.engines) func abortsStalledResponseWhenClientDisconnects(engine: IOEngineKind) throws {
+    @Test(arguments: EngineHarness.engines) func abortsStalledResponseWhenClientDisconnects(engine: IOEngineKind) throws
+    {
         let options = Self.options(engine)
         let backend = try Self.silentBackend(
             first: "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
@@ -75,7 +76,8 @@ import Testing
             }
         }
         var configuration = TestGateway.configuration([backend.address])
-        configuration.upstreams[0].limits = UpstreamConcurrencyLimits(requests: 1, queue: 10, queueTimeout: .seconds(20))
+        configuration.upstreams[0].limits = UpstreamConcurrencyLimits(
+            requests: 1, queue: 10, queueTimeout: .seconds(20))
         let gateway = try TestGateway(configuration, options: log.options)
         let (first, second, third) = (try gateway.connect(), try gateway.connect(), try gateway.connect())
         try first.send("GET /wait HTTP/1.1\r\nHost: test\r\n\r\n")

@@ -11,7 +11,9 @@ import Testing
 @Suite struct ConcurrencyLimitFlowTests {
     private static let ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
-    private func gateway(_ backends: [TestBackend], _ limits: UpstreamConcurrencyLimits, workers: Int = 1) throws -> TestGateway {
+    private func gateway(_ backends: [TestBackend], _ limits: UpstreamConcurrencyLimits, workers: Int = 1) throws
+        -> TestGateway
+    {
         var configuration = TestGateway.configuration(backends.map(\.address))
         configuration.upstreams[0].limits = limits
         return try TestGateway(configuration, options: DataPlaneOptions(workers: workers, limits: TestGateway.limits))
@@ -28,7 +30,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [UpstreamConcurrencyLimits(requests: 2, queue: 1), UpstreamConcurrencyLimits(requestsPerBackend: 2, queue: 1)])
+    @Test(arguments: [
+        UpstreamConcurrencyLimits(requests: 2, queue: 1), UpstreamConcurrencyLimits(requestsPerBackend: 2, queue: 1),
+    ])
     func queuesAtTheLimitAndRejectsWhenQueueIsFull(limits: UpstreamConcurrencyLimits) throws {
         var limits = limits
         limits.queueTimeout = .seconds(60)
@@ -112,7 +116,8 @@ import Testing
             }
         }
         let gateway = try gateway(
-            backends, UpstreamConcurrencyLimits(requests: 3, requestsPerBackend: 2, queueTimeout: .seconds(60)), workers: 2)
+            backends, UpstreamConcurrencyLimits(requests: 3, requestsPerBackend: 2, queueTimeout: .seconds(60)),
+            workers: 2)
         let threads = try (0..<12).map { _ in
             let client = try gateway.connect()
             return try Thread(name: "client") {

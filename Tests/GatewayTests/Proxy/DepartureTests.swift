@@ -60,7 +60,8 @@ import VirtualIP
     }
 
     private func tlsGateway(_ backend: TestBackend, lastRequests: Nanoseconds) throws -> TestGateway {
-        let options = DataPlaneOptions(limits: TestGateway.limits, timings: DataPlaneTimings(drainAdmission: lastRequests))
+        let options = DataPlaneOptions(
+            limits: TestGateway.limits, timings: DataPlaneTimings(drainAdmission: lastRequests))
         return try TestGateway(TestGateway.configuration([backend.address]), options: options, pki: TestPKI())
     }
 

@@ -24,7 +24,8 @@ import Testing
     ) throws -> TestGateway {
         let gateway = try TestGateway(configuration, options: options)
         var settingsMap = ListenerSettingsMap()
-        settingsMap.set(ListenerSettings(tlsServer: try gateway.pki?.server(), proxyProtocolSources: [proxies]), port: 0)
+        settingsMap.set(
+            ListenerSettings(tlsServer: try gateway.pki?.server(), proxyProtocolSources: [proxies]), port: 0)
         gateway.pool.setSettings(settingsMap)
         // Settings apply only to later connections. Once the workers reject this probe, they have the new settings.
         #expect(

@@ -12,7 +12,8 @@ import Testing
     @Test func removedListenerRefusesAtOnceAndItsIdleConnectionsClose() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(
-            TestGateway.configuration([backend.address]), options: DataPlaneOptions(workers: 2, limits: TestGateway.limits),
+            TestGateway.configuration([backend.address]),
+            options: DataPlaneOptions(workers: 2, limits: TestGateway.limits),
             at: freeAddress())
         let client = try gateway.connect()
         #expect(try client.get().text == "one")

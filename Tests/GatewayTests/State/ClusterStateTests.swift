@@ -55,7 +55,9 @@ private func configured() -> ClusterState {
             state.apply(configure("late", expected: ConfigurationRevision.none))
                 == .refused(.revisionConflict(expected: .none, current: ConfigurationRevision(1))))
         #expect(state == before)
-        #expect(state.apply(configure("right", expected: ConfigurationRevision(1))) == .configured(ConfigurationRevision(2)))
+        #expect(
+            state.apply(configure("right", expected: ConfigurationRevision(1))) == .configured(ConfigurationRevision(2))
+        )
     }
 
     @Test func retainedBackendsKeepModeAndHealth() {

@@ -36,7 +36,8 @@ private struct RandomCommandGenerator {
                     source: String(repeating: String(repeating: "x", count: 100), count: Int(random.below(4000))),
                     backends: backends,
                     virtualAddresses: [],
-                    expectedRevision: random.below(2) == 0 ? nil : ConfigurationRevision(UInt64(random.below(3)) + revision.number),
+                    expectedRevision: random.below(2) == 0
+                        ? nil : ConfigurationRevision(UInt64(random.below(3)) + revision.number),
                     author: "eva", at: timestamp))
         case 1:
             let mode = BackendAdminMode.allCases[Int(random.below(3))]

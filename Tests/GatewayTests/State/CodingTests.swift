@@ -49,7 +49,8 @@ private let commands: [ClusterStateCommand] = [
     .changeLoan(VirtualIPLoanChange(IPAddress("192.0.2.1")!, from: nil, to: .lent(NodeID(3)), term: Term(4))),
     .changeLoan(
         VirtualIPLoanChange(
-            IPAddress("2001:db8::1")!, from: VirtualIPLoan(NodeID(2), isRecalled: true, allowsLongGrants: true, number: 9),
+            IPAddress("2001:db8::1")!,
+            from: VirtualIPLoan(NodeID(2), isRecalled: true, allowsLongGrants: true, number: 9),
             to: .short,
             term: Term(4))),
 ]

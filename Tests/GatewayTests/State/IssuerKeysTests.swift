@@ -34,14 +34,16 @@ import Testing
     @Test func leaderProposesOnlyChangesAndRefreshes() {
         let state = Self.state(["a": (Self.keys("1"), Self.now)]).issuerKeys
         func change(_ url: String, _ keys: JWKS, read hours: Double) -> JWTIssuerKeysChange? {
-            state.nextChange(to: [url: ReplicatedJWTIssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
+            state.nextChange(
+                to: [url: ReplicatedJWTIssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
         }
         #expect(change("a", Self.keys("1"), read: 0.5) == nil)
         #expect(change("a", Self.keys("1"), read: 1)?.at == Self.after(1), "the others have to know that they count")
         #expect(change("a", Self.keys("2"), read: 0.1)?.keys == Self.keys("2"))
         #expect(change("a", Self.keys("2"), read: -0.1) == nil, "a former leader knows less")
         #expect(change("b", Self.keys("1"), read: 0)?.url == "b")
-        let late = state.nextChange(to: ["a": ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.after(24))
+        let late = state.nextChange(
+            to: ["a": ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.after(24))
         #expect(late == JWTIssuerKeysChange(url: "a", keys: nil, at: Self.after(24)), "they count for a day")
     }
 
@@ -55,7 +57,8 @@ import Testing
             return
         }
         #expect(
-            state.issuerKeys.nextChange(to: ["more": ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.now)
+            state.issuerKeys.nextChange(
+                to: ["more": ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.now)
                 == nil)
         #expect(state.apply(.changeIssuerKeys(JWTIssuerKeysChange(url: "0", keys: nil, at: Self.now))) == .applied)
         #expect(state.apply(.changeIssuerKeys(more)) == .applied)
@@ -64,11 +67,13 @@ import Testing
     @Test func commandsSnapshotsAndMessagesRoundTrip() throws {
         let state = Self.state(["a": (Self.keys("1"), Self.now), "b": (Self.keys("2"), Self.now)])
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        let command = ClusterStateCommand.changeIssuerKeys(JWTIssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
+        let command = ClusterStateCommand.changeIssuerKeys(
+            JWTIssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
         #expect(command.requiredLevel == .second)
         #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
         let messages: [JWKSMessage] = [
-            .request(url: "a"), .response(url: "a", ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
+            .request(url: "a"),
+            .response(url: "a", ReplicatedJWTIssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
             .response(url: "a", nil, .failed),
         ]
         for message in messages {

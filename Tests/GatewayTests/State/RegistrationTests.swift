@@ -120,7 +120,8 @@ extension ClusterState {
         var state = ClusterState()
         _ = state.register("b", registration("10.0.0.9:80", weight: 3))
         _ = state.register("a", registration("10.0.0.10:80"))
-        let other = BackendRegistrationChange(key: key("x", "gone"), registration: registration("10.0.0.7:80"), at: timestamp)
+        let other = BackendRegistrationChange(
+            key: key("x", "gone"), registration: registration("10.0.0.7:80"), at: timestamp)
         _ = state.apply(.register(other))
         let joined = Sample.configuration.merged(with: [.registrations(state.registrations)])
         #expect(
@@ -219,7 +220,9 @@ extension ClusterState {
         renewals.record(1, now: start + .seconds(1))
         #expect(renewals.serials(at: start + .seconds(2)) == [1, 2])
         #expect(renewals.serials(at: start + .seconds(2) + .milliseconds(1)) == [1])
-        for serial in 0..<UInt64(2 * BackendRegistrations.Limit.count) { renewals.record(serial, now: start + .seconds(2)) }
+        for serial in 0..<UInt64(2 * BackendRegistrations.Limit.count) {
+            renewals.record(serial, now: start + .seconds(2))
+        }
         #expect(renewals.serials(at: start + .seconds(2)).count == BackendRegistrations.Limit.count)
     }
 }

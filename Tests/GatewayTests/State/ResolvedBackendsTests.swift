@@ -16,7 +16,9 @@ private func backend(_ address: String) -> BackendKey {
 private func endpoints(_ addresses: String...) -> [DNSEndpoint] { addresses.map { DNSEndpoint(SocketAddress($0)!) } }
 
 extension ClusterState {
-    fileprivate mutating func resolve(_ endpoints: [DNSEndpoint], of key: BackendDNSNameKey = app) -> StateCommandOutcome {
+    fileprivate mutating func resolve(_ endpoints: [DNSEndpoint], of key: BackendDNSNameKey = app)
+        -> StateCommandOutcome
+    {
         apply(.changeResolvedBackends(ResolvedBackendsChange([.init(key, endpoints)], at: timestamp)))
     }
 
@@ -61,7 +63,8 @@ extension ClusterState {
         let registration = BackendRegistration(address: SocketAddress("10.0.0.3:80")!, weight: 1, timeToLiveSeconds: 10)
         let key = BackendRegistrationKey(upstream: "app", id: "three")
         #expect(
-            state.apply(.register(BackendRegistrationChange(key: key, registration: registration, at: timestamp))) == .applied)
+            state.apply(.register(BackendRegistrationChange(key: key, registration: registration, at: timestamp)))
+                == .applied)
         #expect(state.resolve([]) == .applied)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"])
         _ = state.resolve(endpoints("10.0.0.3:80"))

@@ -9,7 +9,8 @@ import Testing
 
     private func decision(_ desired: Int, of upstream: String = "app", replaces: UInt64) -> ClusterStateCommand {
         .decideScaling(
-            ScalingDecisionCommand(upstream: upstream, desired: desired, replaces: replaces, term: Term(3), at: timestamp))
+            ScalingDecisionCommand(
+                upstream: upstream, desired: desired, replaces: replaces, term: Term(3), at: timestamp))
     }
 
     private func acknowledgement(_ number: UInt64, _ upstream: String = "app") -> ClusterStateCommand {
@@ -27,7 +28,8 @@ import Testing
         #expect(state.apply(decision(5, replaces: 1)) == .unchanged)
         #expect(state.apply(decision(2, of: "other", replaces: 0)) == .applied)
         #expect(state.apply(decision(6, replaces: 1)) == .applied)
-        #expect(state.scaling.entries["app"] == ScalingDecisionRecord(desired: 6, number: 3, term: Term(3), at: timestamp))
+        #expect(
+            state.scaling.entries["app"] == ScalingDecisionRecord(desired: 6, number: 3, term: Term(3), at: timestamp))
         #expect(state.journal.entries.map(\.event.kind) == Array(repeating: "scaling-decided", count: 3))
     }
 

@@ -41,7 +41,8 @@ import Testing
         for id in UInt64(1)...4 {
             let record = MemberRecord(
                 id: NodeID(id), name: "gw\(id)", raft: "10.0.0.\(id):8101", admin: "10.0.0.\(id):8091", version: "")
-            _ = state.apply(.cluster(.changeMember(MemberChangeCommand(.add(record, votes: true), author: "", at: .now()))))
+            _ = state.apply(
+                .cluster(.changeMember(MemberChangeCommand(.add(record, votes: true), author: "", at: .now()))))
         }
         for id in [UInt64(3), 5] {
             _ = state.apply(.cluster(.changeMember(MemberChangeCommand(.remove(NodeID(id)), author: "", at: .now()))))
@@ -60,7 +61,8 @@ import Testing
     @Test func soleSurvivorIsPromotedAndRemovesOthers() {
         var state = ReplicatedState()
         let record = MemberRecord(id: NodeID(4), name: "gw4", raft: "10.0.0.4:1", admin: "10.0.0.4:2", version: "")
-        _ = state.apply(.cluster(.changeMember(MemberChangeCommand(.add(record, votes: false), author: "", at: .now()))))
+        _ = state.apply(
+            .cluster(.changeMember(MemberChangeCommand(.add(record, votes: false), author: "", at: .now()))))
         let membership = Membership(voters: [NodeID(1), NodeID(2)], learners: [NodeID(4)])
         let commands = state.commands(leaving: NodeID(4), of: membership, at: .now())
         let requests = commands.compactMap { command -> MemberChangeCommand.Request? in

@@ -67,7 +67,9 @@ import Testing
             sessions[hour] = ticket
             for (issued, session) in sessions {
                 let keysSince = rotations.count { $0 > issued }
-                #expect(try connect(client, server, session).isResumed == (keysSince < ReplicatedSessionTicketKeys.Limit.keys))
+                #expect(
+                    try connect(client, server, session).isResumed
+                        == (keysSince < ReplicatedSessionTicketKeys.Limit.keys))
             }
         }
         #expect(rotations == [0, 8, 16, 24, 32, 40])

@@ -52,7 +52,8 @@ import Testing
         var cluster = CoreCluster()
         cluster.elect(1)
         let before = cluster[2].nextDeadline
-        cluster[2].handleLeaderRelease(Term(cluster[1].term.number - 1), by: NodeID(1), processGone: true, at: cluster.now)
+        cluster[2].handleLeaderRelease(
+            Term(cluster[1].term.number - 1), by: NodeID(1), processGone: true, at: cluster.now)
         cluster[2].handleLeaderRelease(cluster[1].term, by: NodeID(3), processGone: false, at: cluster.now)
         #expect(cluster[2].nextDeadline == before && cluster[2].role == .follower)
     }

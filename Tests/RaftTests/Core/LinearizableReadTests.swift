@@ -93,7 +93,9 @@ import Testing
     @Test func withoutALeaderAReadFails() {
         var cluster = CoreCluster()
         let read = cluster.read(at: 1)
-        #expect(cluster.nodes[NodeID(1)]!.failedReads == [FailedLinearizableRead(id: read, reason: .notLeader(leader: nil))])
+        #expect(
+            cluster.nodes[NodeID(1)]!.failedReads == [FailedLinearizableRead(id: read, reason: .notLeader(leader: nil))]
+        )
     }
 
     @Test func tooManyReadsAreRefused() {

@@ -6,11 +6,14 @@ struct HostTurnSchedulerTests {
     private let now = Instant(nanoseconds: 1_000_000_000)
     private let deadline = Instant(nanoseconds: 1_040_000_000)
 
-    private func lease(until end: Instant) -> LeaderLease { LeaderLease(term: Term(3), validUntil: end, claimableFrom: .zero) }
+    private func lease(until end: Instant) -> LeaderLease {
+        LeaderLease(term: Term(3), validUntil: end, claimableFrom: .zero)
+    }
 
     private func makeScheduler(isIdle: Bool = true) -> RaftApplicationTurnScheduler {
         var scheduler = RaftApplicationTurnScheduler()
-        scheduler.recordTurn(lease(until: deadline), 4, RaftApplicationTurnResult(deadline: deadline, isIdle: isIdle), at: now)
+        scheduler.recordTurn(
+            lease(until: deadline), 4, RaftApplicationTurnResult(deadline: deadline, isIdle: isIdle), at: now)
         return scheduler
     }
 

@@ -63,7 +63,9 @@ import Testing
         func wait(for line: String) -> Bool { waiter.wait(seconds: 20) { all.contains(line) } }
     }
 
-    private func makeThread<D: RaftFileSystem>(on disk: D, _ completions: CompletionRecorder) throws -> RaftDiskWriter<D> {
+    private func makeThread<D: RaftFileSystem>(on disk: D, _ completions: CompletionRecorder) throws -> RaftDiskWriter<
+        D
+    > {
         var recovered = NodeStorage<D>.Recovered()
         let owner = NodeStorage<D>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         let storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)

@@ -37,7 +37,8 @@ import Testing
         let first = try #require(recordStart(1, on: disk).newest)
         var history = NodeStartHistory()
         for mark in 2...UInt64(NodeStartHistory.maxMarks + 5) { history = try recordStart(mark, on: disk) }
-        #expect(history.marks.count == NodeStartHistory.maxMarks && history.count == UInt64(NodeStartHistory.maxMarks + 5))
+        #expect(
+            history.marks.count == NodeStartHistory.maxMarks && history.count == UInt64(NodeStartHistory.maxMarks + 5))
         #expect(history.contains(first) && history.contains(.init(number: 1, mark: 999)))
         #expect(!history.contains(.init(number: history.count, mark: 999)))
         #expect(!history.contains(.init(number: history.count + 1, mark: 1)))

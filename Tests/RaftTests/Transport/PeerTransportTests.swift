@@ -17,7 +17,8 @@ struct PeerTransportTests {
         var events: [PeerTransport.Event] = []
 
         init(
-            _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil, registry: PeerIncarnationFile = PeerIncarnationFile(),
+            _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil,
+            registry: PeerIncarnationFile = PeerIncarnationFile(),
             certificate: NodeCertificate? = nil, starts: NodeStartHistory = NodeStartHistory(),
             peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(),
             at address: SocketAddress = freeAddress()

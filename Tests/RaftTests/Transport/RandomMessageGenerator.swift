@@ -47,7 +47,9 @@ struct RandomMessageGenerator {
     private mutating func proposal() -> ProposalID {
         ProposalID(node: node(), boot: random.next(), sequence: random.next())
     }
-    private mutating func read() -> LinearizableReadID { LinearizableReadID(boot: random.next(), sequence: random.next()) }
+    private mutating func read() -> LinearizableReadID {
+        LinearizableReadID(boot: random.next(), sequence: random.next())
+    }
     private mutating func stamp() -> HeartbeatStamp {
         HeartbeatStamp(round: number(), sentAt: Instant(nanoseconds: number()))
     }
@@ -59,7 +61,8 @@ struct RandomMessageGenerator {
         (0..<random.next() % 4).map { _ in LendableResourceID(high: random.next(), low: random.next()) }
     }
     private mutating func grant() -> LoanGrantToFollower? {
-        randomBool() ? LoanGrantToFollower(echo: borrowerStamp(), resources: resources(), isLongGrant: randomBool()) : nil
+        randomBool()
+            ? LoanGrantToFollower(echo: borrowerStamp(), resources: resources(), isLongGrant: randomBool()) : nil
     }
     private mutating func borrowerReport() -> LoanStatusReport? {
         guard randomBool() else { return nil }

@@ -91,7 +91,8 @@ struct UnauthenticatedConnectionTests {
 
     private func makePeerStarts(of history: NodeStartHistory, holding index: UInt64 = 0) -> PeerStartHistoryFile {
         var peerStarts = PeerStartHistoryFile()
-        _ = peerStarts.register(NodeID(2), incarnation: 2, NodeStartHistoryMessage(history: history, last: LogIndex(index)))
+        _ = peerStarts.register(
+            NodeID(2), incarnation: 2, NodeStartHistoryMessage(history: history, last: LogIndex(index)))
         _ = peerStarts.recordCommit(NodeID(2), through: LogIndex(index))
         return peerStarts
     }
@@ -123,7 +124,8 @@ struct UnauthenticatedConnectionTests {
     @Test("a program of the first release says nothing of its starts, and is let in as before")
     func peerWithoutAStartHistoryIsAccepted() throws {
         let one = try TransportNode(
-            1, registry: PeerIncarnationFile([NodeID(2): 2]), peerStarts: makePeerStarts(of: NodeStartHistory(marks: [1, 2])))
+            1, registry: PeerIncarnationFile([NodeID(2): 2]),
+            peerStarts: makePeerStarts(of: NodeStartHistory(marks: [1, 2])))
         #expect(try connects(one, TransportNode(2)))
     }
 

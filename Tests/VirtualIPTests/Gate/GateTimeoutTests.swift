@@ -15,15 +15,19 @@ import VirtualIP
     }
 
     @Test(arguments: [(1000, 4), (300, 7), (250, 8)]) func aPermitLastsTwoTicks(hertz: UInt64, milliseconds: UInt64) {
-        #expect(NftablesGateTimeout(tick: Nanoseconds(1_000_000_000 / hertz)).permitDuration == .milliseconds(milliseconds))
+        #expect(
+            NftablesGateTimeout(tick: Nanoseconds(1_000_000_000 / hertz)).permitDuration == .milliseconds(milliseconds))
     }
 
-    @Test func aCoarseClockHasNoPermits() { #expect(NftablesGateTimeout(tick: .milliseconds(10)).permitDuration == nil) }
+    @Test func aCoarseClockHasNoPermits() {
+        #expect(NftablesGateTimeout(tick: .milliseconds(10)).permitDuration == nil)
+    }
 
     /// The gate may close early by one tick, plus the tolerance for submitting the update, plus the truncation to whole
     /// milliseconds.
     @Test func computesHowEarlyTheGateMayClose() {
-        #expect(NftablesGateTimeout(tick: .milliseconds(4), tolerance: .milliseconds(1)).maxEarlyClose == .milliseconds(6))
+        #expect(
+            NftablesGateTimeout(tick: .milliseconds(4), tolerance: .milliseconds(1)).maxEarlyClose == .milliseconds(6))
         #expect(NftablesGateTimeout(tick: .milliseconds(10), tolerance: .milliseconds(1)).maxEarlyClose == nil)
     }
 

@@ -29,7 +29,8 @@ private let ipv6 = IPAddress("fd00::100")!
                 sequence: 0, fence: .guard, held: [], holdsUntil: .zero, ingressBlock: .newConnections)),
         .refused(message: "there is no interface x", hint: "see `ip link`"),
         .handshake(protocolVersion: MessageToVirtualIPGuard.version, version: "1.2.3"),
-        .problems([VirtualIPProblem(ipv4, .refused, "no"), VirtualIPProblem(ipv6, .heldElsewhere, "02:00:00:00:00:09")]),
+        .problems([VirtualIPProblem(ipv4, .refused, "no"), VirtualIPProblem(ipv6, .heldElsewhere, "02:00:00:00:00:09")]
+        ),
     ]
 
     @Test func commandsAndReportsRoundTrip() throws {
@@ -46,12 +47,16 @@ private let ipv6 = IPAddress("fd00::100")!
     @Test func truncatedMessagesAreRejected() {
         for bytes in commands.map({ $0.encoded() }) {
             for length in 0..<bytes.count {
-                #expect(throws: BinaryDecodingError.self) { try MessageToVirtualIPGuard(decoding: Array(bytes.prefix(length))) }
+                #expect(throws: BinaryDecodingError.self) {
+                    try MessageToVirtualIPGuard(decoding: Array(bytes.prefix(length)))
+                }
             }
         }
         for bytes in reports.map({ $0.encoded() }) {
             for length in 0..<bytes.count {
-                #expect(throws: BinaryDecodingError.self) { try MessageFromVirtualIPGuard(decoding: Array(bytes.prefix(length))) }
+                #expect(throws: BinaryDecodingError.self) {
+                    try MessageFromVirtualIPGuard(decoding: Array(bytes.prefix(length)))
+                }
             }
         }
     }

@@ -60,7 +60,8 @@ private func call(_ verb: VirtualIPHookCall.Verb, _ epoch: UInt64) -> VirtualIPH
     }
 
     @Test(
-        "a status that fails or hangs tells nothing", arguments: [VirtualIPHookOutcome.exited(status: 2), .killed, .notStarted])
+        "a status that fails or hangs tells nothing",
+        arguments: [VirtualIPHookOutcome.exited(status: 2), .killed, .notStarted])
     func failedStatusCallChangesNothing(_ outcome: VirtualIPHookOutcome) {
         var machine = Self.claimed()
         _ = machine.nextAction(at: at(1))
@@ -136,7 +137,9 @@ private func call(_ verb: VirtualIPHookCall.Verb, _ epoch: UInt64) -> VirtualIPH
                 machine.setWantedTerm(wanted)
             case 1:
                 if let call = running {
-                    let outcomes: [VirtualIPHookOutcome] = [.exited(status: 0), .exited(status: 1), .killed, .notStarted]
+                    let outcomes: [VirtualIPHookOutcome] = [
+                        .exited(status: 0), .exited(status: 1), .killed, .notStarted,
+                    ]
                     let outcome = outcomes[Int(random.next(below: 4))]
                     _ = machine.handleExit(outcome, at: now)
                     running = nil

@@ -30,7 +30,8 @@ private let (local, first, second) = (NodeID(1), NodeID(2), NodeID(3))
         raft.lease = LeaderLease(term: Term(3), validUntil: now + .milliseconds(40), claimableFrom: .zero)
         (raft.lending.hasAppliedEarlierTerms, raft.lending.hasReplayed) = (true, true)
         raft.peers = [
-            PeerReplicationStatus(id: first, matched: .zero, lastContact: now, isReceivingSnapshot: false, acceptsLoans: true)
+            PeerReplicationStatus(
+                id: first, matched: .zero, lastContact: now, isReceivingSnapshot: false, acceptsLoans: true)
         ]
         return raft
     }

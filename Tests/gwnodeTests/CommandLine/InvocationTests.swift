@@ -148,14 +148,19 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ("config diff", .compareRevisions(defaultOptions, from: nil, to: nil, .linearizable, exitCode: false)),
         (
             "config diff --from 2 --to=4",
-            .compareRevisions(defaultOptions, from: ConfigurationRevision(2), to: ConfigurationRevision(4), .linearizable, exitCode: false)
+            .compareRevisions(
+                defaultOptions, from: ConfigurationRevision(2), to: ConfigurationRevision(4), .linearizable,
+                exitCode: false)
         ),
         (
             "config diff g.json5 --stale --exit-code",
             .compareFile(defaultOptions, from: nil, file: "g.json5", .stale, exitCode: true)
         ),
         ("config rollback", .rollBack(defaultOptions, to: nil, ifRevision: nil)),
-        ("config rollback 3 --if-revision 5", .rollBack(defaultOptions, to: ConfigurationRevision(3), ifRevision: ConfigurationRevision(5))),
+        (
+            "config rollback 3 --if-revision 5",
+            .rollBack(defaultOptions, to: ConfigurationRevision(3), ifRevision: ConfigurationRevision(5))
+        ),
         ("events --follow", .events(defaultOptions, .table, .linearizable, follow: true)),
         (
             "config apply g.json5 --if-revision 4",

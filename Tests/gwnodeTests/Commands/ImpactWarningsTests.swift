@@ -13,13 +13,15 @@ import gwnode
             ClientDisruptionWarnings.removingBackend(first, from: ["app"], in: status)
                 == ["app has no other active backend: its clients will get 503"])
         #expect(ClientDisruptionWarnings.removingBackend(first, from: ["other"], in: status) == [])
-        #expect(ClientDisruptionWarnings.removingBackend(second, from: ["app"], in: status) == [], "it takes none anyway")
+        #expect(
+            ClientDisruptionWarnings.removingBackend(second, from: ["app"], in: status) == [], "it takes none anyway")
     }
 
     @Test func warnsWhenRemovingVoterLeavesNoFaultTolerance() throws {
         var status = try SampleStatus.healthy()
         #expect(
-            ClientDisruptionWarnings.removingMember(status.nodes[2], from: status).first?.hasPrefix("2 voters remain (gw1, gw2)")
+            ClientDisruptionWarnings.removingMember(status.nodes[2], from: status).first?.hasPrefix(
+                "2 voters remain (gw1, gw2)")
                 == true)
         var fourth = status.nodes[2]
         fourth.id = 4

@@ -117,7 +117,9 @@ import gwnode
         for (severity, code) in [
             (ClusterProblem.Severity.warning, ExitCode.success), (.degraded, .failure), (.outage, .failure),
         ] {
-            status.problems = [ProblemDocument(ClusterProblem("disk", severity, summary: "full", effect: "none", since: time))]
+            status.problems = [
+                ProblemDocument(ClusterProblem("disk", severity, summary: "full", effect: "none", since: time))
+            ]
             #expect(ClusterHealth(status).exitCode == code && ClusterHealth(status).line == "full")
         }
     }

@@ -35,7 +35,8 @@ extension AdminHandler {
     /// Edits the source text of the active configuration. `expected` lists the revisions that the client allows to be
     /// active. If it is nil, the edit is retried after a revision conflict instead of failing.
     func edit(
-        _ edit: ConfigurationEdit, expected: [ConfigurationRevision]?, author: String, attemptsLeft: Int = maxEditAttempts,
+        _ edit: ConfigurationEdit, expected: [ConfigurationRevision]?, author: String,
+        attemptsLeft: Int = maxEditAttempts,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.readState(.linearizable) { [self] result in

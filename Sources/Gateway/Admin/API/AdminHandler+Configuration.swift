@@ -12,7 +12,8 @@ extension AdminHandler {
         return response
     }
 
-    static func diff(from: ConfigurationRevision?, to: ConfigurationRevision?, in state: ClusterState) -> AdminResponse {
+    static func diff(from: ConfigurationRevision?, to: ConfigurationRevision?, in state: ClusterState) -> AdminResponse
+    {
         guard let from = from ?? state.history.last?.revision else { return noEarlierRevision }
         guard let old = state.configuration(at: from) else { return revisionNotFound(from, in: state) }
         guard let new = state.configuration(at: to ?? state.revision) else { return revisionNotFound(to, in: state) }
@@ -22,7 +23,8 @@ extension AdminHandler {
 
     /// Applies the uploaded configuration, unless its text is identical to that of the active one.
     func apply(
-        _ upload: ConfigurationUpload, expected: [ConfigurationRevision]?, _ respond: @escaping @Sendable (AdminResponse) -> Void
+        _ upload: ConfigurationUpload, expected: [ConfigurationRevision]?,
+        _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.readState(.linearizable) { [services] result in
             var upload = upload

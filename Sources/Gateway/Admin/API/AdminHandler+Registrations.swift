@@ -2,7 +2,8 @@ import State
 
 extension AdminHandler {
     func register(
-        _ registration: BackendRegistration, as key: BackendRegistrationKey, _ respond: @escaping @Sendable (AdminResponse) -> Void
+        _ registration: BackendRegistration, as key: BackendRegistrationKey,
+        _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.registrations.put(key, registration) { [services] result in
             if case .failure(.refused(.unknownUpstream(let name))) = result {

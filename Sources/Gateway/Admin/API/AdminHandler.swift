@@ -37,7 +37,8 @@ package struct AdminHandler: Sendable {
         }
         do throws(ParsedAdminOperation.Rejection) {
             serve(
-                try ParsedAdminOperation.parse(request, allowedHosts: allowedHosts, token: token), author: request.author,
+                try ParsedAdminOperation.parse(request, allowedHosts: allowedHosts, token: token),
+                author: request.author,
                 respond)
         } catch {
             respond(error.response)

@@ -141,7 +141,8 @@ package struct ConfigurationUpload: Sendable {
     package var isNew: Bool
 
     package init(
-        source: String, name: String, expectedRevision: ConfigurationRevision? = nil, author: String, message: String = "",
+        source: String, name: String, expectedRevision: ConfigurationRevision? = nil, author: String,
+        message: String = "",
         isNew: Bool = true
     ) {
         self.source = source

@@ -80,7 +80,9 @@ package struct EventStreamFeed {
 
     /// Returns the first server-sent events for a new subscriber. Later updates from `takeMessages` must continue from
     /// the same `view`, or the subscriber would miss or repeat events.
-    package static func initialMessages(_ subscription: EventStreamSubscription, _ view: EventStreamClusterSnapshot) -> [UInt8] {
+    package static func initialMessages(_ subscription: EventStreamSubscription, _ view: EventStreamClusterSnapshot)
+        -> [UInt8]
+    {
         var messages = [
             message(.hello, view.node), message(.history, view.history), message(.status, view.status),
             message(.sample, view.live),

@@ -18,7 +18,8 @@ package final class LocalNodeReportExtension: Sendable {
     package func recordProblem(
         _ subject: String, _ severity: ClusterProblem.Severity, summary: String, effect: String, command: String? = nil
     ) {
-        let problem = ClusterProblem(subject, severity, summary: summary, effect: effect, command: command, since: .now())
+        let problem = ClusterProblem(
+            subject, severity, summary: summary, effect: effect, command: command, since: .now())
         storage.withLock { $0.problems.record(problem) }
     }
 

@@ -105,7 +105,8 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .pid: pid = try attribute.read()
             case .newestLevel: newestLevel = try attribute.read()
             case .problems:
-                let reported = try attribute.readList(of: ClusterProblem.self, "problems", limit: ClusterProblemList.Limit.problems)
+                let reported = try attribute.readList(
+                    of: ClusterProblem.self, "problems", limit: ClusterProblemList.Limit.problems)
                 for problem in reported { problems.record(problem) }
             case .serving:
                 closedPorts = try attribute.read()
@@ -113,7 +114,8 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .canHoldAddresses: canHoldAddresses = try attribute.readBool("can hold addresses")
             case .levelCheckpoint: levelCheckpoint = try FeatureLevelCheckpoint(from: &attribute)
             case .hasSkippedChanges: hasSkippedChanges = try attribute.readBool("has skipped changes")
-            case .dnsReports: dnsReports = try attribute.readList("names", limit: DNSResolutionStatus.Limit.maxReportedNames)
+            case .dnsReports:
+                dnsReports = try attribute.readList("names", limit: DNSResolutionStatus.Limit.maxReportedNames)
             case .routes: routes = try RouteTrafficInterval(from: &attribute)
             case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyRateLimitKeyStats.Limit.keys)
             case .encryptionKeyID: encryptionKeyID = try attribute.read()

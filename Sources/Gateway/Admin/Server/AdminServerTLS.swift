@@ -14,7 +14,9 @@ package final class AdminServerTLS {
     }
 
     /// Returns the peer's identity after the handshake, or nil if its certificate does not belong to this cluster.
-    func peerIdentity(_ session: InMemoryTLSConnection) -> ClusterCertificateSubject? { session.peer(in: certificate.name.cluster) }
+    func peerIdentity(_ session: InMemoryTLSConnection) -> ClusterCertificateSubject? {
+        session.peer(in: certificate.name.cluster)
+    }
 
     /// Logs why a connection was rejected. The log is rate-limited because anyone can trigger a rejection.
     func logRejection(_ reason: String, from peer: String) {

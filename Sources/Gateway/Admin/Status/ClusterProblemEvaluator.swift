@@ -29,7 +29,8 @@ package enum ClusterProblemEvaluator {
     /// Returns the problems that can be derived from `status` alone, with `now` as their start time.
     package static func problems(of status: StatusDocument, at now: WallTime) -> [ClusterProblem] {
         rules.flatMap { $0(status) }.map {
-            ClusterProblem($0.subject, $0.severity, summary: $0.summary, effect: $0.effect, command: $0.command, since: now)
+            ClusterProblem(
+                $0.subject, $0.severity, summary: $0.summary, effect: $0.effect, command: $0.command, since: now)
         }
     }
 

@@ -27,7 +27,8 @@ extension ClusterStatusInputs {
         /// - Parameter previous: The entry for the same peer until now. Its traffic sample is kept if `report` has
         ///   none.
         package init(
-            report: NodeReport, at: Instant, after previous: LastReport? = nil, reportExtension: NodeReportExtension? = nil
+            report: NodeReport, at: Instant, after previous: LastReport? = nil,
+            reportExtension: NodeReportExtension? = nil
         ) {
             self.report = report
             self.at = at

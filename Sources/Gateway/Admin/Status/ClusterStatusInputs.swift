@@ -182,7 +182,9 @@ package struct ClusterStatusInputs: Sendable {
 
     /// Returns a backend's health according to the cluster's verdict while there is a quorum, and according to this
     /// node's own verdict otherwise.
-    private func effectiveHealth(_ record: ReplicatedBackendState, _ local: LocalBackend?) -> (isHealthy: Bool, reason: String) {
+    private func effectiveHealth(_ record: ReplicatedBackendState, _ local: LocalBackend?) -> (
+        isHealthy: Bool, reason: String
+    ) {
         let localVerdict = local?.verdict ?? .unknown
         let verdict = hasQuorum ? record.agreedVerdict : localVerdict
         if verdict.status == .down { return (false, verdict.reason) }

@@ -39,7 +39,8 @@ package struct NodeReport: Equatable, Sendable {
 
     package init(
         pid: Int32, version: String, role: NodeRole, term: Term, commitIndex: LogIndex, appliedIndex: LogIndex,
-        heldAddresses: [IPAddress], fence: VirtualIPFenceKind, guardIdentity: GuardPIDAndVersion? = nil, engine: IOEngineKind,
+        heldAddresses: [IPAddress], fence: VirtualIPFenceKind, guardIdentity: GuardPIDAndVersion? = nil,
+        engine: IOEngineKind,
         noticeKey: ReleaseNoticeSigningKey,
         activeRequests: [BackendKey: Int], movedConnections: MigratedConnectionCounts = MigratedConnectionCounts(),
         rebuiltConnections: RebuiltConnectionCounts = RebuiltConnectionCounts(), ejected: [BackendKey] = [],

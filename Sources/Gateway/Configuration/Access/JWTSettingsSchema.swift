@@ -101,7 +101,8 @@ extension Schema where Value == JWTSettings.KeySource {
             if text.hasPrefix("https://") || text.hasPrefix("http://") {
                 guard text.utf8.count <= ReplicatedJWTIssuerKeys.Limit.urlBytes else {
                     throw SchemaValueError(
-                        message: "the URL is too long", hint: "use a URL of at most \(ReplicatedJWTIssuerKeys.Limit.urlBytes) bytes")
+                        message: "the URL is too long",
+                        hint: "use a URL of at most \(ReplicatedJWTIssuerKeys.Limit.urlBytes) bytes")
                 }
                 return .url(text)
             }
@@ -122,7 +123,8 @@ extension Schema where Value == JWTSettings.KeySource {
 
 extension Schema where Value == [JWTSettings.ClaimCondition] {
     fileprivate static var claimConditions: Schema {
-        Schema<[SchemaDictionaryEntry<[String]>]>.entries(of: .claimValues, maximumCount: 16).map(write: { _ in "{}" }) {
+        Schema<[SchemaDictionaryEntry<[String]>]>.entries(of: .claimValues, maximumCount: 16).map(write: { _ in "{}" })
+        {
             $0.map { JWTSettings.ClaimCondition(claim: $0.key, values: $0.value) }
         }
     }

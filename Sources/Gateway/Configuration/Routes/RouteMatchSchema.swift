@@ -25,10 +25,12 @@ extension Schema where Value == RouteMatchConditions {
     private static func conditions(
         key: @escaping @Sendable (String) throws(SchemaValueError) -> Void
     ) -> Schema<[RouteMatchConditions.Condition]> {
-        Schema<[SchemaDictionaryEntry<RouteMatchConditions.ValueTest>]>.entries(of: .matchTest, maximumCount: 16, key: key)
-            .map(write: { _ in "{}" }) { entries in
-                entries.map { RouteMatchConditions.Condition(name: $0.key, test: $0.value) }.sorted { $0.name < $1.name }
-            }
+        Schema<[SchemaDictionaryEntry<RouteMatchConditions.ValueTest>]>.entries(
+            of: .matchTest, maximumCount: 16, key: key
+        )
+        .map(write: { _ in "{}" }) { entries in
+            entries.map { RouteMatchConditions.Condition(name: $0.key, test: $0.value) }.sorted { $0.name < $1.name }
+        }
     }
 
     private static func checkMatchHeaderName(_ name: String) throws(SchemaValueError) {

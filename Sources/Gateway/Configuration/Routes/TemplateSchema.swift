@@ -48,7 +48,8 @@ extension Schema where Value == Template {
                 let known = Template.Variable.allCases.map { "{\($0.rawValue)}" }
                 throw SchemaValueError(
                     message: "\(quoted("{\(error.name)}")) is unknown",
-                    hint: SchemaReadingContext.suggestion(for: "{\(error.name)}", among: known, else: "use a known placeholder")
+                    hint: SchemaReadingContext.suggestion(
+                        for: "{\(error.name)}", among: known, else: "use a known placeholder")
                         + "; for literal text, write \(quoted("{{\(error.name)}"))")
             }
         }

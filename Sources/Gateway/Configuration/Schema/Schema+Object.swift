@@ -8,7 +8,8 @@ struct SchemaFieldGroup<Value: Sendable>: Sendable {
     let read: @Sendable ([String: JSON5Value], inout SchemaReadingContext) -> Value?
 
     init(
-        _ fields: [SchemaFieldShape], read: @escaping @Sendable ([String: JSON5Value], inout SchemaReadingContext) -> Value?
+        _ fields: [SchemaFieldShape],
+        read: @escaping @Sendable ([String: JSON5Value], inout SchemaReadingContext) -> Value?
     ) {
         self.fields = fields
         self.read = read

@@ -16,7 +16,8 @@ extension Schema {
     /// duration such as "500ms"`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func text(
-        _ expected: String, kind: SchemaScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
+        _ expected: String, kind: SchemaScalarKind = .text,
+        write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
         parse: @escaping @Sendable (String) throws(SchemaValueError) -> Value
     ) -> Schema {
         Schema(.scalar(expected, kind), write: write) { node, reader in

@@ -61,7 +61,8 @@ package struct Schema<Value: Sendable>: Sendable {
 
     /// Returns a schema that applies `transform` to the JSON5 value before reading it.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func preprocessed(_ transform: @escaping @Sendable (JSON5Value, inout SchemaReadingContext) -> JSON5Value) -> Schema {
+    func preprocessed(_ transform: @escaping @Sendable (JSON5Value, inout SchemaReadingContext) -> JSON5Value) -> Schema
+    {
         Schema(shape, write: write) { node, reader in read(transform(node, &reader), &reader) }
     }
 

@@ -77,7 +77,9 @@ struct HealthProbe: ~Copyable {
     }
 
     /// Parses the received bytes and returns the probe's result, or nil if more bytes are needed.
-    private mutating func parseResult(_ fields: borrowing HeaderFieldTable) throws(HTTPClientError) -> HealthProbeResult? {
+    private mutating func parseResult(_ fields: borrowing HeaderFieldTable) throws(HTTPClientError)
+        -> HealthProbeResult?
+    {
         if http2Probe != nil {
             defer { socket.input = [] }
             if let result = http2Probe?.receive(socket.input) { return result }

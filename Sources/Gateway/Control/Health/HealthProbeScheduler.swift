@@ -128,7 +128,9 @@ package struct HealthProbeScheduler: Sendable {
 
     /// Records a probe's result and returns one observation for each backend that shares the probe. Returns none if the
     /// probe was already abandoned.
-    package mutating func finish(_ probe: HealthProbeID, _ result: HealthProbeResult, at now: Instant) -> [EvaluatedProbeResult] {
+    package mutating func finish(_ probe: HealthProbeID, _ result: HealthProbeResult, at now: Instant)
+        -> [EvaluatedProbeResult]
+    {
         guard let key = running.removeValue(forKey: probe), var state = targetStates[key] else { return [] }
         state.running = nil
         let isChange = state.evaluator.record(result)

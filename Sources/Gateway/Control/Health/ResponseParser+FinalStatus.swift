@@ -8,7 +8,9 @@ extension ResponseParser {
     /// section 15.2) are removed from `input`.
     ///
     /// The rest of the final head is ignored, so it may be long, malformed or unfinished.
-    package static func finalStatus(in input: inout [UInt8], fields: borrowing HeaderFieldTable) throws(HTTPError) -> Int? {
+    package static func finalStatus(in input: inout [UInt8], fields: borrowing HeaderFieldTable) throws(HTTPError)
+        -> Int?
+    {
         while true {
             guard let status = try leadingStatus(of: input, fields) else { return nil }
             if status >= 200 || status == 101 { return status }
@@ -18,7 +20,8 @@ extension ResponseParser {
     }
 
     /// Parses the version and status code at the start of `input` as a head without a reason phrase or fields.
-    private static func leadingStatus(of input: [UInt8], _ fields: borrowing HeaderFieldTable) throws(HTTPError) -> Int? {
+    private static func leadingStatus(of input: [UInt8], _ fields: borrowing HeaderFieldTable) throws(HTTPError) -> Int?
+    {
         var prefix = Array(input.prefix(statusPrefixLength))
         if prefix.count == statusPrefixLength {
             // Only a prefix of the status line is parsed. If it ends in a letter or digit, the status code may be
@@ -29,7 +32,8 @@ extension ResponseParser {
         return try head(of: prefix, fields).map { Int($0.traits.status) }
     }
 
-    private static func head(of input: [UInt8], _ fields: borrowing HeaderFieldTable) throws(HTTPError) -> ResponseHead? {
+    private static func head(of input: [UInt8], _ fields: borrowing HeaderFieldTable) throws(HTTPError) -> ResponseHead?
+    {
         var progress = HeadParseProgress()
         let result = input.withUnsafeBytes {
             parse($0, to: .get, fields: fields, progress: &progress, limits: interimLimits)

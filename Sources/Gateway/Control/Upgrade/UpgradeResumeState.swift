@@ -11,7 +11,9 @@ package struct UpgradeResumeState: Equatable, Sendable, BinaryCodable {
     package var hasNoticeSocket: Bool
     package var guardWatch: VirtualIPGuardUpgradeState?
 
-    package init(continuation: RaftResumeState?, hadQuorum: Bool, hasNoticeSocket: Bool, guardWatch: VirtualIPGuardUpgradeState?) {
+    package init(
+        continuation: RaftResumeState?, hadQuorum: Bool, hasNoticeSocket: Bool, guardWatch: VirtualIPGuardUpgradeState?
+    ) {
         self.continuation = continuation
         self.hadQuorum = hadQuorum
         self.hasNoticeSocket = hasNoticeSocket
@@ -78,7 +80,8 @@ extension LoansFromLeader: BinaryCodable {
         self.init(
             grant: LoanGrantID(term: Term(try reader.read()), round: try reader.read()),
             resources: try reader.readList("rights", limit: GatewayConfiguration.Limit.virtualAddresses) {
-                reader throws(BinaryDecodingError) in LendableResourceID(high: try reader.read(), low: try reader.read())
+                reader throws(BinaryDecodingError) in
+                LendableResourceID(high: try reader.read(), low: try reader.read())
             },
             validUntil: Instant(nanoseconds: try reader.read()))
     }

@@ -33,7 +33,8 @@ public struct GRPCRequestInfo: Equatable, Sendable {
     public static func isGRPCContentType(_ value: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
         let type: StaticString = "application/grpc"
         let count = type.utf8CodeUnitCount
-        guard value.count >= count, source.equalsIgnoringCase(HeadByteRange(offset: value.start, count: count), type) else {
+        guard value.count >= count, source.equalsIgnoringCase(HeadByteRange(offset: value.start, count: count), type)
+        else {
             return false
         }
         if value.count == count { return true }

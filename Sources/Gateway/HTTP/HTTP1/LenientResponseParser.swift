@@ -71,7 +71,9 @@ struct LenientResponseParser {
         head.traits.status = status
         let reason = ByteScanner.skipWhitespace(bytes, from: end, to: line.end)
         // Recipients ignore the reason phrase, so an invalid one is simply dropped.
-        if ByteScanner.valueEnd(bytes, from: reason) >= line.end { head.reason = HeadByteRange(from: reason, to: line.end) }
+        if ByteScanner.valueEnd(bytes, from: reason) >= line.end {
+            head.reason = HeadByteRange(from: reason, to: line.end)
+        }
     }
 
     private mutating func parseFields(
@@ -117,7 +119,9 @@ struct LenientResponseParser {
 
     /// Appends a folded line to the previous field's value (RFC 9112 section 5.2). Some recipients treat a folded line
     /// as a separate field, so it is rejected wherever that difference would matter.
-    private func unfold(_ line: HeadByteRange, _ bytes: RawSpan, _ fields: borrowing HeaderFieldTable) throws(HeadParseError) {
+    private func unfold(_ line: HeadByteRange, _ bytes: RawSpan, _ fields: borrowing HeaderFieldTable)
+        throws(HeadParseError)
+    {
         let start = ByteScanner.skipWhitespace(bytes, from: line.start, to: line.end)
         let text = HeadByteRange(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
         guard previous != .none, !text.isEmpty, !LenientFramingFields.resemblesFramingField(bytes, text) else {

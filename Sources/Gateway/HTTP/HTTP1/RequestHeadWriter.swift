@@ -74,7 +74,8 @@ public enum RequestHeadWriter {
     /// Returns whether a field of the client's request is copied to the backend unchanged.
     @inline(__always)
     public static func forwards(
-        _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable,
         _ context: ForwardingContext, _ trace: RequestTraceContext
     ) -> Bool {
         switch field.known {

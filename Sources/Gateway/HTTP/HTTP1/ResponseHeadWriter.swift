@@ -56,7 +56,8 @@ public enum ResponseHeadWriter {
 
     @inline(__always)
     private static func forwards(
-        _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable,
         _ settings: ResponseHeadWriteOptions
     ) -> Bool {
         switch field.known {

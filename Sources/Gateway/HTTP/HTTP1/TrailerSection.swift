@@ -92,7 +92,8 @@ public struct TrailerSection {
             && !forbiddenPrefixes.contains { hasPrefix(name, with: $0, of: source) }
     }
 
-    private static func hasPrefix(_ name: HeadByteRange, with text: StaticString, of source: UnsafeRawBufferPointer) -> Bool
+    private static func hasPrefix(_ name: HeadByteRange, with text: StaticString, of source: UnsafeRawBufferPointer)
+        -> Bool
     {
         guard Int(name.count) >= text.utf8CodeUnitCount else { return false }
         for index in 0..<text.utf8CodeUnitCount {

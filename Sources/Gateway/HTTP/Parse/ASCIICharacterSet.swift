@@ -22,7 +22,9 @@ public struct ASCIICharacterSet {
 
     /// The characters that appear unencoded in a normalized path: those of RFC 3986 section 3.3, without the percent
     /// sign.
-    public static var normalizedPath: ASCIICharacterSet { ASCIICharacterSet(0x2fff_7fd2_0000_0000, 0x47ff_fffe_87ff_ffff) }
+    public static var normalizedPath: ASCIICharacterSet {
+        ASCIICharacterSet(0x2fff_7fd2_0000_0000, 0x47ff_fffe_87ff_ffff)
+    }
 
     /// The characters accepted in a request path, apart from the percent sign. These are all visible characters that
     /// are not delimiters, because browsers and command-line tools do not encode them all. The backslash is excluded,

@@ -18,7 +18,8 @@ public enum ClientAddressResolver {
     /// Returns whether a trusted proxy reports that the client used HTTPS. In a Forwarded field, the element that
     /// describes the client decides.
     public static func isHTTPS(
-        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int, in field: ClientAddressField,
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int,
+        in field: ClientAddressField,
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> Bool {
         switch field {
@@ -43,7 +44,8 @@ public enum ClientAddressResolver {
 
     @inline(__always)
     private static func parseChain(
-        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int, in field: ClientAddressField,
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, count: Int,
+        in field: ClientAddressField,
         trusted: UnsafeBufferPointer<IPNetwork>
     ) -> ForwardedHopChain {
         let bytes = source.bytes

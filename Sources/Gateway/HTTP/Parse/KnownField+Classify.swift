@@ -13,7 +13,8 @@ extension KnownField {
         // Truncating the field name is safe, because longer names can only match a known prefix such as `X-Forwarded-`.
         let count = min(Int(name.count), text.count)
         for index in 0..<count { text[index] = ByteScanner.byte(bytes, name.start + index).cgiNormalized }
-        return classifyPlain(text.span.bytes, HeadByteRange(offset: 0, count: count)) == .unknown ? .unknown : .lookalike
+        return classifyPlain(text.span.bytes, HeadByteRange(offset: 0, count: count)) == .unknown
+            ? .unknown : .lookalike
     }
 
     /// Classifies a field name that consists only of letters, digits and hyphens.

@@ -28,7 +28,9 @@ public struct RequestTraceContext {
     var addsVia = false
 
     /// Adds nothing to a request and forwards its fields unchanged, except that the trace context fields are dropped.
-    public static var none: RequestTraceContext { RequestTraceContext(requestID: .untouched, context: .none, field: nil) }
+    public static var none: RequestTraceContext {
+        RequestTraceContext(requestID: .untouched, context: .none, field: nil)
+    }
 
     /// Chooses the request ID and the trace context for the request that was parsed into `head` and `fields`.
     ///
@@ -47,7 +49,8 @@ public struct RequestTraceContext {
 
     @inline(__always)
     private static func requestID(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, _ settings: CompiledTracingPolicy,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ settings: CompiledTracingPolicy,
         _ isTrusted: Bool, _ generator: inout TraceIDGenerator
     ) -> RequestIDSource {
         switch settings.requestID {
@@ -61,7 +64,8 @@ public struct RequestTraceContext {
 
     @inline(__always)
     private static func context(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, _ settings: CompiledTracingPolicy,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ settings: CompiledTracingPolicy,
         _ isTrusted: Bool, _ requestID: RequestIDSource, _ generator: inout TraceIDGenerator
     ) -> TraceContextSource {
         let acceptsIncoming: Bool

@@ -98,7 +98,8 @@ public enum ForwardingFieldsWriter {
 
     /// Writes the values of all lines of a field as one list, with a comma after each value.
     private static func copyValues(
-        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable,
         _ output: inout HeadWriter
     ) {
         for index in 0..<head.fieldCount where shouldCopy(fields[index], known, head, source, fields) {
@@ -109,7 +110,8 @@ public enum ForwardingFieldsWriter {
 
     /// Copies all lines of a field. Returns false if there are none.
     private static func copyLines(
-        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable,
         _ output: inout HeadWriter
     ) -> Bool {
         var isPresent = false

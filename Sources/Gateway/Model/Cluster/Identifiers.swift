@@ -7,7 +7,9 @@ package struct ConfigurationRevision: Comparable, Sendable, CustomStringConverti
     /// The revision before any configuration has been applied.
     package static let none = ConfigurationRevision(0)
     package var next: ConfigurationRevision { ConfigurationRevision(number + 1) }
-    package static func < (left: ConfigurationRevision, right: ConfigurationRevision) -> Bool { left.number < right.number }
+    package static func < (left: ConfigurationRevision, right: ConfigurationRevision) -> Bool {
+        left.number < right.number
+    }
     package var description: String { String(number) }
 }
 

@@ -39,7 +39,8 @@ package struct ReplicatedJWTIssuerKeys: Equatable, Sendable {
         }
         for (url, entry) in fetched where entry.lastSeenAt + Self.lifetime > now {
             if let stored = entries[url] {
-                guard stored.lastSeenAt < entry.lastSeenAt, stored.keys != entry.keys || stored.lastSeenAt + Self.refreshInterval <= entry.lastSeenAt
+                guard stored.lastSeenAt < entry.lastSeenAt,
+                    stored.keys != entry.keys || stored.lastSeenAt + Self.refreshInterval <= entry.lastSeenAt
                 else {
                     continue
                 }

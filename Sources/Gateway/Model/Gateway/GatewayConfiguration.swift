@@ -75,7 +75,8 @@ package struct Listener: Equatable, Sendable {
     package var http2: Bool?
 
     package init(
-        name: String, port: UInt16, tls: ListenerTLS? = nil, redirectTo: String? = nil, proxyProtocolSources: [IPNetwork] = [],
+        name: String, port: UInt16, tls: ListenerTLS? = nil, redirectTo: String? = nil,
+        proxyProtocolSources: [IPNetwork] = [],
         http2: Bool? = nil
     ) {
         self.name = name

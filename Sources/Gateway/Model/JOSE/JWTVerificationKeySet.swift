@@ -22,7 +22,9 @@ package struct JWTVerificationKeySet: Sendable {
         }
         if text.first(where: { $0 > 0x20 }) == UInt8(ascii: "-") {
             for key in Self.publicKeys(inPEM: text) {
-                add { () throws(JWTVerificationKeyError) in try JWTVerificationKey(publicKey: key, id: nil, algorithm: nil) }
+                add { () throws(JWTVerificationKeyError) in
+                    try JWTVerificationKey(publicKey: key, id: nil, algorithm: nil)
+                }
             }
         } else {
             let value: JSON5Value
@@ -115,7 +117,9 @@ extension JWTVerificationKey {
         case _: return nil
         }
         // Go through DER, so that a JWK gets the same checks as a key from PEM or from another node.
-        guard let publicKey = parameters.derEncoding() else { throw JWTVerificationKeyError("a public key is malformed") }
+        guard let publicKey = parameters.derEncoding() else {
+            throw JWTVerificationKeyError("a public key is malformed")
+        }
         return try JWTVerificationKey(publicKey: publicKey, id: id, algorithm: algorithm)
     }
 }

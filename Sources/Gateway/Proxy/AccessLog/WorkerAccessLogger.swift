@@ -37,7 +37,8 @@ struct WorkerAccessLogger: ~Copyable {
     var isEnabled: Bool { queue != nil }
 
     mutating func startEntry(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, _ trace: RequestTraceContext,
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ trace: RequestTraceContext,
         now: Instant
     ) -> UnsafeMutablePointer<AccessLogEntry> {
         let entry = acquireEntry(now)
@@ -61,7 +62,11 @@ struct WorkerAccessLogger: ~Copyable {
     /// Writes the entry's log line unless sampling skips it, and releases the entry.
     mutating func finishEntry(_ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant) {
         if shouldLog(entry) { write(entry, client: client, now: now) }
-        if freeEntries.count < WorkerAccessLogger.maxFreeEntries { freeEntries.append(entry) } else { entry.deallocate() }
+        if freeEntries.count < WorkerAccessLogger.maxFreeEntries {
+            freeEntries.append(entry)
+        } else {
+            entry.deallocate()
+        }
     }
 
     @inline(__always)

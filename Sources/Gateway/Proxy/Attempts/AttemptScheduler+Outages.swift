@@ -7,7 +7,8 @@ extension AttemptScheduler {
     /// Decides what happens to a request for which the load balancer finds no backend.
     @inline(never)
     mutating func fallBack(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
     ) -> BackendAttemptDecision {
         switch upstream.pointee.fallback(from: random.next(), tried: attempts.tried) {
         case .suspected(let backend):
@@ -54,7 +55,8 @@ extension AttemptScheduler {
     }
 
     private func queueForBackend(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
     ) -> BackendAttemptDecision {
         setOutageDeadline(&attempts, upstream, at: now)
         if upstream.pointee.retry.waitForBackend == .zero { return .unavailable }
@@ -73,7 +75,9 @@ extension AttemptScheduler {
         attempts.wait.deadline = UpstreamOutageProber.deadline(of: upstream.pointee.retry.waitForBackend, from: start)
     }
 
-    func hasOutageWaitExpired(_ attempts: Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant) -> Bool {
+    func hasOutageWaitExpired(_ attempts: Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant)
+        -> Bool
+    {
         let (deadline, wait) = (attempts.wait.deadline, upstream.pointee.retry.waitForBackend)
         return upstream.pointee.gate.pointee.withOutage { $0.hasExpired(deadline, of: wait, at: now) }
     }

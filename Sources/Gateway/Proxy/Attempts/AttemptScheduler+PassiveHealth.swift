@@ -22,7 +22,9 @@ extension AttemptScheduler {
     }
 
     /// Records a failure of the backend of `attempt`, and avoids or ejects that backend if warranted.
-    func recordFailure(_ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant) {
+    func recordFailure(
+        _ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant
+    ) {
         guard attempt.backendIndex >= 0, let upstream = attempts.upstream, let table = attempts.routingTable else {
             return
         }
@@ -68,7 +70,8 @@ extension AttemptScheduler {
 
     /// Logs a backend failure that may cause a 502, at a limited rate. Error statuses are skipped because they are the
     /// backend's own responses, and TLS handshake failures are logged elsewhere.
-    func logFailure(_ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant) {
+    func logFailure(_ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant)
+    {
         guard attempt.backendIndex >= 0, failure.kind != .status, failure.kind != .tlsFailed,
             let upstream = attempts.upstream,
             let runtime = attempts.routingTable?.runtime(

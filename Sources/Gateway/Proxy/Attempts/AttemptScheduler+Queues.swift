@@ -29,7 +29,8 @@ extension AttemptScheduler {
 
     @inline(never)
     func queueForCapacity(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
     ) -> BackendAttemptDecision {
         if !attempts.wait.isForCapacity {
             attempts.wait.isForCapacity = true
@@ -49,7 +50,8 @@ extension AttemptScheduler {
     /// Adds the request to the upstream's queue, unless that is full. A request that was queued before regains its
     /// position and keeps its deadline.
     func enqueue(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
     ) -> BackendAttemptDecision {
         let (gate, ticket) = (upstream.pointee.gate, attempts.wait.ticket)
         if attempts.current.holdsPermit {
@@ -108,8 +110,9 @@ extension AttemptScheduler {
 
     /// Marks a request in the upstream's queue as woken. If the request has ended since the wakeup was posted, wakes
     /// the next queued request instead and returns false.
-    func acceptWakeup(_ attempts: inout Attempts, as waiter: UpstreamRequestQueue.Waiter, at upstream: SharedUpstreamState) -> Bool
-    {
+    func acceptWakeup(
+        _ attempts: inout Attempts, as waiter: UpstreamRequestQueue.Waiter, at upstream: SharedUpstreamState
+    ) -> Bool {
         // The wakeup may be stale: the request slot may now hold another request, which could even have the same queue
         // ticket at a different upstream.
         guard attempts.wait.ticket == waiter.ticket, attempts.upstream?.pointee.gate == upstream.gate else {

@@ -16,7 +16,8 @@ struct AttemptScheduler {
     var random: RandomSource
 
     /// Picks a backend and starts an attempt there, or else queues, delays or fails the request.
-    mutating func selectBackend(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant) -> BackendAttemptDecision
+    mutating func selectBackend(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant)
+        -> BackendAttemptDecision
     {
         guard let upstream = attempts.upstream else { return .unavailable }
         guard acquirePermit(&attempts, upstream) else {
@@ -51,7 +52,8 @@ struct AttemptScheduler {
 
     @inline(__always)
     private func startAttempt(
-        _ attempts: inout Attempts, at backendIndex: Int32, _ upstream: UnsafePointer<CompiledUpstream>, isRetried: Bool,
+        _ attempts: inout Attempts, at backendIndex: Int32, _ upstream: UnsafePointer<CompiledUpstream>,
+        isRetried: Bool,
         _ now: Instant
     ) {
         if attempts.wait.ticket != 0 {
@@ -87,7 +89,9 @@ struct AttemptScheduler {
     // MARK: - Retries
 
     /// Retries immediately or after a backoff, or fails the request if its attempts or the retry budget are used up.
-    mutating func retry(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant) -> BackendAttemptDecision {
+    mutating func retry(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant)
+        -> BackendAttemptDecision
+    {
         guard let upstream = attempts.upstream else { return .unavailable }
         if attempts.count > upstream.pointee.retries {
             return attempts.retryCost == .none ? retryUnseen(&attempts, upstream, for: owner, at: now) : .unavailable
@@ -102,7 +106,8 @@ struct AttemptScheduler {
     /// Continues retrying a request that has used all its attempts without reaching any backend. Such attempts put no
     /// load on backends, so they are limited only by `waitForBackend`.
     private mutating func retryUnseen(
-        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo, at now: Instant
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
     ) -> BackendAttemptDecision {
         let wait = upstream.pointee.retry.waitForBackend
         let isOutage = upstream.pointee.outageStart != nil
@@ -147,7 +152,9 @@ struct AttemptScheduler {
 
     /// Picks another backend for a hedged attempt and reserves capacity there. Returns nil if none is available or the
     /// retry budget is exhausted.
-    mutating func reserveHedgeBackend(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant) -> Int32? {
+    mutating func reserveHedgeBackend(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant)
+        -> Int32?
+    {
         guard let upstream = attempts.upstream,
             upstream.pointee.hasAlternative(to: attempts.current.backendIndex, attempts.tried, now)
         else { return nil }

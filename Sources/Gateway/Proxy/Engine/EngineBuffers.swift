@@ -19,7 +19,8 @@ struct EngineBuffers: ~Copyable {
 
     /// Moves all input that is buffered for a socket to `target`, and returns the number of bytes.
     @inline(__always)
-    mutating func moveUnread(_ channel: UnsafeMutablePointer<EngineSocketState>, to target: UnsafeMutableRawPointer) -> Int
+    mutating func moveUnread(_ channel: UnsafeMutablePointer<EngineSocketState>, to target: UnsafeMutableRawPointer)
+        -> Int
     {
         let count = Int(channel.pointee.unread.count)
         if count == 0 { return 0 }

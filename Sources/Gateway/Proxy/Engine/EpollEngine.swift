@@ -224,7 +224,9 @@ package struct EpollEngine: ~Copyable, Engine {
 
     /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
     /// is input, since the readiness event may be stale.
-    private mutating func checkUnsolicitedInput(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    private mutating func checkUnsolicitedInput(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>
+    )
         -> IOCompletion?
     {
         guard channel.pointee.hasInput() else {
@@ -274,7 +276,8 @@ package struct EpollEngine: ~Copyable, Engine {
 
     @inline(__always)
     private mutating func completeReceive(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>, _ bytes: UnsafeMutableRawBufferPointer
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>,
+        _ bytes: UnsafeMutableRawBufferPointer
     ) -> IOCompletion {
         channel.pointee.flags.remove(.wantsReceive)
         // The FIN arrived with these bytes, and edge-triggered epoll will not report it again.

@@ -10,7 +10,9 @@ struct EventLoopTurnBudget {
     private var copiedBytes = 0
 
     @inline(__always)
-    var hasRemaining: Bool { completed < EventLoopTurnBudget.maxCompletions && copiedBytes < EventLoopTurnBudget.maxBytes }
+    var hasRemaining: Bool {
+        completed < EventLoopTurnBudget.maxCompletions && copiedBytes < EventLoopTurnBudget.maxBytes
+    }
 
     mutating func reset() { self = EventLoopTurnBudget() }
 

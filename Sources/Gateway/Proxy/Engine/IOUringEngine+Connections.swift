@@ -72,7 +72,8 @@ extension IOUringEngine {
     }
 
     @inline(__always)
-    func cancel(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    func cancel(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    {
         clinux_ring_cancel(ring, tag(operation, index, channel), IOUringTag.none.raw)
     }
 

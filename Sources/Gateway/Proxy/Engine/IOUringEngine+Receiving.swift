@@ -123,7 +123,8 @@ extension IOUringEngine {
         return Int(entry.result)
     }
 
-    private mutating func appendToUnread(_ entry: clinux_completion, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func appendToUnread(_ entry: clinux_completion, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    {
         var entry = entry
         let bytes = UnsafeRawBufferPointer(start: clinux_ring_received(ring, &entry), count: Int(entry.result))
         buffers.pool.append(bytes, to: &channel.pointee.unread)
@@ -168,7 +169,8 @@ extension IOUringEngine {
 
     /// Starts polling for the peer's FIN if the worker has called `watchForPeerClose`, because the multishot receive
     /// that would have reported the FIN has ended.
-    private mutating func continueWatchingPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func continueWatchingPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    {
         if channel.pointee.flags.contains(.watchesPeerClose), !channel.pointee.flags.isBeingReleased {
             pollPeerClose(index, channel)
         }
@@ -200,7 +202,9 @@ extension IOUringEngine {
 
     /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
     /// is input, since the readiness event may be stale.
-    private mutating func checkUnsolicitedInput(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    private mutating func checkUnsolicitedInput(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>
+    )
         -> IOCompletion?
     {
         guard channel.pointee.receiveError != 0 || channel.pointee.hasInput() else {

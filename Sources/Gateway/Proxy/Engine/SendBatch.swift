@@ -60,8 +60,9 @@ struct SendBatch: ~Copyable {
 
     /// Adds a send on a socket to the batch, copying its bytes. `hasRoom` must be true.
     @inline(__always)
-    mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>)
-    {
+    mutating func add(
+        _ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>
+    ) {
         let start = storage + used
         start.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         used += bytes.count

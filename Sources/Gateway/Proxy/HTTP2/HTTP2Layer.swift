@@ -22,7 +22,8 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     private static var maxPendingAcks: Int { 1000 }
 
     init(
-        capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
+        capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits,
+        counters: UnsafeMutablePointer<WorkerCounters>
     ) throws(SystemError) {
         base = try TLSLayer(
             capacity: capacity, clients: clients, wake: wake, memory: memory, counters: counters)
@@ -160,7 +161,9 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
             connection.pointee.output.count > Self.maxBacklog && base.unsentBytes(connection.pointee.slot) > 0
         // After a small read, ask for a small one again, because the I/O engine can serve all small reads with one
         // receive operation that stays armed.
-        let limit = bytes.count < ReceiveBufferLayout.headCapacity / 2 ? ReceiveBufferLayout.headCapacity : ReceiveBufferLayout.capacity
+        let limit =
+            bytes.count < ReceiveBufferLayout.headCapacity / 2
+            ? ReceiveBufferLayout.headCapacity : ReceiveBufferLayout.capacity
         if !connection.pointee.isReadPaused { base.receive(connection.pointee.slot, limit: limit) }
     }
 

@@ -38,7 +38,9 @@ struct UpstreamConcurrencyGate: ~Copyable {
     }
 
     /// Adds a request to the queue. Returns nil if the queue is full.
-    borrowing func enqueue(worker: Int, request: RequestSlot, _ limits: UpstreamConcurrencyLimits) -> UpstreamRequestQueue.Waiter? {
+    borrowing func enqueue(worker: Int, request: RequestSlot, _ limits: UpstreamConcurrencyLimits)
+        -> UpstreamRequestQueue.Waiter?
+    {
         let waiter = withQueue { $0.enqueue(worker: worker, request: request, limit: limits.queue) }
         if waiter == nil { refused.add(1, ordering: .relaxed) }
         return waiter

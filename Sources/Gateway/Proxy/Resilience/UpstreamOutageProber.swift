@@ -44,7 +44,8 @@ package struct UpstreamOutageProber: Sendable {
             return .probe
         }
         if isFirst, nextProbeAt <= now {
-            nextProbeAt = now + (isInWaitWindow ? UpstreamOutageProber.probeInterval : UpstreamOutageProber.slowProbeInterval)
+            nextProbeAt =
+                now + (isInWaitWindow ? UpstreamOutageProber.probeInterval : UpstreamOutageProber.slowProbeInterval)
             return .probe
         }
         return isInWaitWindow || isConnected ? .wait : .fail

@@ -92,7 +92,9 @@ extension BackendStats {
             isAvoided: runtime.counters.pointee.isAvoided(at: now),
             ejections: runtime.counters.pointee.ejections.load(ordering: .relaxed),
             failureKinds: Dictionary(
-                uniqueKeysWithValues: PassiveHealthFailure.Kind.allCases.map { ($0, runtime.counters.pointee.count(of: $0)) })
+                uniqueKeysWithValues: PassiveHealthFailure.Kind.allCases.map {
+                    ($0, runtime.counters.pointee.count(of: $0))
+                })
         )
     }
 }

@@ -100,7 +100,9 @@ package struct CrossReloadStateRegistry: ~Copyable {
         limits[name]?.runtime.refused.pointee.load(ordering: .relaxed) ?? 0
     }
 
-    func gate(of upstream: String) -> UnsafeMutablePointer<UpstreamConcurrencyGate>? { upstreams[upstream]?.runtime.gate }
+    func gate(of upstream: String) -> UnsafeMutablePointer<UpstreamConcurrencyGate>? {
+        upstreams[upstream]?.runtime.gate
+    }
 
     /// Returns the reason why a backend is currently avoided or ejected after failed requests, or nil if it is neither.
     package func avoidance(_ key: BackendKey, at now: Instant) -> BackendAvoidanceReason? {

@@ -60,7 +60,8 @@ struct RouteMatcher {
             }
             for path in route.paths {
                 for (scope, host) in route.hosts.flatMap({ $0.scopes(ofEvery: route.everyHost) }) {
-                    found[PathPrefixTable.Key(scope, host: host, path: path), default: []].append((route.rank, candidate()))
+                    found[PathPrefixTable.Key(scope, host: host, path: path), default: []].append(
+                        (route.rank, candidate()))
                 }
                 planIndex += 1
             }

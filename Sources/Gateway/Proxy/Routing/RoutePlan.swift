@@ -76,7 +76,8 @@ struct RoutePlan {
     ///   - providers: All configured auth providers.
     ///   - issuers: The JWT issuers, by auth provider name.
     init(
-        _ route: Route, path: String, targets: RouteUpstreamIndexMap.RouteTargets, clients: CompiledClientPolicy, runtime: RouteCountersOwner,
+        _ route: Route, path: String, targets: RouteUpstreamIndexMap.RouteTargets, clients: CompiledClientPolicy,
+        runtime: RouteCountersOwner,
         limits: [String: RateLimitWithStats], providers: [AuthProvider], issuers: [String: JWTIssuer],
         in arena: MemoryArena
     ) {

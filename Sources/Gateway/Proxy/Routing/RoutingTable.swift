@@ -49,7 +49,8 @@ package final class RoutingTable: @unchecked Sendable {
     package init(
         _ configuration: GatewayConfiguration, generation: UInt64, registry: inout CrossReloadStateRegistry,
         oldestAdopted: UInt64, now: Instant = .now(), securityTable: UpstreamTLSClientTable = .none,
-        lastResortBackends: Set<BackendKey> = [], consumers: APIConsumerDirectory = .none, cachePeers: CachePeers = .none,
+        lastResortBackends: Set<BackendKey> = [], consumers: APIConsumerDirectory = .none,
+        cachePeers: CachePeers = .none,
         isUsable: (BackendKey) -> Bool
     ) {
         var runtimes: [BackendCountersOwner] = []
@@ -85,7 +86,10 @@ package final class RoutingTable: @unchecked Sendable {
         }
         let routeRuntimes = configuration.routes.map { registry.registerRoute($0.label, generation: generation) }
         let limits = configuration.rateLimits.map { limit in
-            (limit.name, RateLimitWithStats(limit: limit, stats: registry.registerRateLimit(limit.name, generation: generation)))
+            (
+                limit.name,
+                RateLimitWithStats(limit: limit, stats: registry.registerRateLimit(limit.name, generation: generation))
+            )
         }
         let issuers = configuration.authProviders.compactMap { provider in
             registry.registerIssuer(of: provider, generation: generation).map { (provider.name, $0) }
@@ -175,7 +179,8 @@ package final class RoutingTable: @unchecked Sendable {
 
 extension CompiledUpstream {
     fileprivate init(
-        _ upstream: Upstream, index: Int32, backends: [CompiledBackend], runtime: SharedUpstreamState, emptySince: Instant
+        _ upstream: Upstream, index: Int32, backends: [CompiledBackend], runtime: SharedUpstreamState,
+        emptySince: Instant
     ) {
         // Round robin and random choose only among usable backends, so that shares stay even when one is down. The
         // Maglev table includes unusable backends, so that a client returns to its backend when that recovers.

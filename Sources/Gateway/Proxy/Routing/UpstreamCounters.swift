@@ -36,7 +36,8 @@ struct UpstreamCounters {
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func count(
-        status: UInt16, _ failure: RequestFailureReason?, duration: Nanoseconds, bytesReceived: UInt64, bytesSent: UInt64
+        status: UInt16, _ failure: RequestFailureReason?, duration: Nanoseconds, bytesReceived: UInt64,
+        bytesSent: UInt64
     ) {
         counters[UpstreamCounters.offsetOfReceived].increase(by: bytesReceived)
         counters[UpstreamCounters.offsetOfSent].increase(by: bytesSent)

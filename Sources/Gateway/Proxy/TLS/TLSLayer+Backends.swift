@@ -37,7 +37,9 @@ extension TLSLayer where Base: ~Copyable {
         return nil
     }
 
-    private mutating func sendPreamble(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) -> Bool {
+    private mutating func sendPreamble(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> Bool
+    {
         if channel.pointee.preamble.isEmpty { return true }
         defer { pool.release(&channel.pointee.preamble) }
         channel.pointee.ciphertextBytesSent += UInt64(channel.pointee.preamble.count)

@@ -16,7 +16,9 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// extra that the I/O engine had buffered or read ahead, a partial record inside OpenSSL, and plaintext that the
     /// worker put back.
     private static var plaintextCapacity: Int { ReceiveBufferLayout.capacity + (96 << 10) }
-    private static var plaintextBufferSize: Int { ReceiveBufferLayout.headroom + plaintextCapacity + ReceiveBufferLayout.tailroom }
+    private static var plaintextBufferSize: Int {
+        ReceiveBufferLayout.headroom + plaintextCapacity + ReceiveBufferLayout.tailroom
+    }
     /// The size of the encryption buffer. It holds the largest possible send plus the largest head, since a 16 KB
     /// record grows by less than 64 bytes.
     private static var ciphertextCapacity: Int {
@@ -39,7 +41,8 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     var handshakes: TLSHandshakeReporter
 
     init(
-        capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
+        capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits,
+        counters: UnsafeMutablePointer<WorkerCounters>
     ) throws(SystemError) {
         let wire: SharedBIO
         do throws(TLSError) { wire = try SharedBIO(capacity: Self.ciphertextCapacity) } catch {
@@ -339,7 +342,9 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Sends the records that OpenSSL generated itself, such as handshake messages and alerts. Returns false if the
     /// send fails or the peer has not read the earlier output.
-    mutating func sendControlRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) -> Bool {
+    mutating func sendControlRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> Bool
+    {
         base.flushSends(slot)
         guard base.unsentBytes(slot) == 0 else { return false }
         channel.pointee.ciphertextBytesSent += UInt64(wire.output.count)

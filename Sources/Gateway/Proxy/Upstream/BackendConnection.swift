@@ -114,8 +114,9 @@ struct BackendConnection {
 
     /// Records the final response head, whose fields are in `fields`.
     @inline(__always)
-    mutating func startResponse(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable)
-    {
+    mutating func startResponse(
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
+    ) {
         awaitsHead = false
         isBodiless = head.traits.framing == .none
         if let idleTimeout = KeepAliveField.idleTimeout(source, fields, count: head.fieldCount) {

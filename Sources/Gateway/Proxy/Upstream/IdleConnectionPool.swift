@@ -116,7 +116,8 @@ struct IdleConnectionPool: ~Copyable {
 
     /// Removes and returns the most recently used idle connection to a backend, or nil if none is available.
     mutating func take(
-        _ backend: CompiledBackend, forAuth isForAuth: Bool, from slab: borrowing Slab<BackendConnection, ConnectionSlot>,
+        _ backend: CompiledBackend, forAuth isForAuth: Bool,
+        from slab: borrowing Slab<BackendConnection, ConnectionSlot>,
         at now: Instant
     ) -> ConnectionSlot? {
         let index = Int(backend.runtimeID)

@@ -4,7 +4,8 @@ import Posix
 extension JWTIssuerKeysChange: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            url: try reader.readString("URL", limit: ReplicatedJWTIssuerKeys.Limit.urlBytes), keys: try reader.readOptional("keys"),
+            url: try reader.readString("URL", limit: ReplicatedJWTIssuerKeys.Limit.urlBytes),
+            keys: try reader.readOptional("keys"),
             at: try reader.read())
     }
 
@@ -26,6 +27,7 @@ extension ReplicatedJWTIssuerKeys: BinaryCodable {
 
     package func write(to writer: inout BinaryWriter) {
         let sorted = entries.sorted { $0.key < $1.key }
-        writer.write(list: sorted.map { JWTIssuerKeysChange(url: $0.key, keys: $0.value.keys, at: $0.value.lastSeenAt) })
+        writer.write(
+            list: sorted.map { JWTIssuerKeysChange(url: $0.key, keys: $0.value.keys, at: $0.value.lastSeenAt) })
     }
 }

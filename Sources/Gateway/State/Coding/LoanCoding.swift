@@ -5,7 +5,8 @@ import VirtualIP
 extension VirtualIPLoan: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
-            try reader.read(), isRecalled: try reader.readBool("recall"), allowsLongGrants: try reader.readBool("long loan"),
+            try reader.read(), isRecalled: try reader.readBool("recall"),
+            allowsLongGrants: try reader.readBool("long loan"),
             number: try reader.read())
     }
 

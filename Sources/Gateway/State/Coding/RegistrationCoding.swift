@@ -19,7 +19,8 @@ extension BackendRegistration: BinaryCodable {
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
         timeToLiveSeconds = Int(try reader.read(UInt16.self))
-        guard GatewayLimits.backendWeights.contains(weight), BackendRegistrations.ttlRange.contains(timeToLiveSeconds) else {
+        guard GatewayLimits.backendWeights.contains(weight), BackendRegistrations.ttlRange.contains(timeToLiveSeconds)
+        else {
             throw .invalid(label: "registration", offset: offset)
         }
     }

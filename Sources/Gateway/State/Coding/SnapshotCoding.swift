@@ -44,7 +44,9 @@ extension ClusterState {
         writer.write(ticketKeys)
         writer.write(scaling)
         writer.write(loans.changeCount)
-        writer.write(list: loans.all.sorted { LendableResourceID($0.key) < LendableResourceID($1.key) }.map(VirtualIPLoanSnapshotEntry.init))
+        writer.write(
+            list: loans.all.sorted { LendableResourceID($0.key) < LendableResourceID($1.key) }.map(
+                VirtualIPLoanSnapshotEntry.init))
         // Newer snapshot sections come last and are omitted when empty, so that a state that does not use them still
         // encodes in the older layout.
         let passwords = PasswordSnapshotEntry.all(of: consumers)

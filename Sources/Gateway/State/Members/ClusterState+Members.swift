@@ -14,7 +14,9 @@ extension ClusterState {
         }
     }
 
-    private mutating func add(_ record: MemberRecord, as role: DesiredMemberRole, _ change: MemberChangeCommand) -> StateCommandOutcome {
+    private mutating func add(_ record: MemberRecord, as role: DesiredMemberRole, _ change: MemberChangeCommand)
+        -> StateCommandOutcome
+    {
         if let refusal = conflict(of: record) { return .refused(.member(refusal)) }
         if members.count == Limit.members { return .refused(.tooMany(what: "members", limit: Limit.members)) }
         members[record.id] = record

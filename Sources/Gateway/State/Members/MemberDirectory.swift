@@ -116,7 +116,8 @@ package struct MemberDirectory: Equatable, Sendable {
 
     /// Returns the reason why leadership cannot be transferred to `target`, or nil if it can. A nil `target` means any
     /// other voter.
-    package func refusal(forTransferTo target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberChangeRefusal? {
+    package func refusal(forTransferTo target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberChangeRefusal?
+    {
         let voters = members.filter { $0.votingRole == .voter && $0.transition != .leaving }.map(\.id)
         guard let target else { return voters.contains { $0 != leader } ? nil : .noOtherVoter }
         guard self[target] != nil else { return .notMember(target) }

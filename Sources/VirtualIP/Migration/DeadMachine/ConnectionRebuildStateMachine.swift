@@ -95,7 +95,9 @@ package struct ConnectionRebuildStateMachine: Sendable {
 
     /// Handles a TCP segment with which a dead machine's client may be answering a probe. Returns a `restore` action if
     /// its connection can continue on this node.
-    package mutating func handleSegment(_ segment: TCPSegmentHeader, at local: IPAddress, from peer: IPAddress) -> Action? {
+    package mutating func handleSegment(_ segment: TCPSegmentHeader, at local: IPAddress, from peer: IPAddress)
+        -> Action?
+    {
         let flow = ConnectionRebuildRecord.Flow(
             local: SocketAddress(ip: local, port: segment.destinationPort),
             peer: SocketAddress(ip: peer, port: segment.sourcePort))

@@ -33,7 +33,9 @@ final class ConnectionRebuilder: Sendable {
     /// the consensus thread.
     private let lastTurn = Lock((isLeaderless: false, held: [IPAddress]()))
 
-    init(_ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats) throws(SystemError) {
+    init(_ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats)
+        throws(SystemError)
+    {
         self.host = host
         self.resetFilter = resetFilter
         self.stats = stats

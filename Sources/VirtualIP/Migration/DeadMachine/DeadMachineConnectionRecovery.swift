@@ -16,7 +16,9 @@ final class DeadMachineConnectionRecovery: Sendable {
     private let sharing: ConnectionRebuildPublisher
     private let inputs = Lock(SharingInputs())
 
-    init(_ host: any ConnectionMigrationDelegate, _ sharing: ConnectionRebuildPublisher, _ rebuilder: ConnectionRebuilder) {
+    init(
+        _ host: any ConnectionMigrationDelegate, _ sharing: ConnectionRebuildPublisher, _ rebuilder: ConnectionRebuilder
+    ) {
         self.host = host
         self.sharing = sharing
         self.rebuilder = rebuilder

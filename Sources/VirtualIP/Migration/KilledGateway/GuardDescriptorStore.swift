@@ -94,7 +94,9 @@ package final class GuardDescriptorStore: Sendable {
     ///
     /// - Returns: The idle descriptors, which the caller now owns, and the flows of all connections to the addresses.
     ///   The flows are needed because an RST can be lost, and the kernel forgets a connection once it is reset.
-    package func takeIdleAndResetOthers(_ addresses: Set<IPAddress>) -> (idle: [Int32], all: [ConnectionRebuildRecord.Flow]) {
+    package func takeIdleAndResetOthers(_ addresses: Set<IPAddress>) -> (
+        idle: [Int32], all: [ConnectionRebuildRecord.Flow]
+    ) {
         defer { stop() }
         return stored.withLock { stored in
             _ = receiveDescriptors(&stored)

@@ -71,7 +71,8 @@ final class OrphanConnectionExporter: Sendable {
                 return passToRestartedGateway(captured, list.ended, through: localServer)
             }
             while let (datagram, sender) = socket.receive() {
-                guard let message = OrphanConnectionMessage(datagram, key: { $0 == node ? key : nil }), message.term == term
+                guard let message = OrphanConnectionMessage(datagram, key: { $0 == node ? key : nil }),
+                    message.term == term
                 else {
                     continue
                 }
@@ -79,7 +80,9 @@ final class OrphanConnectionExporter: Sendable {
                 case .request(let holder, let holderTerm, let offset, let count):
                     guard holderTerm > term, nextHolder == nil || nextHolder == holder else { continue }
                     nextHolder = holder
-                    send(encodedList, from: Int(offset), chunks: min(count, OrphanConnectionMessage.chunksPerRequest), to: sender)
+                    send(
+                        encodedList, from: Int(offset), chunks: min(count, OrphanConnectionMessage.chunksPerRequest),
+                        to: sender)
                 case .acknowledgement(let holder):
                     guard holder == nextHolder else { continue }
                     onTaken()
@@ -92,7 +95,8 @@ final class OrphanConnectionExporter: Sendable {
     }
 
     private func passToRestartedGateway(
-        _ captured: SocketsInRepairMode, _ ended: [ConnectionRebuildRecord.Flow], through localServer: LocalOrphanSocketServer
+        _ captured: SocketsInRepairMode, _ ended: [ConnectionRebuildRecord.Flow],
+        through localServer: LocalOrphanSocketServer
     ) {
         let descriptors = captured.resume()
         let isTaken = localServer.sendDescriptors(descriptors) && localServer.sendEnded(flows: ended)
@@ -124,7 +128,8 @@ private final class SocketsInRepairMode {
         var bytes = 0
         for descriptor in descriptors {
             let owned = FileDescriptor(owning: descriptor)
-            guard bytes < OrphanConnectionReassembler.maxBytes / 2, let socket = try? TCPRepairSocket(capturing: owned) else {
+            guard bytes < OrphanConnectionReassembler.maxBytes / 2, let socket = try? TCPRepairSocket(capturing: owned)
+            else {
                 continue
             }
             bytes += socket.image.unread.count + socket.image.unacknowledged.count

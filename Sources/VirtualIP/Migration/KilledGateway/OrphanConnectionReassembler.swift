@@ -29,7 +29,8 @@ package struct OrphanConnectionReassembler: Sendable {
         nextDeadline = now + Self.retryInterval
         requestedEnd = firstMissingChunk + Int(OrphanConnectionMessage.chunksPerRequest)
         return ChunkRequest(
-            offset: UInt32(firstMissingChunk * OrphanConnectionMessage.chunkBytes), count: OrphanConnectionMessage.chunksPerRequest)
+            offset: UInt32(firstMissingChunk * OrphanConnectionMessage.chunkBytes),
+            count: OrphanConnectionMessage.chunksPerRequest)
     }
 
     /// Stores one UDP chunk of a killed gateway's encoded connection list. A chunk whose offset, size or total is
@@ -40,7 +41,8 @@ package struct OrphanConnectionReassembler: Sendable {
         if isReceived.isEmpty {
             bytes = [UInt8](repeating: 0, count: total)
             isReceived = [Bool](
-                repeating: false, count: (total + OrphanConnectionMessage.chunkBytes - 1) / OrphanConnectionMessage.chunkBytes)
+                repeating: false,
+                count: (total + OrphanConnectionMessage.chunkBytes - 1) / OrphanConnectionMessage.chunkBytes)
         }
         let index = offset / OrphanConnectionMessage.chunkBytes
         guard total == bytes.count, offset % OrphanConnectionMessage.chunkBytes == 0, offset < total,

@@ -56,7 +56,9 @@ package final class ConnectionExporter: Sendable {
     /// Sends the connections to `nextHolder` and blocks until it acknowledges them. Returns false on a timeout.
     ///
     /// - Parameter flowsToReset: The connections that do not move, and whose clients `nextHolder` must reset.
-    package func offer(_ exported: ExportedConnections, flowsToReset: [ConnectionRebuildRecord.Flow], to nextHolder: NodeID)
+    package func offer(
+        _ exported: ExportedConnections, flowsToReset: [ConnectionRebuildRecord.Flow], to nextHolder: NodeID
+    )
         -> Bool
     {
         pendingOffer.withLock { $0 = PendingOffer(move: exported.move, nextHolder: nextHolder) }

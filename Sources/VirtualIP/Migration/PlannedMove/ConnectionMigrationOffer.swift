@@ -20,7 +20,8 @@ package struct ConnectionMigrationOffer: Equatable, Sendable {
     /// resets at most `ConnectionRebuildRecordBatch.maxRecords` of the clients in `toReset`; the rest notice only when
     /// they send something. A client that has reconnected from the same port is not reset.
     package static func split(
-        move: UInt64, of addresses: [IPAddress], _ images: [TCPConnectionImage], toReset: [ConnectionRebuildRecord.Flow] = []
+        move: UInt64, of addresses: [IPAddress], _ images: [TCPConnectionImage],
+        toReset: [ConnectionRebuildRecord.Flow] = []
     ) -> [ConnectionMigrationOffer] {
         var offers: [ConnectionMigrationOffer] = []
         var batch: [TCPConnectionImage] = []

@@ -31,7 +31,8 @@ extension SocketDiagnostics {
 
     /// Destroys the socket for `flow` with SOCK_DESTROY, unless it is open or is still closing with a responsive
     /// client. Has no effect on a kernel without CONFIG_INET_DIAG_DESTROY.
-    package borrowing func destroyStaleSocket(_ flow: ConnectionRebuildRecord.Flow, _ fate: ConnectionFate) throws(SystemError)
+    package borrowing func destroyStaleSocket(_ flow: ConnectionRebuildRecord.Flow, _ fate: ConnectionFate)
+        throws(SystemError)
     {
         var request = inet_diag_req_v2()
         request.sdiag_family = UInt8(flow.local.family)

@@ -20,7 +20,8 @@ struct NodeFitnessComparison {
     /// Collects what keeps each reachable node from serving clients: closed ports, unreachable upstreams and failed
     /// claims of virtual addresses. `reach` must have been computed from the state in `view`.
     init(
-        of view: ClusterStateView, _ reach: UpstreamReachability, _ node: NodeConfiguration, _ dataPlane: DataPlaneState,
+        of view: ClusterStateView, _ reach: UpstreamReachability, _ node: NodeConfiguration,
+        _ dataPlane: DataPlaneState,
         at now: Instant
     ) {
         directory = MemberDirectory(of: view, node)

@@ -106,11 +106,13 @@ final class ListenerTLSController {
     private func settings(of listener: Listener, _ ports: [String: UInt16]) -> ListenerSettings? {
         if let target = listener.redirectTo {
             return ListenerSettings(
-                name: listener.name, redirectPort: ports[target] ?? 0, proxyProtocolSources: listener.proxyProtocolSources)
+                name: listener.name, redirectPort: ports[target] ?? 0,
+                proxyProtocolSources: listener.proxyProtocolSources)
         }
         guard let tls = listener.tls else {
             return ListenerSettings(
-                name: listener.name, proxyProtocolSources: listener.proxyProtocolSources, acceptsHTTP2: listener.supportsHTTP2)
+                name: listener.name, proxyProtocolSources: listener.proxyProtocolSources,
+                acceptsHTTP2: listener.supportsHTTP2)
         }
         guard let server = tlsStates[listener.name]?.server else { return nil }
         return ListenerSettings(

@@ -181,7 +181,8 @@ final class AutomaticProposalController {
         guard outdatedMembers.isEmpty else {
             dataPlane.reportExtension.recordProblem(
                 subject, .outage,
-                summary: "cannot apply \(seed.path): \(StateCommandRefusal.unsupportedByMembers(need, outdatedMembers))",
+                summary:
+                    "cannot apply \(seed.path): \(StateCommandRefusal.unsupportedByMembers(need, outdatedMembers))",
                 effect: "clients get no response")
             return nil
         }

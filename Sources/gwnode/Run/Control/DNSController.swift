@@ -115,7 +115,9 @@ final class DNSController {
             hasNewVerdicts = true
         }
         if now >= nextReport {
-            report(table.records.sorted { $0.key < $1.key }.map { DNSResolutionStatus($0.key, $0.value, at: now) }, at: now)
+            report(
+                table.records.sorted { $0.key < $1.key }.map { DNSResolutionStatus($0.key, $0.value, at: now) }, at: now
+            )
         }
         guard hasNewVerdicts else { return }
         hasNewVerdicts = false

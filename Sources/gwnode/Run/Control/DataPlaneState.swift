@@ -158,7 +158,8 @@ final class DataPlaneState: Sendable {
     /// Builds a new routing table if the configuration or the set of usable backends has changed. Returns nil
     /// otherwise.
     func nextTable(
-        records: [BackendKey: ReplicatedBackendState], hasQuorum: Bool, configurationHasChanged: Bool, oldestAdopted: UInt64
+        records: [BackendKey: ReplicatedBackendState], hasQuorum: Bool, configurationHasChanged: Bool,
+        oldestAdopted: UInt64
     ) -> RoutingTable? {
         state.withLock { state -> RoutingTable? in
             guard let configuration = state.configuration else { return nil }

@@ -30,7 +30,8 @@ final class MembershipController {
     private static let contactTimeout = Nanoseconds.seconds(1)
 
     init(
-        node: NodeConfiguration, view: SharedClusterStateView, raft: RaftNode<GatewayRaftApplication>, mover: VirtualIPMover,
+        node: NodeConfiguration, view: SharedClusterStateView, raft: RaftNode<GatewayRaftApplication>,
+        mover: VirtualIPMover,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
         self.node = node
@@ -56,7 +57,8 @@ final class MembershipController {
         let now = Instant.now()
         let responsive = view.raft.peers.filter { now - $0.lastContact < Self.contactTimeout }.map(\.id)
         let able = Set(view.connected).intersection(responsive)
-        if let step = MembershipReconcileStep.next(for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
+        if let step = MembershipReconcileStep.next(
+            for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
         {
             perform(step, at: now)
         }
@@ -93,7 +95,8 @@ final class MembershipController {
             Log.info("members: this node is drained or being removed; asking node \(nextLeader) to lead")
             mover.handOver(to: nextLeader) { flag.set(false) }
         case .cleanUp(let nodes):
-            raft.propose(ClusterStateCommand.cleanUpMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) { _ in
+            raft.propose(ClusterStateCommand.cleanUpMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) {
+                _ in
                 flag.set(false)
             }
         }

@@ -37,7 +37,8 @@ extension NodeAdminServices {
         proposeRequest(.transferLeadership(move), completion)
     }
 
-    private func proposeRequest(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<Void>) {
+    private func proposeRequest(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<Void>)
+    {
         propose(command) { result in
             completion(
                 result.flatMap { outcome in

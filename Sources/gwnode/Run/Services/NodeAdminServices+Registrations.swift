@@ -12,7 +12,8 @@ extension NodeAdminServices {
     }
 
     private func register(
-        _ key: BackendRegistrationKey, _ registration: BackendRegistration, _ completion: @escaping AdminServices.Completion<Bool>
+        _ key: BackendRegistrationKey, _ registration: BackendRegistration,
+        _ completion: @escaping AdminServices.Completion<Bool>
     ) {
         let current = view.current
         if let entry = current?.state.registrations.entries[key], entry.registration == registration {

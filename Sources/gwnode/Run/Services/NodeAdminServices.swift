@@ -29,7 +29,8 @@ struct NodeAdminServices: Sendable {
     private let gatewayFile: UnappliedConfigEditDetector?
 
     init(
-        _ node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, liveStats: LiveTrafficStatsStore,
+        _ node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState,
+        liveStats: LiveTrafficStatsStore,
         raft: RaftNode<GatewayRaftApplication>,
         control: @escaping @Sendable (@escaping @Sendable () -> Void) -> Bool,
         statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals,
@@ -139,11 +140,14 @@ struct NodeAdminServices: Sendable {
         }
     }
 
-    func propose(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>) {
+    func propose(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>)
+    {
         propose(.cluster(command), completion)
     }
 
-    func propose(_ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>) {
+    func propose(
+        _ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>
+    ) {
         // Writes to the key-value store are batched until the admin thread ends its event loop iteration. Other changes
         // can come from any thread, so they are flushed to Raft immediately.
         let isLast =

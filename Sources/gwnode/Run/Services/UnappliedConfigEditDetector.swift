@@ -26,7 +26,8 @@ package final class UnappliedConfigEditDetector: Sendable {
     /// Reads the gateway file. Returns nil if the node file names none or the file cannot be read.
     init?(path: String?) {
         var status = stat()
-        guard let path, let source = try? CommandLineFileIO.readConfiguration(path, allowsPipes: false), stat(path, &status) == 0
+        guard let path, let source = try? CommandLineFileIO.readConfiguration(path, allowsPipes: false),
+            stat(path, &status) == 0
         else { return nil }
         self.path = path
         self.source = source
@@ -57,7 +58,8 @@ package final class UnappliedConfigEditDetector: Sendable {
 
     /// Returns whether the gateway file was edited after the current configuration was applied, and differs from it. An
     /// older file has simply been superseded.
-    package static func isUnappliedEdit(_ source: [UInt8], editedAt: WallTime, _ record: CommittedConfiguration) -> Bool {
+    package static func isUnappliedEdit(_ source: [UInt8], editedAt: WallTime, _ record: CommittedConfiguration) -> Bool
+    {
         record.at < editedAt && !record.source.utf8.elementsEqual(source)
     }
 }

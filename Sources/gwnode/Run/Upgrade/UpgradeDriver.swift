@@ -93,11 +93,14 @@ final class UpgradeDriver {
         }
     }
 
-    private func event(of message: UpgradeMessage, from newProcess: UpgradeSuccessorProcess) -> UpgradeStateMachine.Event? {
+    private func event(of message: UpgradeMessage, from newProcess: UpgradeSuccessorProcess) -> UpgradeStateMachine
+        .Event?
+    {
         switch message {
         case .hello:
             let offer = UpgradeOffer(
-                node.configuration, workers: node.workers.count, guardVersion: node.hasGuard ? MessageToVirtualIPGuard.version : 0)
+                node.configuration, workers: node.workers.count,
+                guardVersion: node.hasGuard ? MessageToVirtualIPGuard.version : 0)
             return newProcess.send(.offer(offer)) ? nil : .exited
         case .prepared(let version): return .prepared(version: version)
         case .refused(let reason): return .refused(reason)

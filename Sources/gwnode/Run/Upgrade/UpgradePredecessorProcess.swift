@@ -112,7 +112,9 @@ struct InheritedNodeState: Sendable {
         raft = InheritedRaftState(lock: descriptors[0], listener: descriptors[1], resumeState: state.continuation)
         admin = descriptors[2]
         notices = state.hasNoticeSocket ? descriptors[3] : nil
-        `guard` = state.guardWatch.flatMap { VirtualIPGuardUpgradeHandoff($0, descriptors.suffix(guardDescriptorCount)) }
+        `guard` = state.guardWatch.flatMap {
+            VirtualIPGuardUpgradeHandoff($0, descriptors.suffix(guardDescriptorCount))
+        }
         self.listeners = listeners
         hadQuorum = state.hadQuorum
     }

@@ -13,7 +13,9 @@ import Testing
 
     private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 
-    private static func view(at time: Int64 = 0, _ change: (inout ClusterState) -> Void = { _ in }) -> EventStreamClusterSnapshot {
+    private static func view(at time: Int64 = 0, _ change: (inout ClusterState) -> Void = { _ in })
+        -> EventStreamClusterSnapshot
+    {
         var sources = Sample.sources()
         change(&sources.state)
         var view = Sample.view

@@ -44,7 +44,8 @@ import VirtualIP
         let reportExtension = NodeReportExtension(pid: 7)
         let unknown: [UInt8] = [0xFF, 0x7F, 3, 0, 0, 0, 1, 2, 3]
         let bytes = reportExtension.encoded()
-        #expect(try NodeReportExtension(decoding: Array(bytes.prefix(1)) + unknown + bytes.dropFirst()) == reportExtension)
+        #expect(
+            try NodeReportExtension(decoding: Array(bytes.prefix(1)) + unknown + bytes.dropFirst()) == reportExtension)
     }
 
     @Test func truncatedBytesNeverDecodeToOriginal() {

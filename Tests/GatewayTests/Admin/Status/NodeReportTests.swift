@@ -17,7 +17,8 @@ import VirtualIP
         ejecting.ejected = [FakeNode.backend]
         ejecting.problems = ["listener web: no certificate", "listener api: no key"]
         ejecting.movedConnections = MigratedConnectionCounts(away: 1, here: 2, lost: 3, guarded: 4)
-        ejecting.rebuiltConnections = RebuiltConnectionCounts(here: 1, ended: 2, gone: 3, known: 4, refused: 5, shared: 6)
+        ejecting.rebuiltConnections = RebuiltConnectionCounts(
+            here: 1, ended: 2, gone: 3, known: 4, refused: 5, shared: 6)
         ejecting.queues = [UpstreamQueueStatus(upstream: "app", waiting: 3, isUpstreamFull: true)]
         ejecting.guardIdentity = GuardPIDAndVersion(pid: 8, version: "1.2")
         #expect(try NodeReport(decoding: ejecting.encoded()) == ejecting)

@@ -123,7 +123,8 @@ import Testing
         let timestamp = WallTime(millisecondsSince1970: 5)
         var reportExtension = NodeReportExtension(pid: 101)
         reportExtension.problems.record(
-            ClusterProblem("listener web", .outage, summary: "port 80 is taken", effect: "no answers", since: timestamp))
+            ClusterProblem("listener web", .outage, summary: "port 80 is taken", effect: "no answers", since: timestamp)
+        )
         sources.lastReports[NodeID(1)]?.reportExtension = reportExtension
         // The report in the released format carries the same text, for nodes that cannot read the extension.
         sources.lastReports[NodeID(1)]?.report.problems = ["port 80 is taken"]

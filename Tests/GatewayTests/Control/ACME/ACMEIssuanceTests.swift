@@ -132,7 +132,8 @@ import Testing
             &run,
             [Self.orderCreation[0], Self.orderCreation[1], forgotten, Self.orderCreation[2], Self.orderCreation[3]])
         #expect(steps == ["account acct/1", "order order/1", "asks POST /authz"])
-        var other = ACMEIssuanceStateMachine(try Self.parameters(), account: "https://ca.test/acct/1", order: known.1, at: .zero)
+        var other = ACMEIssuanceStateMachine(
+            try Self.parameters(), account: "https://ca.test/acct/1", order: known.1, at: .zero)
         let expired: ScriptedExchange = ("POST /order/0", 200, [], Self.order("invalid"))
         #expect(
             try play(&other, [Self.orderCreation[0], Self.orderCreation[1], expired, Self.orderCreation[3]]) == [

@@ -41,7 +41,8 @@ import Testing
     }
 
     private func availability(
-        _ records: [BackendKey: ReplicatedBackendState], local: (HealthVerdict, HealthVerdict) = (up, up), hasQuorum: Bool = true
+        _ records: [BackendKey: ReplicatedBackendState], local: (HealthVerdict, HealthVerdict) = (up, up),
+        hasQuorum: Bool = true
     ) -> BackendAvailability {
         BackendAvailability(
             Self.configuration, records, local: [first: local.0, second: local.1], hasQuorum: hasQuorum)
@@ -96,8 +97,9 @@ import Testing
             "down for most nodes")
     }
 
-    @Test(arguments: [BackendAdminMode.draining, .disabled]) func drainingOrDisabledBackendIsNoLastResort(mode: BackendAdminMode)
-    {
+    @Test(arguments: [BackendAdminMode.draining, .disabled]) func drainingOrDisabledBackendIsNoLastResort(
+        mode: BackendAdminMode
+    ) {
         let records = records([(Self.down, Self.down)], first: mode)
         #expect(availability(records, local: (Self.down, Self.down)).usable == [second])
     }

@@ -4,7 +4,8 @@ import Model
 import Posix
 import Testing
 
-private func target(_ number: Int, _ check: HealthCheck = HealthCheck(), of upstream: String = "a") -> HealthProbeTarget {
+private func target(_ number: Int, _ check: HealthCheck = HealthCheck(), of upstream: String = "a") -> HealthProbeTarget
+{
     let address = SocketAddress(ip: IPAddress(v4: 0x0a00_0001), port: UInt16(number))
     return HealthProbeTarget(backend: BackendKey(upstream: upstream, address: address), check: check)
 }

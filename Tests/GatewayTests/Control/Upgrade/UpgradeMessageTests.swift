@@ -34,7 +34,8 @@ import VirtualIP
     ]
 
     private static func offer(
-        name: String = "gw1", workers: Int = 2, guardVersion: UInt8 = MessageToVirtualIPGuard.version, data: String = "/d"
+        name: String = "gw1", workers: Int = 2, guardVersion: UInt8 = MessageToVirtualIPGuard.version,
+        data: String = "/d"
     ) -> UpgradeOffer {
         let peer = NodeConfiguration.Peer(
             id: NodeID(1), name: name, raft: HostPort(host: "127.0.0.1", port: 1),
@@ -65,7 +66,8 @@ import VirtualIP
             node.virtualAddress = provider
             return UpgradeOffer(node, workers: 1, guardVersion: 0).fixedSettings.last?.value
         }
-        let hook = VirtualIPHookSettings(command: "/x", limits: .init(timeout: .seconds(10), statusInterval: .seconds(5)))
+        let hook = VirtualIPHookSettings(
+            command: "/x", limits: .init(timeout: .seconds(10), statusInterval: .seconds(5)))
         #expect(text(.netlink(interface: "eth0")) == #"netlink(interface: "eth0")"#)
         #expect(
             text(.exec(hook)) == #"exec(VirtualIP.AddressHook(command: "/x", limits: VirtualIP.HookSequence.Limits("#

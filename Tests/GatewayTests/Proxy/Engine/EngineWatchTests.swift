@@ -9,7 +9,9 @@ import Testing
 @Suite struct EngineWatchTests {
     /// The peer sends `count` unrequested bytes before it closes. The engine buffers a small amount and leaves more in
     /// the kernel.
-    @Test(arguments: EngineHarness.engines, [0, 4, 100_000]) func reportsPeerCloseOnce(_ engine: IOEngineKind, count: Int)
+    @Test(arguments: EngineHarness.engines, [0, 4, 100_000]) func reportsPeerCloseOnce(
+        _ engine: IOEngineKind, count: Int
+    )
         throws
     {
         let harness = try EngineHarness.make(engine)

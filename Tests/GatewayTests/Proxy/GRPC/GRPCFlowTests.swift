@@ -21,7 +21,9 @@ import Testing
     }
 
     @Test func successfulLocalResponseHasNoGRPCStatus() throws {
-        let harness = try RouteHarness([Route(paths: ["/"], action: .respond(FixedRouteResponse(body: .parsed("well"))))])
+        let harness = try RouteHarness([
+            Route(paths: ["/"], action: .respond(FixedRouteResponse(body: .parsed("well"))))
+        ])
         let response = try harness.request("/", method: "POST", fields: Self.fields)
         #expect(response.text == "well" && response["grpc-status"] == nil)
     }

@@ -112,7 +112,8 @@ import Testing
     @Test func slowClientReceivesItsLastResponseCompletely() throws {
         let text = String(repeating: "a", count: 30_000)
         let backend = try TestBackend(responding: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 30000\r\n\r\n\(text)" })
-        let options = DataPlaneOptions(limits: TestGateway.limits, timings: DataPlaneTimings(linger: .milliseconds(100)))
+        let options = DataPlaneOptions(
+            limits: TestGateway.limits, timings: DataPlaneTimings(linger: .milliseconds(100)))
         let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
         let goAway = Frame(.goAway, Frame.number(0) + Frame.number(0))
         let (slow, idle) = (try HTTP2TestPeer(gateway, receiveBuffer: 4096), try HTTP2TestPeer(gateway))

@@ -16,7 +16,8 @@ import Testing
         #expect(token == sticky.token(upstream: "app", backend: address))
         #expect(token != sticky.token(upstream: "other", backend: address))
         #expect(token != sticky.token(upstream: "app", backend: SocketAddress("10.0.0.1:81")!))
-        #expect(token != StickySessionSettings(secret: "another secret, as long").token(upstream: "app", backend: address))
+        #expect(
+            token != StickySessionSettings(secret: "another secret, as long").token(upstream: "app", backend: address))
     }
 
     @Test func setCookieHasConfiguredAttributes() {

@@ -13,7 +13,8 @@ import Waiting
     private static let hourly = RateLimit(name: "hourly", rate: RateLimit.Rate(requests: 2, period: .seconds(3600)))
 
     private func makeGateway(
-        _ limits: [RateLimit], _ routes: [Route], options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits)
+        _ limits: [RateLimit], _ routes: [Route],
+        options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits)
     ) throws -> (gateway: TestGateway, backend: TestBackend) {
         let backend = try TestBackend(named: "one")
         let proxies = ClientPolicy(trustedProxies: [IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!])
@@ -157,7 +158,9 @@ import Waiting
 
         func respond(_ response: RateLimitQuotaResponse, _ pool: WorkerPool) {
             coordinator.handle(.quotaResponses([response]), from: NodeID(2), at: now)
-            for case .decided(let request, let decision) in coordinator.advance(at: now) { pool.resume(request, decision) }
+            for case .decided(let request, let decision) in coordinator.advance(at: now) {
+                pool.resume(request, decision)
+            }
         }
     }
 

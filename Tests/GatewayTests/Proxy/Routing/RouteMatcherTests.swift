@@ -66,7 +66,8 @@ import Testing
 
     private let matches = [
         Route(path: "/", upstream: "all"),
-        matched("post", RouteMatchConditions(methods: ["POST", "PURGE"])), matched("get", RouteMatchConditions(methods: ["GET"])),
+        matched("post", RouteMatchConditions(methods: ["POST", "PURGE"])),
+        matched("get", RouteMatchConditions(methods: ["GET"])),
         matched("beta", RouteMatchConditions(methods: ["POST"], headers: [.init(name: "X-Beta", test: .equal("1"))])),
         matched("german", RouteMatchConditions(headers: [.init(name: "Accept-Language", test: .prefix("de"))])),
         matched("page", RouteMatchConditions(query: [.init(name: "page", test: .regex("[0-9]+"))])),

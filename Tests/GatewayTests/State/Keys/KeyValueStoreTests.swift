@@ -6,7 +6,9 @@ import Testing
     private let timestamp = WallTime(millisecondsSince1970: 1_000)
     private let lock = KeyValueKey("deploy/lock")!
 
-    private func put(_ key: KeyValueKey, _ value: [UInt8], _ condition: KeyValueChange.Condition = .any) -> KeyValueChange {
+    private func put(_ key: KeyValueKey, _ value: [UInt8], _ condition: KeyValueChange.Condition = .any)
+        -> KeyValueChange
+    {
         KeyValueChange(key: key, value: value, condition: condition, at: timestamp)
     }
 

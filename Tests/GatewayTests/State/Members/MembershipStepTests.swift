@@ -17,7 +17,9 @@ private func record(_ number: UInt64) -> MemberRecord {
 private func state(_ requests: MemberChangeCommand.Request...) -> ClusterState {
     var state = ClusterState()
     for number in UInt64(1)...3 { _ = state.apply(.describeMember(record(number), at: timestamp)) }
-    for request in requests { _ = state.apply(.changeMember(MemberChangeCommand(request, author: "eva", at: timestamp))) }
+    for request in requests {
+        _ = state.apply(.changeMember(MemberChangeCommand(request, author: "eva", at: timestamp)))
+    }
     return state
 }
 
@@ -37,8 +39,11 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
 @Suite struct MembershipStepTests {
     private let three = Membership(voters: [id(1), id(2), id(3)])
 
-    private func next(_ state: ClusterState, _ status: RaftCoreStatus, able: [UInt64] = [2, 3, 4]) -> MembershipReconcileStep? {
-        MembershipReconcileStep.next(for: state, leader: status, reachable: Set(able.map(id)), eligibility: LeaderEligibility())
+    private func next(_ state: ClusterState, _ status: RaftCoreStatus, able: [UInt64] = [2, 3, 4])
+        -> MembershipReconcileStep?
+    {
+        MembershipReconcileStep.next(
+            for: state, leader: status, reachable: Set(able.map(id)), eligibility: LeaderEligibility())
     }
 
     @Test func drainedLeaderHandsOverToMostUpToDateEligibleNode() {
@@ -140,7 +145,8 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
         #expect(apply(.drain(id(2)), to: drained) == .unchanged)
         #expect(apply(.undrain(id(3)), to: drained) == .unchanged)
         #expect((try? ClusterState(decoding: drained.encoded())) == drained)
-        #expect(drained.apply(.changeMember(MemberChangeCommand(.remove(id(2)), author: "eva", at: timestamp))) == .applied)
+        #expect(
+            drained.apply(.changeMember(MemberChangeCommand(.remove(id(2)), author: "eva", at: timestamp))) == .applied)
         #expect(drained.drained.isEmpty)
         #expect(apply(.drain(id(2)), to: drained) == .refused(.member(.previouslyRemoved(id(2)))))
     }

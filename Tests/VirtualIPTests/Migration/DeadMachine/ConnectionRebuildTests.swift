@@ -41,7 +41,9 @@ private func response(
 @Suite struct ConnectionRebuildTests {
     private let start = Instant.zero + .seconds(100)
 
-    private func deliver(_ rebuild: inout ConnectionRebuildStateMachine, _ segment: TCPSegmentHeader, of record: ConnectionRebuildRecord)
+    private func deliver(
+        _ rebuild: inout ConnectionRebuildStateMachine, _ segment: TCPSegmentHeader, of record: ConnectionRebuildRecord
+    )
         -> ConnectionRebuildStateMachine.Action?
     {
         rebuild.handleSegment(segment, at: record.local.ip, from: record.peer.ip)
@@ -220,5 +222,7 @@ private func response(
         "GET / HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r\nG",
         "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nab",
     ])
-    func otherRequestsAreUnsafe(_ text: String) { #expect(!RetransmittedRequestCheck.isSafeToProcess(Array(text.utf8))) }
+    func otherRequestsAreUnsafe(_ text: String) {
+        #expect(!RetransmittedRequestCheck.isSafeToProcess(Array(text.utf8)))
+    }
 }

@@ -114,11 +114,13 @@ private func busy(_ slot: UInt32) -> ConnectionRebuildRecord {
 }
 
 @Suite struct ConnectionRecordTests {
-    private let records = ConnectionRebuildRecordBatch((0..<30).map { record($0, to: $0 % 2 == 0 ? ipv4 : ipv6) } + [busy(31)])
+    private let records = ConnectionRebuildRecordBatch(
+        (0..<30).map { record($0, to: $0 % 2 == 0 ? ipv4 : ipv6) } + [busy(31)])
 
     @Test func roundTripsAndFitsInOneMessage() throws {
         #expect(try ConnectionRebuildRecordBatch(decoding: records.encoded()) == records)
-        let many = ConnectionRebuildRecordBatch((0..<UInt32(ConnectionRebuildRecordBatch.maxRecords)).map { record($0) })
+        let many = ConnectionRebuildRecordBatch(
+            (0..<UInt32(ConnectionRebuildRecordBatch.maxRecords)).map { record($0) })
         let message = ConnectionMigrationMessage.shared(many.encoded())
         #expect(message.encoded().count <= 1 << 20)
         guard case .shared(let bytes) = try ConnectionMigrationMessage(decoding: message.encoded()) else {
@@ -136,7 +138,8 @@ private func busy(_ slot: UInt32) -> ConnectionRebuildRecord {
             }
         }
         #expect(throws: BinaryDecodingError.self) { try ConnectionRebuildRecordBatch(decoding: bytes + [0]) }
-        let tooMany = ConnectionRebuildRecordBatch((0...UInt32(ConnectionRebuildRecordBatch.maxRecords)).map { record($0) })
+        let tooMany = ConnectionRebuildRecordBatch(
+            (0...UInt32(ConnectionRebuildRecordBatch.maxRecords)).map { record($0) })
         #expect(throws: BinaryDecodingError.self) { try ConnectionRebuildRecordBatch(decoding: tooMany.encoded()) }
     }
 

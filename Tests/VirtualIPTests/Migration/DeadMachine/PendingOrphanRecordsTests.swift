@@ -41,7 +41,8 @@ private func records(_ ports: UInt16...) -> [ConnectionRebuildRecord] {
         #expect(orphans.deadline == start + UnresolvedOrphanConnections.timeout)
         orphans.add(records(2), at: start + .seconds(2))
         let deadline = try #require(orphans.deadline)
-        #expect(deadline == start + .seconds(2) + UnresolvedOrphanConnections.timeout, "the later ones may come as late")
+        #expect(
+            deadline == start + .seconds(2) + UnresolvedOrphanConnections.timeout, "the later ones may come as late")
         #expect(orphans.expire(at: deadline - .microseconds(1)) == [])
         #expect(orphans.expire(at: deadline).map(\.peer.port) == [1, 2])
         #expect(orphans.deadline == nil)

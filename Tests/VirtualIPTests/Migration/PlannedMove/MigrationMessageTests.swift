@@ -57,7 +57,8 @@ import VirtualIP
     @Test func migratedFlowIsNotListedForReset() {
         var random = RandomSource(seed: 1)
         let image = Self.image(&random, bytes: 9)
-        let offers = ConnectionMigrationOffer.split(move: 7, of: Self.addresses, [image], toReset: [image.flow, Self.flow(1)])
+        let offers = ConnectionMigrationOffer.split(
+            move: 7, of: Self.addresses, [image], toReset: [image.flow, Self.flow(1)])
         #expect(offers.map(\.toReset) == [ConnectionRebuildRecord.all(of: [Self.flow(1)])])
     }
 
@@ -72,7 +73,9 @@ import VirtualIP
 
     @Test func malformedMessagesAreRejected() throws {
         var random = RandomSource(seed: 1)
-        for message in [ConnectionMigrationMessage.acknowledgement(move: 1, count: 2), .withdrawn(move: 3), .abandoned([7, 8])]
+        for message in [
+            ConnectionMigrationMessage.acknowledgement(move: 1, count: 2), .withdrawn(move: 3), .abandoned([7, 8]),
+        ]
             + ConnectionMigrationOffer.split(
                 move: 9, of: Self.addresses, [Self.image(&random, bytes: 9)], toReset: [Self.flow(1)]
             ).map(ConnectionMigrationMessage.offer)

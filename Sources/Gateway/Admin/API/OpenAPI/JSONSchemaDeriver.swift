@@ -19,7 +19,9 @@ enum JSONSchemaDeriver {
             preconditionFailure("\(type) decodes itself in a way that cannot be recorded")
         }
         var schema = recorder.schema
-        if let annotatedType = type as? any JSONSchemaAnnotated.Type { schema = schema.annotated(annotatedType.properties) }
+        if let annotatedType = type as? any JSONSchemaAnnotated.Type {
+            schema = schema.annotated(annotatedType.properties)
+        }
         return (schema, sample)
     }
 

@@ -72,7 +72,9 @@ package enum OpenAPIDocument {
         for status in OpenAPIOperation.commonErrorStatuses + description.errorStatuses {
             responses["\(status)"] = [
                 "description": .string(AdminResponse.reasonPhrase(status)),
-                "content": ["application/problem+json": ["schema": JSONSchemaDeriver.reference(to: ProblemDetails.self)]],
+                "content": [
+                    "application/problem+json": ["schema": JSONSchemaDeriver.reference(to: ProblemDetails.self)]
+                ],
             ]
         }
         return .object(responses)

@@ -10,7 +10,9 @@ extension ParsedAdminOperation {
         return .setMode(backend, document.mode)
     }
 
-    static func backendEdit(_ request: AdminRequest, _ path: PathParameters) throws(Rejection) -> BackendConfigurationEdit {
+    static func backendEdit(_ request: AdminRequest, _ path: PathParameters) throws(Rejection)
+        -> BackendConfigurationEdit
+    {
         let backend = try path.backend()
         if request.body.isEmpty { return .put(backend, weight: nil) }
         let document = try decodeBody(BackendWeightDocument.self, in: request, example: "{\"weight\": 1}, or nothing")

@@ -19,7 +19,9 @@ extension ParsedAdminOperation {
     static func rollbackRevision(_ request: AdminRequest) throws(Rejection) -> ConfigurationRevision? {
         if request.body.isEmpty { return nil }
         let example = "{\"revision\": 3}, or an empty body for the previous revision"
-        return try decodeBody(RollbackDocument.self, in: request, example: example).revision.map { ConfigurationRevision($0) }
+        return try decodeBody(RollbackDocument.self, in: request, example: example).revision.map {
+            ConfigurationRevision($0)
+        }
     }
 
     static func revision(in request: AdminRequest, _ parameter: String) throws(Rejection) -> ConfigurationRevision? {

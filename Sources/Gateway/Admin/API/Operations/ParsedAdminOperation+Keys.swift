@@ -34,7 +34,8 @@ extension ParsedAdminOperation {
 extension ParsedAdminOperation.PathParameters {
     func key() throws(ParsedAdminOperation.Rejection) -> KeyValueKey {
         guard let key = KeyValueKey(self["key"]) else {
-            throw ParsedAdminOperation.rejection(400, "invalid key in the path", "a key is \(KeyValueKey.syntaxDescription)")
+            throw ParsedAdminOperation.rejection(
+                400, "invalid key in the path", "a key is \(KeyValueKey.syntaxDescription)")
         }
         return key
     }

@@ -61,8 +61,10 @@ package struct Upstream: Equatable, Sendable {
     /// Creates an upstream from the gateway file's backend list, in which IP addresses and DNS names are mixed.
     package init(
         name: String, algorithm: BalancingAlgorithm, entries: [BackendAddressOrDNSName], health: HealthCheck?,
-        timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy, limits: UpstreamConcurrencyLimits,
-        slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?, proxyProtocol: ProxyHeaderVersion?,
+        timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy,
+        limits: UpstreamConcurrencyLimits,
+        slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?,
+        proxyProtocol: ProxyHeaderVersion?,
         tls: TLSClientSettings?, version: BackendHTTPVersion
     ) {
         self.init(

@@ -26,7 +26,8 @@ enum CORSRequestFields {
     }
 
     private static func singleValue(
-        _ name: StaticString, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
+        _ name: StaticString, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable
     ) -> HeadByteRange? {
         var found: HeadByteRange?
         for index in 0..<head.fieldCount where ByteScanner.matches(source.bytes, fields[index].name, name) {

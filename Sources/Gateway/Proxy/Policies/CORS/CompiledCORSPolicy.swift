@@ -82,7 +82,8 @@ struct CompiledCORSPolicy {
     /// Writes the fields of a preflight response for an allowed origin. If the policy lists no methods or no headers,
     /// the requested ones are allowed.
     func writePreflight(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, method: HeadByteRange,
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        method: HeadByteRange,
         to output: inout HeadWriter
     ) {
         output.write("Access-Control-Allow-Methods: ")

@@ -39,7 +39,8 @@ package final class CacheFill: @unchecked Sendable {
     var reservedBytes = 0
 
     init(
-        _ lookup: CacheLookupRequest, of resource: CachedURLEntry, requestHead: UnsafeRawBufferPointer, isFromPeer: Bool,
+        _ lookup: CacheLookupRequest, of resource: CachedURLEntry, requestHead: UnsafeRawBufferPointer,
+        isFromPeer: Bool,
         at now: Instant
     ) {
         lockExpiresAt = now + Self.lockTimeout

@@ -65,7 +65,8 @@ struct CacheShard: @unchecked Sendable {
     private(set) var byteCount = 0
 
     mutating func lookUp(
-        _ lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable, at now: Instant
+        _ lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable,
+        at now: Instant
     ) -> CacheLookupResult {
         guard let resource = findOrCreateResource(for: lookup) else { return .pass }
         resource.lastUsed = now

@@ -50,7 +50,8 @@ enum CachedHeadCodec {
     /// Returns the sorted lowercase names of the request fields that select a variant: the route's key headers and
     /// those in the response's `Vary`.
     static func varyFieldNames(
-        _ keyHeaders: [[UInt8]], _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
+        _ keyHeaders: [[UInt8]], _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable
     ) -> [[UInt8]] {
         var names = Set(keyHeaders)
         for index in 0..<head.fieldCount where source.equalsIgnoringCase(fields[index].name, "vary") {
@@ -65,7 +66,8 @@ enum CachedHeadCodec {
 
     /// Whether a 304 response has a field that replaces this line of the stored head (RFC 9111 section 3.2).
     static func isReplaced(
-        _ line: HeadByteRange, of stored: UnsafeRawBufferPointer, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
+        _ line: HeadByteRange, of stored: UnsafeRawBufferPointer, _ head: ResponseHead,
+        _ source: UnsafeRawBufferPointer,
         _ fields: borrowing HeaderFieldTable
     ) -> Bool {
         guard let colon = stored[line.range].firstIndex(of: .colon) else { return false }

@@ -10,7 +10,8 @@ extension CachedResponse {
     ///
     /// - Parameter reason: The `Cache-Status` parameters, such as `hit` (RFC 9211).
     func writeHead(
-        of part: CachedResponseSelection, cacheStatus reason: StaticString, at now: Instant, _ fields: borrowing HeaderFieldTable,
+        of part: CachedResponseSelection, cacheStatus reason: StaticString, at now: Instant,
+        _ fields: borrowing HeaderFieldTable,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> ResponseHead? {
         var (result, output) = (ResponseHead(), HeadWriter(buffer))

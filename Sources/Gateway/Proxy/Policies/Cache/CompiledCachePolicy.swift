@@ -74,7 +74,8 @@ struct CompiledCachePolicy {
     /// Whether the response's `Vary` or the route's cache key names a client-specific field that the gateway adds.
     /// Every client would then get its own variant.
     func variesByClient(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, _ access: RouteAuthRules?
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ access: RouteAuthRules?
     ) -> Bool {
         func isClientSpecific(_ name: HeadByteRange, _ text: UnsafeRawBufferPointer) -> Bool {
             clientSpecificFields.contains(name, of: text) || access?.identityFields.contains(name, of: text) == true
@@ -114,7 +115,9 @@ struct CompiledCachePolicy {
 
     /// Whether a request field identifies the client: `Authorization`, `Cookie` unless ignored, or an identity field
     /// that is forwarded from a proxy.
-    func isCredential(_ field: HeaderField, _ headers: BackendRequestHeaders, _ fields: borrowing HeaderFieldTable) -> Bool {
+    func isCredential(_ field: HeaderField, _ headers: BackendRequestHeaders, _ fields: borrowing HeaderFieldTable)
+        -> Bool
+    {
         let source = headers.source
         if field.known == .proxyAsserted {
             return headers.forwards(field, fields) && !headers.trace.preserves(field)

@@ -58,7 +58,8 @@ package final class ResponseCache: @unchecked Sendable {
     }
 
     package func lookUp(
-        _ lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable, at now: Instant
+        _ lookup: CacheLookupRequest, _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable,
+        at now: Instant
     ) -> CacheLookupResult {
         let result = withShard(of: lookup.hash) { $0.lookUp(lookup, &headers, fields, at: now) }
         if isFull { evictToLimit() }

@@ -93,7 +93,8 @@ struct BodyCompressor {
     }
 
     private static func encodeZstandard(
-        _ context: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout BodyFilterOutputBuffer
+        _ context: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode,
+        _ output: inout BodyFilterOutputBuffer
     ) -> Bool {
         let directive =
             switch mode {
@@ -113,7 +114,8 @@ struct BodyCompressor {
     }
 
     private static func encodeBrotli(
-        _ state: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode, _ output: inout BodyFilterOutputBuffer
+        _ state: OpaquePointer, _ input: UnsafeRawBufferPointer, _ mode: FlushMode,
+        _ output: inout BodyFilterOutputBuffer
     ) -> Bool {
         let operation =
             switch mode {

@@ -88,7 +88,8 @@ struct CompiledCompressionPolicy {
         let end = source[value.range].firstIndex(of: .semicolon) ?? value.end
         let type = HeadByteRange(
             from: value.start, to: ByteScanner.trimWhitespace(source.bytes, from: value.start, to: end))
-        if source.equalsIgnoringCase(type, "text/event-stream") || GRPCRequestInfo.isGRPCContentType(value, of: source) {
+        if source.equalsIgnoringCase(type, "text/event-stream") || GRPCRequestInfo.isGRPCContentType(value, of: source)
+        {
             return false
         }
         return types.contains { $0.matches(type, of: source) }

@@ -13,7 +13,8 @@ package enum ResponseCompressionDecision: Equatable {
     /// Updates the response's `Content-Encoding`, `ETag`, `Accept-Ranges` and `Vary` fields to reflect whether the
     /// gateway compresses it.
     func apply(
-        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer, into output: inout HeadWriter
+        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer,
+        into output: inout HeadWriter
     ) {
         switch self {
         case .none: return

@@ -20,7 +20,8 @@ package struct BackendRequestHeaders {
     /// - Parameter headBuffer: Scratch space. Nothing else may write to it while the view or one of its values is in
     ///   use.
     init(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ context: ForwardingContext, _ trace: RequestTraceContext,
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ context: ForwardingContext,
+        _ trace: RequestTraceContext,
         _ route: RouteRequestHeadEdits?, headBuffer: UnsafeMutableRawBufferPointer
     ) {
         self.head = head
@@ -58,7 +59,8 @@ package struct BackendRequestHeaders {
         return true
     }
 
-    mutating func firstValue(of name: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable) -> UnsafeRawBufferPointer?
+    mutating func firstValue(of name: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable)
+        -> UnsafeRawBufferPointer?
     {
         var first: UnsafeRawBufferPointer?
         _ = forEachValue(of: name, fields) { value, bytes in

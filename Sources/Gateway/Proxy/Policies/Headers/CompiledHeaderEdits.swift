@@ -51,7 +51,8 @@ struct CompiledHeaderEdits {
 
     /// Drops the fields that are removed or replaced, and writes the new field lines.
     func apply(
-        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer, _ variables: RequestVariables?,
+        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer,
+        _ variables: RequestVariables?,
         into output: inout HeadWriter
     ) {
         droppedNames.drop(from: fields, count: count, of: source)

@@ -28,7 +28,8 @@ struct SecurityHeaders {
 
     /// Writes the security headers that the response does not already have.
     func write(
-        excluding head: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer, to output: inout HeadWriter
+        excluding head: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer,
+        to output: inout HeadWriter
     ) {
         for field in fields where !isPresent(field, head, count, source) { output.write(field.line) }
     }

@@ -30,7 +30,8 @@ struct HeadLineIterator: Sequence, IteratorProtocol {
     }
 
     /// Returns the values of a field without leading whitespace. `name` must include the colon.
-    static func values(of name: UnsafeRawBufferPointer, in head: UnsafeRawBufferPointer) -> some Sequence<HeadByteRange> {
+    static func values(of name: UnsafeRawBufferPointer, in head: UnsafeRawBufferPointer) -> some Sequence<HeadByteRange>
+    {
         HeadLineIterator(head).lazy.compactMap { line in
             guard line.count > name.count, head.equalsIgnoringCase(line.start..<line.start + name.count, name) else {
                 return nil

@@ -22,7 +22,8 @@ enum LocalResponseFormat: UInt8 {
     private static func values(
         of name: StaticString, in head: UnsafeRawBufferPointer
     ) -> some Sequence<HeadByteRange> {
-        HeadLineIterator.values(of: UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), in: head)
+        HeadLineIterator.values(
+            of: UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), in: head)
     }
 
     private static func choose(

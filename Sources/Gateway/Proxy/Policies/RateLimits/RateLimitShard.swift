@@ -148,7 +148,8 @@ package struct RateLimitShard: ~Copyable, Sendable {
     ///   - usages: Receives the unreported usage, which must be sent to the other nodes.
     ///   - returned: Receives the unused borrowed quota, which must be returned to the next leader.
     package mutating func switchMode(
-        to mode: RateLimitQuotaMode, at now: Instant, into usages: inout [RateLimitUsage], _ returned: inout [RateLimitQuotaRequest]
+        to mode: RateLimitQuotaMode, at now: Instant, into usages: inout [RateLimitUsage],
+        _ returned: inout [RateLimitQuotaRequest]
     ) {
         drainUsage(at: now, into: &usages)
         // Return only borrowed quota that the lending leader has reported as used. If it died before reporting, no

@@ -150,7 +150,9 @@ package struct RateLimitStore: @unchecked Sendable {
 
     /// Changes how every shard enforces rate limits. Returns the usage that must be reported to other nodes, and the
     /// unused borrowed quota.
-    func switchMode(to mode: RateLimitQuotaMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [RateLimitQuotaRequest]) {
+    func switchMode(to mode: RateLimitQuotaMode, at now: Instant) -> (
+        uses: [RateLimitUsage], returned: [RateLimitQuotaRequest]
+    ) {
         hasUnreportedUsage.pointee.store(false, ordering: .sequentiallyConsistent)
         var (usages, returned): ([RateLimitUsage], [RateLimitQuotaRequest]) = ([], [])
         for index in 0..<Self.shardCount {

@@ -50,7 +50,8 @@ struct PathRewrite {
 
     /// Translates the backend's paths and host in `Location` and `Set-Cookie` back to those that clients use.
     func rewriteResponseFields(
-        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer, _ variables: RequestVariables,
+        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer,
+        _ variables: RequestVariables,
         _ backend: SocketAddress?, into output: inout HeadWriter
     ) {
         for index in 0..<count where fields[index].known != .dropped {

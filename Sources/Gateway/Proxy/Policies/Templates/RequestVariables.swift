@@ -44,7 +44,8 @@ struct RequestVariables {
     ///     `Location`.
     /// - Returns: The number of bytes written, or nil if they do not fit.
     static func write(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, _ trace: RequestTraceContext,
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ trace: RequestTraceContext,
         segments: Int, client: IPAddress, isSecure: Bool,
         includesAllValues: Bool, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {

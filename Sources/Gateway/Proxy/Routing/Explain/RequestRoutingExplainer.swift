@@ -241,7 +241,8 @@ struct RequestRoutingExplainer {
         _ buffer: UnsafeMutableRawBufferPointer
     ) -> [String]? {
         guard let backend = backend.flatMap({ SocketAddress($0) }) else { return nil }
-        let route = RouteRequestHeadEdits(plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer)
+        let route = RouteRequestHeadEdits(
+            plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer)
         let context = ForwardingContext(client: client, scheme: request.isSecure ? .https : .http, backend: backend)
         let result = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
         defer { result.deallocate() }

@@ -75,7 +75,9 @@ extension BackendPathInterpretation {
         self = []
         for path in route.paths {
             formUnion(
-                PathNormalizer.normalizedForm(of: path).withUnsafeBytes { BackendPathInterpretation(affecting: $0.bytes) })
+                PathNormalizer.normalizedForm(of: path).withUnsafeBytes {
+                    BackendPathInterpretation(affecting: $0.bytes)
+                })
         }
     }
 

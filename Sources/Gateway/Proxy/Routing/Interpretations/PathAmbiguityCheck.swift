@@ -42,7 +42,9 @@ struct PathAmbiguityCheck {
         }
         var compiler = RouteAccessRequirements.Compiler(in: arena)
         var accessByPlan: [RouteAccess] = []
-        var (routeTransformations, protectedTransformations): (BackendPathInterpretation, BackendPathInterpretation) = ([], [])
+        var (routeTransformations, protectedTransformations): (BackendPathInterpretation, BackendPathInterpretation) = (
+            [], []
+        )
         for (route, source) in zip(routes, sources) {
             let kinds = route.upstreams.isEmpty ? [] : route.behavior.pathReadings
             let access = RouteAccess(
@@ -85,7 +87,8 @@ struct PathAmbiguityCheck {
     /// traffic.
     @inline(never)
     func shouldReroute(
-        to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable
+        to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput,
+        _ fields: borrowing HeaderFieldTable
     ) -> Bool {
         let parameters = request.source[request.head.path.range].drop { $0 != .semicolon }
         return conflict.interpretation == .rawParameters && !parameters.isEmpty && !parameters.contains(.slash)

@@ -50,7 +50,9 @@ struct CompiledRouteConditions {
         let match = settings.match
         func compile(_ conditions: [RouteMatchConditions.Condition]) -> UnsafeBufferPointer<NamedMatcher> {
             arena.copy(
-                conditions.map { NamedMatcher(name: arena.copy($0.name), matcher: HeaderOrQueryValueMatcher($0.test, in: arena)) })
+                conditions.map {
+                    NamedMatcher(name: arena.copy($0.name), matcher: HeaderOrQueryValueMatcher($0.test, in: arena))
+                })
         }
         listeners = arena.copy(settings.listeners.map { StableHash.hash($0) })
         // A route that accepts GET also accepts HEAD (RFC 9110 section 9.3.2).

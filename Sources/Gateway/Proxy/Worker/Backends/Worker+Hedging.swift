@@ -115,7 +115,8 @@ extension Worker where E: ~Copyable {
         _ = performHedgeAction(request.pointee.attempts.hedge.handle(.hedgeFailed), request)
     }
 
-    private mutating func recordHedgeFailure(_ failure: PassiveHealthFailure, _ request: UnsafeMutablePointer<Request>) {
+    private mutating func recordHedgeFailure(_ failure: PassiveHealthFailure, _ request: UnsafeMutablePointer<Request>)
+    {
         let hedgeAttempt = request.pointee.attempts.hedged
         scheduler.recordFailure(failure, of: hedgeAttempt, in: request.pointee.attempts, at: now)
         request.pointee.attempts.tried.insert(hedgeAttempt.backendIndex)

@@ -6,7 +6,9 @@ extension Worker where E: ~Copyable {
     /// Looks the request up in the cache. The request is then a hit, a miss that fills the cache, a pass, or suspended
     /// until another request's fill completes.
     @inline(never)
-    mutating func lookUpCache(_ rules: CompiledCachePolicy, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
+    mutating func lookUpCache(
+        _ rules: CompiledCachePolicy, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    )
         -> StepResult
     {
         let result = consultCache(rules, parsed, request)

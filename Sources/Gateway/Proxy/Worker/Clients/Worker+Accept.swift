@@ -63,7 +63,9 @@ extension Worker where E: ~Copyable {
             counters.pointee.connectionsRefused.increase()
             return nil
         }
-        if let server = settings.tlsServer, settings.proxyProtocolSources.isEmpty { engine.startTLS(slot, with: server, peer: peer) }
+        if let server = settings.tlsServer, settings.proxyProtocolSources.isEmpty {
+            engine.startTLS(slot, with: server, peer: peer)
+        }
         counters.pointee.connectionsAccepted.increase()
         counters.pointee.clientConnections.change(by: 1)
         return slot

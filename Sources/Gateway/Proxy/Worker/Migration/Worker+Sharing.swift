@@ -29,7 +29,8 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     private mutating func examineForSharing(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let isDue =
-            client.pointee.sharedState.renewAt <= now || client.pointee.sharedState.publisherGeneration != sharingScanner?.publisherGeneration
+            client.pointee.sharedState.renewAt <= now
+            || client.pointee.sharedState.publisherGeneration != sharingScanner?.publisherGeneration
         guard isDue || client.pointee.sharedState.lastRequestAtRecord != client.pointee.lastRequestAt else { return }
         if client.pointee.isBetweenRequests, shareIdleConnection(slot, client) { return }
         if isDue { shareBusyConnection(slot, client) }
@@ -60,7 +61,8 @@ extension Worker where E: ~Copyable {
                 client.pointee.sharedState.lastRequestAtIdleScan = client.pointee.lastRequestAt
             }
             sharingScanner?.add(
-                client.pointee.sharedState.makeRecord(idleInfo, recordID: recordID, local: local, peer: client.pointee.peer)
+                client.pointee.sharedState.makeRecord(
+                    idleInfo, recordID: recordID, local: local, peer: client.pointee.peer)
             )
         }
         client.pointee.sharedState.lastRequestAtRecord = client.pointee.lastRequestAt

@@ -18,7 +18,8 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(__always)
-    func routeEdits(_ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>) -> RouteRequestHeadEdits {
+    func routeEdits(_ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>) -> RouteRequestHeadEdits
+    {
         RouteRequestHeadEdits(
             plan: plan, variables: request.pointee.variables, consumer: request.pointee.steps.authentication.consumer,
             linesBuffer: scratch.lines)
@@ -33,7 +34,8 @@ extension Worker where E: ~Copyable {
         let context = forwardingContext(
             request, parsed.trustedField, backend: backend ?? clients[request.pointee.client].pointee.peer)
         let edits = request.pointee.plan.map { routeEdits(request, $0) }
-        return BackendRequestHeaders(parsed.head, of: parsed.bytes, context, parsed.trace, edits, headBuffer: scratch.head)
+        return BackendRequestHeaders(
+            parsed.head, of: parsed.bytes, context, parsed.trace, edits, headBuffer: scratch.head)
     }
 
     /// Whether the client used HTTPS, either to the gateway or to a trusted proxy in front of it.

@@ -26,7 +26,8 @@ extension Worker where E: ~Copyable {
     /// to the backend itself.
     mutating func startPeerFetch(
         _ node: CacheOwnerMap.Node, for fill: CacheFill, insteadOf stale: CachedResponse?, _ rules: CompiledCachePolicy,
-        _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendRequestHeaders, _ request: UnsafeMutablePointer<Request>
+        _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendRequestHeaders,
+        _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
         guard subrequests.peerFetchCount < Self.maxPeerFetches, canOpenConnection, let table = request.pointee.table,
             let (message, forwarded) = writePeerRequest(in: scope, parsed, headers.context, request)
@@ -131,7 +132,8 @@ extension Worker where E: ~Copyable {
     /// Starts storing a response from another node's cache in this node's cache. Returns false if it cannot be cached
     /// here.
     func acceptPeerResponse(_ head: ResponseHead, _ source: UnsafeRawBufferPointer, for fetch: PeerCacheFetch) -> Bool {
-        guard consumePeerCacheStatus(head, source), let compression = consumePeerCompression(head, source, for: fetch.fill.coding)
+        guard consumePeerCacheStatus(head, source),
+            let compression = consumePeerCompression(head, source, for: fetch.fill.coding)
         else { return false }
         return fetch.fill.acceptHead(
             head, source, fields, using: fetch.settings, compression, at: unixSeconds,

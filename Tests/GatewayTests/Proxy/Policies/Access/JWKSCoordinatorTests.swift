@@ -127,7 +127,8 @@ import Testing
         coordinator.recordReplicatedKeys(Self.source, fetchedAt: Self.start)
         #expect(coordinator.advance(at: Self.start) == [.resume(Self.request(1), .unknown)])
         #expect(coordinator.advance(at: Self.start + .seconds(500)).isEmpty)
-        #expect(coordinator.advance(at: Self.start + .seconds(600)) == [.fetch(Self.source)], "from time to time it looks")
+        #expect(
+            coordinator.advance(at: Self.start + .seconds(600)) == [.fetch(Self.source)], "from time to time it looks")
     }
 
     @Test func reloadsKeyFilesPeriodically() {

@@ -15,7 +15,8 @@ import Testing
         _ cache: ResponseCache, _ lookup: CacheLookupRequest, _ head: RequestHead, _ message: Message, at now: Instant
     ) -> CacheLookupResult {
         withUnsafeTemporaryAllocation(byteCount: 1024, alignment: 1) { buffer in
-            var headers = BackendRequestHeaders(head, of: UnsafeRawBufferPointer(message.bytes), .example, headBuffer: buffer)
+            var headers = BackendRequestHeaders(
+                head, of: UnsafeRawBufferPointer(message.bytes), .example, headBuffer: buffer)
             return cache.lookUp(lookup, &headers, message.fields, at: now)
         }
     }

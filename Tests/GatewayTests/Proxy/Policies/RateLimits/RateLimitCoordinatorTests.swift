@@ -64,7 +64,8 @@ import Testing
         coordinator.check(PendingRateLimitCheck(key: 7, settings: settings, waiter: waiter), at: start)
         _ = coordinator.advance(at: start)
         coordinator.handle(
-            .quotaResponses([RateLimitQuotaResponse(key: 7, lent: 0, retryAfter: .seconds(3600))]), from: owner, at: start)
+            .quotaResponses([RateLimitQuotaResponse(key: 7, lent: 0, retryAfter: .seconds(3600))]), from: owner,
+            at: start)
         var needsSync = false
         _ = coordinator.advance(at: start + .seconds(1))
         let soon = limiter.store.acquire(7, settings, at: start + .seconds(1), needsSync: &needsSync)

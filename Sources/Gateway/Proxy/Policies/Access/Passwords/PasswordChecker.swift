@@ -31,7 +31,9 @@ final class PasswordChecker: Sendable {
     }
 
     /// Queues a password for verification. Returns false if too many requests are already waiting.
-    func submit(_ check: PendingPasswordCheck, for request: SuspendedRequestHandle) -> Bool { events.post(.check(check, request)) }
+    func submit(_ check: PendingPasswordCheck, for request: SuspendedRequestHandle) -> Bool {
+        events.post(.check(check, request))
+    }
 
     /// Stops and joins the password thread. Call this only after the workers have stopped submitting checks.
     func stop() {
@@ -58,7 +60,9 @@ final class PasswordChecker: Sendable {
 
     /// Moves submitted password checks from the thread's mailbox into `queue`. Returns false if the thread has been
     /// told to stop.
-    private func drainEvents(into queue: inout PasswordVerificationQueue, _ resume: (SuspendedRequestHandle, CredentialVerdict) -> Void)
+    private func drainEvents(
+        into queue: inout PasswordVerificationQueue, _ resume: (SuspendedRequestHandle, CredentialVerdict) -> Void
+    )
         -> Bool
     {
         let now = Instant.now()

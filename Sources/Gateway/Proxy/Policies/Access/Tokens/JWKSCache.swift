@@ -25,7 +25,9 @@ struct JWKSCache {
         failingSources.formIntersection(sources)
         // JWT keys that the cluster replicates can arrive before their issuer is configured on this node, so evict
         // unused key sets only when there are many.
-        if cached.count > 2 * ReplicatedJWTIssuerKeys.Limit.issuers { cached = cached.filter { issuers[$0.key] != nil } }
+        if cached.count > 2 * ReplicatedJWTIssuerKeys.Limit.issuers {
+            cached = cached.filter { issuers[$0.key] != nil }
+        }
     }
 
     /// Registers a JWT issuer, so that it receives newly fetched keys. It may belong to an older routing table that a
@@ -42,7 +44,8 @@ struct JWKSCache {
     /// use them.
     ///
     /// - Returns: False if the fetch failed or yielded no usable key. The previous keys then stay in use.
-    mutating func store(_ result: Result<[UInt8], JWTVerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool {
+    mutating func store(_ result: Result<[UInt8], JWTVerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool
+    {
         do throws(JWTVerificationKeyError) {
             let keys = try JWTVerificationKeySet(reading: try result.get())
             install(CachedKeys(keys: keys, shareable: JWKS(keys), fetchedAt: .now()), source)
@@ -76,7 +79,9 @@ struct JWKSCache {
     private func issuerName(_ source: JWKSCoordinator.Source) -> String { issuers[source]?.first?.name ?? "an issuer" }
 
     func shareable(_ source: JWKSCoordinator.Source) -> ReplicatedJWTIssuerKeys.Entry? {
-        cached[source].flatMap { cached in cached.shareable.map { ReplicatedJWTIssuerKeys.Entry($0, at: cached.fetchedAt) } }
+        cached[source].flatMap { cached in
+            cached.shareable.map { ReplicatedJWTIssuerKeys.Entry($0, at: cached.fetchedAt) }
+        }
     }
 
     func age(of source: JWKSCoordinator.Source, at now: WallTime) -> Nanoseconds? {

@@ -125,8 +125,9 @@ package struct JWKSCoordinator: Sendable {
     ///
     /// - Parameter keys: The last successfully fetched keys, or nil if there are none that can be shared with other
     ///   nodes.
-    package mutating func handleFetchResult(_ source: Source, succeeded: Bool, _ keys: ReplicatedJWTIssuerKeys.Entry?, at now: Instant)
-    {
+    package mutating func handleFetchResult(
+        _ source: Source, succeeded: Bool, _ keys: ReplicatedJWTIssuerKeys.Entry?, at now: Instant
+    ) {
         finishFetch(source, succeeded ? .latest : .failed, keys, at: now)
     }
 

@@ -142,7 +142,8 @@ package final class JWKSFetcher: Sendable {
                 let result: Result<[UInt8], JWTVerificationKeyError> =
                     switch response {
                     case .success(let response) where response.status == 200: .success(response.body)
-                    case .success(let response): .failure(JWTVerificationKeyError("\(text) returned \(response.status)"))
+                    case .success(let response):
+                        .failure(JWTVerificationKeyError("\(text) returned \(response.status)"))
                     case .failure(let failure): .failure(JWTVerificationKeyError("\(text): \(failure)"))
                     }
                 events.post(.fetched(source, result))

@@ -35,10 +35,10 @@ extension Schema {
         of element: Schema<Element>, maximumCount: Int
     ) -> Schema where Value == [String: Element] {
         Schema<[SchemaDictionaryEntry<Element>]>.entries(of: element, maximumCount: maximumCount).map(write: { _ in "{}"
-            }) {
-                entries in
-                Dictionary(uniqueKeysWithValues: entries.map { ($0.key, $0.value) })
-            }
+        }) {
+            entries in
+            Dictionary(uniqueKeysWithValues: entries.map { ($0.key, $0.value) })
+        }
     }
 
     /// Returns the schema of an object with operator-chosen keys, read as an array of entries in file order.

@@ -13,7 +13,7 @@ func fuzzHTTP2Backend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
             checkResponse(stream)
             store.pointee.pool.release(&stream.pointee.inputHead)
         }
-        HTTP2StreamLifecycle.creditWindows(stream.pointee.inputData.bytes.count, of: stream)
+        HTTP2StreamTermination.creditWindows(stream.pointee.inputData.bytes.count, of: stream)
         store.pointee.pool.release(&stream.pointee.inputData)
         check(
             stream.pointee.inputTrailer.bytes.count <= 2 * TrailerSection.maximumBytes,

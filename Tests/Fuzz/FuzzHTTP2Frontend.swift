@@ -12,7 +12,7 @@ func fuzzHTTP2Frontend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
             checkRequest(stream)
             store.pointee.pool.release(&stream.pointee.inputHead)
         }
-        HTTP2StreamLifecycle.creditWindows(stream.pointee.inputData.bytes.count, of: stream)
+        HTTP2StreamTermination.creditWindows(stream.pointee.inputData.bytes.count, of: stream)
         store.pointee.pool.release(&stream.pointee.inputData)
         stream.pointee.flags.insert(.wantsReceive)
         // Every second stream is read to its end before it gets a response.

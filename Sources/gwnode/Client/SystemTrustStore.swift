@@ -9,8 +9,8 @@ enum SystemTrustStore {
         "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/certs/ca-certificates.crt",
     ]
 
-    /// Sets SSL_CERT_FILE unless the operator has chosen a trust store. Must be called before any other thread starts,
-    /// because it changes the environment.
+    /// Points SSL_CERT_FILE at this distribution's CA bundle, unless Debian's directory exists or the operator has chosen
+    /// a trust store. Must be called before any other thread starts, because it changes the environment.
     static func configure() {
         guard access(debianDirectory, F_OK) != 0, getenv("SSL_CERT_DIR") == nil,
             let file = bundlePaths.first(where: { access($0, R_OK) == 0 })

@@ -34,11 +34,8 @@ extension Schema {
     static func dictionary<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int
     ) -> Schema where Value == [String: Element] {
-        Schema<[SchemaDictionaryEntry<Element>]>.entries(of: element, maximumCount: maximumCount).map(write: { _ in "{}"
-        }) {
-            entries in
-            Dictionary(uniqueKeysWithValues: entries.map { ($0.key, $0.value) })
-        }
+        let entries = Schema<[SchemaDictionaryEntry<Element>]>.entries(of: element, maximumCount: maximumCount)
+        return entries.map(write: { _ in "{}" }) { Dictionary(uniqueKeysWithValues: $0.map { ($0.key, $0.value) }) }
     }
 
     /// Returns the schema of an object with operator-chosen keys, read as an array of entries in file order.

@@ -11,7 +11,7 @@ extension HTTP2FrameReader {
         guard header.streamID == 0 else { throw .protocolError }
         let isAck = header.flags.contains(.ack)
         guard payload.count % 6 == 0, !isAck || payload.isEmpty else { throw .frameSizeError }
-        if !HTTP2StreamLifecycle.checkFlood(.settings, connection) || isAck { return }
+        if !HTTP2StreamTermination.checkFlood(.settings, connection) || isAck { return }
         for start in stride(from: 0, to: payload.count, by: 6) {
             try applySetting(
                 UInt16(payload[start]) << 8 | UInt16(payload[start + 1]), payload.bigEndianUInt32(at: start + 2),
@@ -64,7 +64,7 @@ extension HTTP2FrameReader {
     ) throws(HTTP2ErrorCode) {
         guard header.streamID == 0 else { throw .protocolError }
         guard payload.count == 8 else { throw .frameSizeError }
-        guard HTTP2StreamLifecycle.checkFlood(.pings, connection) else { return }
+        guard HTTP2StreamTermination.checkFlood(.pings, connection) else { return }
         if header.flags.contains(.ack) { return sendFinalGoAway(connection) }
         let opaqueData = UInt64(payload.bigEndianUInt32(at: 0)) << 32 | UInt64(payload.bigEndianUInt32(at: 4))
         HTTP2FrameWriter.sendFrame(.ping, .ack, opaqueData, bytes: 8, to: connection)
@@ -93,7 +93,7 @@ extension HTTP2FrameReader {
             connection.pointee.sendWindow = window
         } else if let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) {
             let (window, isOverflow) = stream.pointee.sendWindow.addingReportingOverflow(increment)
-            if isOverflow { return HTTP2StreamLifecycle.resetForViolation(stream, .flowControlError) }
+            if isOverflow { return HTTP2StreamTermination.resetForViolation(stream, .flowControlError) }
             stream.pointee.sendWindow = window
         }
         if connection.pointee.sendQueueHead != nil { connection.pointee.store.pointee.markDirty(connection) }
@@ -105,10 +105,10 @@ extension HTTP2FrameReader {
     ) throws(HTTP2ErrorCode) {
         guard header.streamID != 0, !isIdle(header.streamID, connection) else { throw .protocolError }
         guard payload.count == 4 else { throw .frameSizeError }
-        guard HTTP2StreamLifecycle.checkFlood(.resets, connection),
+        guard HTTP2StreamTermination.checkFlood(.resets, connection),
             let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection)
         else { return }
-        HTTP2StreamLifecycle.close(stream, HTTP2ErrorCode(rawValue: payload.bigEndianUInt32(at: 0)) ?? .internalError)
+        HTTP2StreamTermination.close(stream, HTTP2ErrorCode(rawValue: payload.bigEndianUInt32(at: 0)) ?? .internalError)
     }
 
     static func handleGoAway(
@@ -125,7 +125,7 @@ extension HTTP2FrameReader {
         while let stream = next {
             next = stream.pointee.next
             let isRefused = stream.pointee.id > lastStreamID && !stream.pointee.flags.contains(.closedOnWire)
-            if isRefused { HTTP2StreamLifecycle.close(stream, .refusedStream) }
+            if isRefused { HTTP2StreamTermination.close(stream, .refusedStream) }
         }
     }
 

@@ -137,7 +137,7 @@ extension HTTP2FrameReader {
         defer { if let translator { connection.pointee.store.pointee.releaseTranslator(translator) } }
         guard let stream = head.stream else { return }
         guard !head.isMalformed, head.validator.isComplete(endsStream: head.endsStream) else {
-            return HTTP2StreamLifecycle.resetForViolation(stream)
+            return HTTP2StreamTermination.resetForViolation(stream)
         }
         if let translator {
             HTTP2FrontendSession.endHead(head, translator, stream, connection)
@@ -145,7 +145,7 @@ extension HTTP2FrameReader {
             HTTP2BackendSession.endHead(head, stream, connection)
         }
         if head.endsStream, !stream.pointee.flags.contains(.closedOnWire) {
-            HTTP2StreamLifecycle.didReceiveEndStream(of: stream)
+            HTTP2StreamTermination.didReceiveEndStream(of: stream)
         }
     }
 }

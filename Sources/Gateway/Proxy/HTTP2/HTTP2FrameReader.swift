@@ -123,19 +123,19 @@ enum HTTP2FrameReader {
             throw .protocolError
         }
         let endsStream = header.flags.contains(.endStream)
-        if header.length == 0, !endsStream, !HTTP2StreamLifecycle.checkFlood(.emptyFrames, connection) { return }
+        if header.length == 0, !endsStream, !HTTP2StreamTermination.checkFlood(.emptyFrames, connection) { return }
         guard connection.pointee.receiveWindow.receive(header.length) else { throw .flowControlError }
         // Check whether a WINDOW_UPDATE is due, because this frame may have used up the connection window for a stream
         // that is stalled.
-        HTTP2StreamLifecycle.creditConnectionWindow(0, connection)
+        HTTP2StreamTermination.creditConnectionWindow(0, connection)
         if let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) {
             if stream.pointee.flags.contains(.inputEnded) { throw .streamClosed }
             if !stream.pointee.receiveWindow.receive(header.length) {
-                HTTP2StreamLifecycle.resetForViolation(stream, .flowControlError)
+                HTTP2StreamTermination.resetForViolation(stream, .flowControlError)
             }
-            if padding > 0 { HTTP2StreamLifecycle.creditWindows(padding, of: stream) }
+            if padding > 0 { HTTP2StreamTermination.creditWindows(padding, of: stream) }
         } else if padding > 0 {
-            HTTP2StreamLifecycle.creditConnectionWindow(padding, connection)
+            HTTP2StreamTermination.creditConnectionWindow(padding, connection)
         }
         connection.pointee.incomingData = HTTP2Connection.IncomingDataFrame(
             streamID: header.streamID, remaining: header.length - padding, padding: max(0, padding - 1),
@@ -165,11 +165,11 @@ enum HTTP2FrameReader {
         let store = connection.pointee.store
         guard let stream = store.pointee.findStream(connection.pointee.incomingData.streamID, on: connection) else {
             // The stream is closed, so discard its data and credit the connection window, which the other streams need.
-            return HTTP2StreamLifecycle.creditConnectionWindow(data.count, connection)
+            return HTTP2StreamTermination.creditConnectionWindow(data.count, connection)
         }
         if !connection.pointee.isFrontend {
             if stream.pointee.flags.contains(.closing) {
-                return HTTP2StreamLifecycle.creditWindows(data.count, of: stream)
+                return HTTP2StreamTermination.creditWindows(data.count, of: stream)
             }
             if !stream.pointee.responseTranslator.hasFinalHead { return resetForInvalidData(data, stream) }
         }
@@ -183,8 +183,8 @@ enum HTTP2FrameReader {
 
     private static func resetForInvalidData(_ data: UnsafeRawBufferPointer, _ stream: UnsafeMutablePointer<HTTP2Stream>)
     {
-        HTTP2StreamLifecycle.creditConnectionWindow(data.count, stream.pointee.connection)
-        HTTP2StreamLifecycle.resetForViolation(stream)
+        HTTP2StreamTermination.creditConnectionWindow(data.count, stream.pointee.connection)
+        HTTP2StreamTermination.resetForViolation(stream)
     }
 
     private static func endData(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
@@ -192,6 +192,6 @@ enum HTTP2FrameReader {
             let stream = connection.pointee.store.pointee.findStream(
                 connection.pointee.incomingData.streamID, on: connection)
         else { return }
-        HTTP2StreamLifecycle.didReceiveEndStream(of: stream)
+        HTTP2StreamTermination.didReceiveEndStream(of: stream)
     }
 }

@@ -91,7 +91,7 @@ enum HTTP2FrameWriter {
             connection.pointee.output.grow(by: frameCount * HTTP2FrameHeader.byteCount + length)
         }
         store.pointee.markDirty(connection)
-        if endsStream { HTTP2StreamLifecycle.didSendEndStream(of: stream) }
+        if endsStream { HTTP2StreamTermination.didSendEndStream(of: stream) }
     }
 
     /// Splits a large header block in place by inserting CONTINUATION frame headers, and returns the total number of
@@ -185,9 +185,9 @@ enum HTTP2FrameWriter {
         if hasTrailer {
             sendTrailer(stream, connection)
         } else if isLast {
-            HTTP2StreamLifecycle.didSendEndStream(of: stream)
+            HTTP2StreamTermination.didSendEndStream(of: stream)
         } else if count == pending {
-            HTTP2StreamLifecycle.didDrainOutput(of: stream)
+            HTTP2StreamTermination.didDrainOutput(of: stream)
         }
         return true
     }
@@ -200,7 +200,7 @@ enum HTTP2FrameWriter {
     ) -> Bool {
         let (isTiny, wasTiny) = (count < pending && count < tinyFrameThreshold, connection.pointee.wasLastFrameTiny)
         connection.pointee.wasLastFrameTiny = isTiny
-        if !isTiny || !wasTiny || HTTP2StreamLifecycle.checkFlood(.windows, connection) { return true }
+        if !isTiny || !wasTiny || HTTP2StreamTermination.checkFlood(.windows, connection) { return true }
         connection.pointee.pendingError = .enhanceYourCalm
         return false
     }

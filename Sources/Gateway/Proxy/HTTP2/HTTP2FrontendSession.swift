@@ -50,7 +50,7 @@ enum HTTP2FrontendSession {
         guard head.validator.section == .request else { return endTrailer(translator, stream, store) }
         let key = translator.pointee.endFields().isTunnel ? store.pointee.makeWebSocketKey() : nil
         translator.pointee.finish(endsStream: head.endsStream, key: key)
-        if translator.pointee.isAmbiguous { return HTTP2StreamLifecycle.resetForViolation(stream) }
+        if translator.pointee.isAmbiguous { return HTTP2StreamTermination.resetForViolation(stream) }
         stream.pointee.remainingBodyLength = head.validator.bodyLength(forHeadRequest: false)
         if let priority = head.priority { stream.pointee.priority = priority }
         stream.pointee.traits = translator.pointee.traits

@@ -58,7 +58,7 @@ extension HTTP2Layer where Base: ~Copyable {
     mutating func release(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
         let connection = stream.pointee.connection
         let buffered = stream.pointee.uncreditedBytes + Int(stream.pointee.inputData.count)
-        if buffered > 0 { HTTP2StreamLifecycle.creditConnectionWindow(buffered, connection) }
+        if buffered > 0 { HTTP2StreamTermination.creditConnectionWindow(buffered, connection) }
         store.pointee.remove(stream)
     }
 
@@ -91,7 +91,7 @@ extension HTTP2Layer where Base: ~Copyable {
         guard count > 0, stream.pointee.connection.pointee.isActive else { return }
         stream.pointee.uncreditedBytes = 0
         growWindow(stream, count)
-        HTTP2StreamLifecycle.creditWindows(count, of: stream)
+        HTTP2StreamTermination.creditWindows(count, of: stream)
     }
 
     /// Doubles a client stream's window each time a full window has been consumed, so that round-trip time does not
@@ -126,7 +126,7 @@ extension HTTP2Layer where Base: ~Copyable {
         if stream.pointee.inputHead.isEmpty {
             moveData(stream, min(Int(stream.pointee.inputData.count), max(0, limit - (end - start))), to: &end)
             if stream.pointee.inputData.isEmpty { appendEndOfBody(stream, to: &end) }
-            HTTP2StreamLifecycle.creditDeliveredInput(stream)
+            HTTP2StreamTermination.creditDeliveredInput(stream)
         }
         if end == start { return .receivedEOF(stream.pointee.slot) }
         return .received(stream.pointee.slot, UnsafeMutableRawBufferPointer(start: start, count: end - start))

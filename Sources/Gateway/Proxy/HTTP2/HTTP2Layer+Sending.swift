@@ -200,7 +200,7 @@ extension HTTP2Layer where Base: ~Copyable {
         }
         // A truncated response ends with RST_STREAM once its data has been sent, so that the client sees that it is
         // incomplete.
-        if !stream.pointee.hasOutput { HTTP2StreamLifecycle.didDrainOutput(of: stream) }
+        if !stream.pointee.hasOutput { HTTP2StreamTermination.didDrainOutput(of: stream) }
     }
 
     mutating func close(_ stream: UnsafeMutablePointer<HTTP2Stream>) {

@@ -26,7 +26,7 @@ package struct HedgeStateMachine: Sendable {
         /// backend may still respond.
         case hedgeResponded(isFailure: Bool)
         case primaryResponded
-        /// The primary attempt failed and would have to be retried elsewhere.
+        /// Reports that the first attempt of a hedged request has failed, so that without the hedge it would need a retry.
         case primaryFailed
         /// The client has its response or has disconnected.
         case ended

@@ -11,8 +11,8 @@ extension Worker where E: ~Copyable {
         perform(actions, request)
     }
 
-    /// Performs the exchange actions that need no message bytes. The caller that holds the bytes performs the others:
-    /// `forwardRequestBody`, `forwardInterim`, `forwardResponse` and `forwardResponseBody`.
+    /// Performs the exchange actions that need no message bytes. Heads and bodies are forwarded by the
+    /// caller that holds their bytes.
     mutating func perform(_ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>) {
         if actions.isEmpty { return }
         if actions.contains(.poolBackend) { poolBackendConnection(of: request) }

@@ -7,8 +7,8 @@ import VirtualIP
 /// One event loop thread of the data path. It takes completions from its engine and advances the exchanges of its
 /// clients. All state here is confined to the worker's thread; other threads see only the `WorkerHandle`.
 ///
-/// `dispatch` passes each completion to a handler. Once a request exists, handlers report what happened to
-/// `handleEvent`, which lets the request's `Exchange` decide and has `perform` carry out its actions (both are in
+/// `dispatch` passes each completion to a handler. Once a request exists, handlers report what happened to its
+/// `Exchange`, mostly through `handleEvent`, and `perform` carries out the actions that it returns (both are in
 /// Worker+Actions.swift). A proxied request takes this path:
 ///
 /// 1. `dispatch` → `handleAccepted` (Clients/Worker+Accept.swift) admits the connection.
@@ -16,12 +16,15 @@ import VirtualIP
 ///    routes the request.
 /// 3. `processRequest` → `runSteps` (Steps/Worker+Steps.swift) applies the route's policies, which may respond or
 ///    suspend the request.
-/// 4. `processRequest` → `sendToUpstream` → `perform` → `connectToBackend` (Backends/Worker+Attempts.swift) picks a
-///    backend, and `startAttempt` (Backends/Worker+Connecting.swift) gets a connection to it.
-/// 5. `handleEvent(.connected)` → `perform` → `forwardRequest` (Backends/Worker+RequestForwarding.swift) sends the request.
-/// 6. `dispatch` → `handleBackendData` → `readResponseHeads` (Backends/Worker+ResponseHeads.swift) parses the response,
-///    and `forwardResponseHead` (Clients/Worker+ResponseForwarding.swift) sends it to the client.
-/// 7. `handleEvent(.responseEnd)` → `perform` → `finishExchange` releases the request and waits for the next one.
+/// 4. `sendToUpstream` → `perform(.connect)` → `connectToBackend` (Backends/Worker+Attempts.swift) picks a backend, and
+///    `startAttempt` (Backends/Worker+Connecting.swift) takes a pooled connection or opens a new one.
+/// 5. `startAttempt`, or `handleBackendConnected` for a new connection, → `handleEvent(.connected)` → `forwardRequest`
+///    (Backends/Worker+RequestForwarding.swift) sends the request.
+/// 6. `dispatch` → `handleBackendData` → `readResponseHeads` (Backends/Worker+ResponseHeads.swift) parses the response.
+///    `forwardResponseHead` rewrites its head, and `forwardResponseBody` sends head and body to the client
+///    (Clients/Worker+ResponseForwarding.swift).
+/// 7. `forwardResponseBody` → `handleEvent(.responseEnd)` → `finishExchange` releases the request and waits for the
+///    next one.
 struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let handle: WorkerHandle
     let counters: UnsafeMutablePointer<WorkerCounters>
@@ -56,7 +59,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var storeSchedule: StoreScanSchedule
     /// The scan that publishes the TCP state of connections to other nodes, so that they can be rebuilt if this machine
     /// dies. Nil if that is disabled.
-    var sharingScanner: ConnectionPublishingScanner?
+    var publishingScanner: ConnectionPublishingScanner?
 
     // MARK: - Requests and their steps
 
@@ -122,7 +125,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             storeScanner = DescriptorStoreScanner(store, worker: handle.index, of: options.workers)
         }
         if let sharing = options.connectionPublisher {
-            sharingScanner = ConnectionPublishingScanner(sharing, worker: handle.index, of: options.workers, at: now)
+            publishingScanner = ConnectionPublishingScanner(sharing, worker: handle.index, of: options.workers, at: now)
         }
 
         requests = Slab(firstIndex: 0, capacity: requestSlots)
@@ -188,7 +191,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             expireTimers()
             if subrequests.hasTasks { runSubrequestTasks() }
             if storeScanner != nil { storeIdleConnections() }
-            if sharingScanner != nil { shareConnections() }
+            if publishingScanner != nil { shareConnections() }
         }
         engine.stop()
     }
@@ -205,7 +208,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     private var nextDeadline: Instant {
         var deadline = min(timers.nextDeadline(), requestTimers.nextDeadline(), listeners.resumeAt)
         if drain.isActive { deadline = min(deadline, drain.deadline, drain.admissionDeadline) }
-        if let scanAt = sharingScanner?.nextScanAt, clients.count > 0 { deadline = min(deadline, scanAt) }
+        if let scanAt = publishingScanner?.nextScanAt, clients.count > 0 { deadline = min(deadline, scanAt) }
         return min(deadline, storeSchedule.nextScanAt)
     }
 

@@ -20,8 +20,8 @@ struct ConnectionRebuilderState: ~Copyable {
     /// The time at which the rebuild thread must call `turn` to reset clients, even if no message arrives.
     var nextDeadline: Instant? { [orphans.deadline, resetter.nextDeadline].compactMap(\.self).min() }
 
-    /// Resets the clients of lost connections whose timers are due, and updates the statistics. The rebuild thread
-    /// calls it after each batch of messages.
+    /// Resets the clients of connections that a killed gateway's guard process did not hand over in time, sends the
+    /// reset probes that are due, and updates the statistics. The rebuild thread calls this after each batch of messages.
     mutating func turn() {
         resetOrphans(orphans.expire(at: .now()))
         resetter.turn()

@@ -26,6 +26,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Runs the authenticators in order, until one of them decides. A new kind of auth provider adds its line here.
+    /// `RequestRoutingExplainer` describes the same order for `gwnode explain`.
     private mutating func identifyConsumer(
         _ context: AuthenticationContext, _ request: UnsafeMutablePointer<Request>
     ) -> AuthenticationResult {

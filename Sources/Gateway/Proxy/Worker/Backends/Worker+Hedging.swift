@@ -164,7 +164,7 @@ extension Worker where E: ~Copyable {
 
     /// Cancels the hedged attempt, if there is one, because the primary attempt has started to respond.
     @inline(__always)
-    mutating func handlePrimaryResponded(_ request: UnsafeMutablePointer<Request>) {
+    mutating func cancelHedgeOnResponse(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.attempts.hedged.connection == .none { return }
         _ = performHedgeAction(request.pointee.attempts.hedge.handle(.primaryResponded), request)
     }

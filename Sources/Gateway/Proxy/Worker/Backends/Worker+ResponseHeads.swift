@@ -45,19 +45,7 @@ extension Worker where E: ~Copyable {
             case .complete(let head):
                 connection.pointee.parseProgress = HeadParseProgress()
                 connection.pointee.hasResponded = true
-                if retryOnResponse(head.traits, request) { return }
-                if request.pointee.isGRPC, retryOnGRPCStatus(in: head, source, request) { return }
-                if request.pointee.cacheStatus == .stale,
-                    handleRevalidation(response: head, slot, connection, source, request)
-                {
-                    return
-                }
-                if let plan = request.pointee.plan, plan.pointee.features.contains(.errorPages),
-                    plan.pointee.errorPages?.pointee.replacesBackendResponse(withStatus: head.traits.status) == true
-                {
-                    handlePrimaryResponded(request)
-                    return handleEvent(.respondedLocally(.errorPage(head.traits.status)), request)
-                }
+                if replaceResponse(head, of: source, slot, request) { return }
                 var firstBodyPart: BodyDecodeResult?
                 if !head.traits.isInterim {
                     // Decode the first body bytes before anything is sent to the client, so that a framing error can
@@ -68,7 +56,7 @@ extension Worker where E: ~Copyable {
                             UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...]))
                     } catch { return rejectInvalidResponse(error, request) }
                 }
-                handlePrimaryResponded(request)
+                cancelHedgeOnResponse(request)
                 let isHeartbeat = head.traits.isInterim && request.pointee.isPeerFetch
                 if isHeartbeat { extendPeerFetch(request) }
                 let actions = isHeartbeat ? [] : request.pointee.exchange.handle(.response(head.traits))
@@ -98,6 +86,28 @@ extension Worker where E: ~Copyable {
         }
     }
 
+    /// Returns true if the backend's response is not forwarded, because the request is retried, a cached response is
+    /// served instead, or the route has an error page for its status.
+    @inline(__always)
+    private mutating func replaceResponse(
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ slot: ConnectionSlot,
+        _ request: UnsafeMutablePointer<Request>
+    ) -> Bool {
+        if retryOnResponse(head.traits, request) { return true }
+        if request.pointee.isGRPC, retryOnGRPCStatus(in: head, source, request) { return true }
+        if request.pointee.cacheStatus == .stale,
+            handleRevalidation(response: head, slot, backendConnections[slot], source, request)
+        {
+            return true
+        }
+        guard let plan = request.pointee.plan, plan.pointee.features.contains(.errorPages),
+            plan.pointee.errorPages?.pointee.replacesBackendResponse(withStatus: head.traits.status) == true
+        else { return false }
+        cancelHedgeOnResponse(request)
+        handleEvent(.respondedLocally(.errorPage(head.traits.status)), request)
+        return true
+    }
+
     private mutating func handlePartialResponseHead(
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ bytes: UnsafeMutableRawBufferPointer
@@ -105,7 +115,7 @@ extension Worker where E: ~Copyable {
         if !connection.pointee.hasResponded {
             connection.pointee.hasResponded = true
             let request = requests[connection.pointee.request]
-            handlePrimaryResponded(request)
+            cancelHedgeOnResponse(request)
             handleEvent(.responseStarted, request)
         }
         guard bytes.count < ReceiveBufferLayout.unreadCapacity else { return collectLongHead(slot, connection, bytes) }

@@ -108,12 +108,12 @@ extension Worker where E: ~Copyable {
     ) -> Bool {
         guard request.pointee.cacheStatus == .stale, !head.traits.isInterim else { return false }
         if head.traits.status >= 500, allowsStaleIfError(request) {
-            handlePrimaryResponded(request)
+            cancelHedgeOnResponse(request)
             handleEvent(.respondedLocally(.backendRefused(head.traits.status)), request)
             return true
         }
         guard head.traits.status == 304 else { return false }
-        handlePrimaryResponded(request)
+        cancelHedgeOnResponse(request)
         _ = request.pointee.exchange.handle(.response(head.traits))
         connection.pointee.body = BodyDecoder(.none, from: .backend)
         connection.pointee.awaitsHead = false

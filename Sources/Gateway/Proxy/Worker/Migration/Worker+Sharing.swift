@@ -9,28 +9,28 @@ extension Worker where E: ~Copyable {
     /// this machine dies. Call this at the end of an event loop iteration, when all input from the kernel has been
     /// either processed or buffered.
     mutating func shareConnections() {
-        guard let scanAt = sharingScanner?.nextScanAt, now >= scanAt, engine.isDrained else { return }
-        sharingScanner?.startScan(at: now)
-        guard sharingScanner?.publisher.isEnabled == true, migration.departure == nil else { return }
+        guard let scanAt = publishingScanner?.nextScanAt, now >= scanAt, engine.isDrained else { return }
+        publishingScanner?.startScan(at: now)
+        guard publishingScanner?.publisher.isEnabled == true, migration.departure == nil else { return }
         let slots = clients.touchedSlots
-        var index = max(sharingScanner?.cursor ?? 0, slots.lowerBound)
+        var index = max(publishingScanner?.cursor ?? 0, slots.lowerBound)
         let end = min(index + ConnectionPublishingScanner.slotsPerScan, slots.upperBound)
-        while index < end, sharingScanner?.isFull == false {
+        while index < end, publishingScanner?.isFull == false {
             let client = clients[ConnectionSlot(index)]
             if client.pointee.state == .open, client.pointee.isMigratable {
                 examineForSharing(ConnectionSlot(index), client)
             }
             index += 1
         }
-        sharingScanner?.cursor = index < slots.upperBound ? index : slots.lowerBound
-        sharingScanner?.publish()
+        publishingScanner?.cursor = index < slots.upperBound ? index : slots.lowerBound
+        publishingScanner?.publish()
     }
 
     @inline(__always)
     private mutating func examineForSharing(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let isDue =
             client.pointee.sharedState.renewAt <= now
-            || client.pointee.sharedState.publisherGeneration != sharingScanner?.publisherGeneration
+            || client.pointee.sharedState.publisherGeneration != publishingScanner?.publisherGeneration
         guard isDue || client.pointee.sharedState.lastRequestAtRecord != client.pointee.lastRequestAt else { return }
         if client.pointee.isBetweenRequests, shareIdleConnection(slot, client) { return }
         if isDue { shareBusyConnection(slot, client) }
@@ -47,7 +47,8 @@ extension Worker where E: ~Copyable {
             client.pointee.sharedState.lastRequestAtIdleScan = client.pointee.lastRequestAt
             return false
         }
-        guard !engine.mayHaveInput(slot), engine.unsentBytes(slot) == 0, let recordID = sharingScanner?.recordID(slot)
+        guard !engine.mayHaveInput(slot), engine.unsentBytes(slot) == 0,
+            let recordID = publishingScanner?.recordID(slot)
         else {
             return false
         }
@@ -60,7 +61,7 @@ extension Worker where E: ~Copyable {
                 client.pointee.sharedState = baseline
                 client.pointee.sharedState.lastRequestAtIdleScan = client.pointee.lastRequestAt
             }
-            sharingScanner?.add(
+            publishingScanner?.add(
                 client.pointee.sharedState.makeRecord(
                     idleInfo, recordID: recordID, local: local, peer: client.pointee.peer)
             )
@@ -78,8 +79,8 @@ extension Worker where E: ~Copyable {
             client.pointee.sharedState.wasBusy = true
             return
         }
-        if let recordID = sharingScanner?.recordID(slot), let local = sharedAddress(slot) {
-            sharingScanner?.add(
+        if let recordID = publishingScanner?.recordID(slot), let local = sharedAddress(slot) {
+            publishingScanner?.add(
                 ConnectionRebuildRecord(slot: recordID, local: local, peer: client.pointee.peer, idleState: nil))
         }
         // Make sure that the connection's full TCP state is published to other nodes as soon as it becomes idle.
@@ -89,13 +90,13 @@ extension Worker where E: ~Copyable {
 
     private func markAsShared(_ client: UnsafeMutablePointer<ClientConnection>) {
         client.pointee.sharedState.renewAt = now + ConnectionRebuildPublisher.resendInterval
-        client.pointee.sharedState.publisherGeneration = sharingScanner?.publisherGeneration ?? 0
+        client.pointee.sharedState.publisherGeneration = publishingScanner?.publisherGeneration ?? 0
     }
 
     /// Returns the connection's local address if connections to that address are published to other nodes for failover,
     /// and otherwise nil.
     private func sharedAddress(_ slot: ConnectionSlot) -> SocketAddress? {
-        guard let local = engine.localAddress(slot), sharingScanner?.publisher.shares(local.ip) == true else {
+        guard let local = engine.localAddress(slot), publishingScanner?.publisher.shares(local.ip) == true else {
             return nil
         }
         return local

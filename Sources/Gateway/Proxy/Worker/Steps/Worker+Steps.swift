@@ -17,6 +17,7 @@ extension Worker where E: ~Copyable {
         var result = checkRequest(parsed, request, plan)
         if let plan {
             if result.isNext, let rules = plan.pointee.addresses { result = checkClientAddress(rules, request) }
+            // Limits by address come before authentication, so that they also slow down guessing. The others follow it.
             if result.isNext, let limits = plan.pointee.limits {
                 result = applyRateLimits(limits.pointee, upTo: limits.pointee.addressRuleCount, parsed, request)
             }

@@ -3,7 +3,7 @@ import Posix
 
 /// The state transitions that end HTTP/2 streams on both client and backend connections, and the related flood and
 /// flow-control accounting.
-enum HTTP2StreamLifecycle {
+enum HTTP2StreamTermination {
     static func didSendEndStream(of stream: UnsafeMutablePointer<HTTP2Stream>) {
         stream.pointee.flags.insert(.endSent)
         if stream.pointee.flags.contains(.inputEnded) { return close(stream, .noError) }

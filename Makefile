@@ -7,9 +7,9 @@ RELEASE = -c release $(LINES_ONLY)
 # The optimiser spends a tenth of its time in malloc. This gives it huge pages and larger caches.
 BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=4000:glibc.malloc.top_pad=67108864 $(SWIFT) build
 PRODUCT = $(CURDIR)/.build/release/gwnode
-# In a debug build: a changed line takes seconds there, and minutes in a release build.
+# A changed line takes seconds to compile in a debug build, and minutes in a release build.
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
-# What `swift test` would run; by itself it needs no lock, so that several can run at a time.
+# Unlike `swift test`, the test binary takes no build lock, so several can run at a time.
 TEST = $(CURDIR)/.build/release/gwnodePackageTests.xctest --testing-library swift-testing
 PARTS = $(addprefix test-,units clusters Clients ACME Packaging networks API Docs Browser faults Upgrade Released TLS Setup)
 PACKAGES = .build/packages
@@ -25,17 +25,17 @@ SETUP = $(addprefix setup-,build check test lint package interop)
 
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
-	@echo "make check    what runs in one process, in a debug build: for every edit"
-	@echo "make test     every test that needs no special right"
+	@echo "make check    the in-process tests in a debug build; run it after every edit"
+	@echo "make test     every test that runs without root"
 	@echo "make build    the gwnode binary, at .build/release/gwnode"
 	@echo "make lint     formatting and repository rules"
-	@echo "make fuzz     all that reads bytes from outside, under libFuzzer (FUZZ_SECONDS=60 a target)"
-	@echo "make sanitize the tests in this process with the address and the thread sanitizer"
+	@echo "make fuzz     every parser under libFuzzer (FUZZ_SECONDS=60 per target)"
+	@echo "make sanitize the in-process tests under AddressSanitizer and ThreadSanitizer"
 	@echo "make soak     simulated clusters, seed after seed (SEEDS=… SECONDS=600)"
-	@echo "make mutants  classic bugs put into a copy of the core and of spreading; the simulators have to find each"
+	@echo "make mutants  mutation tests: the simulators must find classic bugs in Raft and address spreading"
 	@echo "make interop  nginx, Flask, Express and Tomcat behind a gateway: no spelling may bypass an access rule"
 	@echo "make deps     the Debian packages for everything, benchmarks too; other targets install their own"
-	@echo "make dist     what others install: a Debian package and an archive, in .build/packages"
+	@echo "make dist     the release files: a Debian package and an archive, in .build/packages"
 	@echo "make deb      the Debian package alone"
 	@echo "make image    a container image, with docker, podman or buildah"
 	@echo "make install  binary, systemd unit, manual page and completions below PREFIX (/usr/local)"
@@ -66,9 +66,9 @@ check: setup-check
 build-tests: setup-check write-mutants
 	$(BUILD) $(RELEASE) --build-tests
 
-# The compiler works on the largest module with one processor only; the other one has time for the rest. Tests wait more than
-# they work, so that four parts go side by side. Units take all the processor time that they get, and so are nice to the others.
-# Long parts begin first, and those that measure faults when the units are nearly done.
+# The compiler uses one core for a module, which leaves the other for the remaining builds. Most tests wait more than they
+# compute, so four parts run in parallel; the CPU-bound unit tests run under `nice`. Long parts start first, and the fault
+# injection starts when the unit tests are nearly done.
 test: setup-test
 	$(MAKE) -j 2 build-tests mutants checkers
 	$(MAKE) -j 4 --keep-going --output-sync=line --no-print-directory $(PARTS)
@@ -83,7 +83,7 @@ test-clusters:
 test-networks:
 	$(TEST) --no-parallel --filter NetworkTests
 
-# What moves bytes runs again in the other ways to move them. Routes that only change heads need not.
+# The I/O tests run again with epoll, whole receive buffers and TLS. Tests that only check headers are not repeated.
 HEADS_ONLY = (Access|LocalResponse|Header|Rewrite|Split|Sticky|Example)FlowTests
 test-units:
 	nice Tests/apart $(TEST) --skip "ClusterTests|NetworkTests"
@@ -123,7 +123,7 @@ fuzz: setup-test
 	Tests/Fuzz/run-raft $(FUZZ_SECONDS)
 	Tests/Differential/run
 
-# What the Swift runtime keeps for ever would count as leaked. A simulated cluster has one thread, and so no race.
+# The Swift runtime's permanent allocations would count as leaks. Simulations are single-threaded and cannot race.
 sanitize: setup-check
 	ASAN_OPTIONS=detect_leaks=0 $(SWIFT) test $(LINES_ONLY) --sanitize=address --scratch-path .build-address \
 		--skip "ClusterTests|NetworkTests"
@@ -136,11 +136,13 @@ soak: setup-build
 interop: setup-interop build
 	Tests/apart Tests/Interop/run $(PRODUCT)
 
-# Before what uses it, as two builds in one folder would wait for each other.
+# This is a separate target, because two builds in one folder would wait for each other.
 write-mutants: setup-build
 	$(BUILD) $(RELEASE) --product write-mutants
 
+# The old copy is removed first, because it may hold files that have been renamed since.
 mutants: write-mutants
+	rm -rf .build-mutants/Sources
 	.build/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
 	nice env $(BUILD) $(RELEASE) --package-path .build-mutants --product hunt
 	.build-mutants/.build/release/hunt list | nice xargs -n 1 -P $$(nproc) .build-mutants/.build/release/hunt

@@ -79,7 +79,7 @@ private let durabilityMutants = [
         mutated: "node == id ? (MUTANT ? log.last.index : writes.durable) :"),
     Mutant(
         name: "a finished write vouches for entries that replaced it", source: "asynchronous write ABA",
-        file: "WriteTracker.swift",
+        file: "LogDurabilityTracker.swift",
         original:
             "for position in pending.indices { pending[position].through = min(pending[position].through, "
             + "index.previous) }",

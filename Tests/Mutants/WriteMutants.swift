@@ -36,10 +36,18 @@ enum WriteMutants {
                 "VirtualIPClaimDriver.swift",
                 "VirtualIPProvider.swift",
             ])
+        for mutant in mutants + spreadMutants where !isCopied(mutant.file, to: output) {
+            print("mutant \"\(mutant.name)\": there is no file \(mutant.file); was it renamed?")
+            exit(1)
+        }
         try write(switches, to: output + "/Sources/Raft/Switches.swift")
         try write(table, to: output + "/Sources/Hunt/Table.swift")
         try write(read(project + "/Tests/Mutants/Hunt/Hunt.swift"), to: output + "/Sources/Hunt/Hunt.swift")
         try write(manifest, to: output + "/Package.swift")
+    }
+
+    private static func isCopied(_ file: String, to output: String) -> Bool {
+        ["Raft", "VirtualIP"].contains { access("\(output)/Sources/\($0)/\(file)", F_OK) == 0 }
     }
 
     /// Copies the Swift files of a folder, or only `fileNames`, and inserts their mutants.

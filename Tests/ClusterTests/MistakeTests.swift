@@ -278,7 +278,7 @@ extension TestCluster {
         let gateway = try String(contentsOfFile: "\(directory)/gateway.json5", encoding: .utf8)
         let otherDataNode = node.replacing("data/gw1", with: "data/other")
         try write("{ cluster: \"x\",\n  node: { id: 1 name: \"a\" } }", "syntax.json5")
-        try Data([0xff, 0xfe]).write(to: URL(filePath: "\(directory)/binary.json5"))
+        try Data([0xff, 0xff]).write(to: URL(filePath: "\(directory)/binary.json5"))
         try write(gateway.replacing("virtualAddresses:", with: "virtualAdresses:"), "key.json5")
         try write(
             """

@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 
@@ -10,6 +11,8 @@ package enum BackendConfigurationEdit: Sendable {
 
     package enum EditError: Error, Equatable, Sendable {
         case unknownUpstream(String, known: [String])
+        /// The upstream is an address, which only a route can use in place of a name.
+        case unnamedUpstream(String)
         case unknownBackend(BackendKey, known: [String])
         /// The text cannot be parsed as a gateway file with backend lists.
         case unreadable
@@ -29,24 +32,28 @@ package enum BackendConfigurationEdit: Sendable {
         switch self {
         case .put(let backend, let weight):
             guard let existing = list.elements.first(where: { $0.address == backend.address }) else {
-                return text.bytes.replacing(text.addition(Self.text(of: backend.address, weight), to: list))
+                let address = "\"\(list.impliesTLS ? "https://" : "")\(backend.address)\""
+                return text.bytes.replacing(text.addition(Self.text(of: address, weight), to: list))
             }
             guard let weight, existing.value["weight"]?.integer != weight else { return nil }
+            let address = String(decoding: text.bytes[existing.value.range], as: UTF8.self)
             let replacement =
                 existing.value.string == nil
                 ? existing.value.replacement(settingWeight: weight, after: "address")
-                : TextReplacement(range: existing.value.range, text: Self.text(of: backend.address, weight))
+                : TextReplacement(range: existing.value.range, text: Self.text(of: address, weight))
             return text.bytes.replacing([replacement])
         case .remove(let backend):
             guard let existing = list.elements.first(where: { $0.address == backend.address }) else {
                 throw .unknownBackend(backend, known: list.elements.compactMap { $0.address?.description })
             }
-            return text.bytes.replacing([text.removal(of: existing.value.range)])
+            let removal =
+                list.isArray ? text.removal(of: existing.value.range) : TextReplacement(range: list.range, text: "[]")
+            return text.bytes.replacing([removal] + (list.elements.count == 1 ? list.explicitTLS : []))
         }
     }
 
-    private static func text(of address: SocketAddress, _ weight: Int?) -> String {
-        "{ address: \"\(address)\"\(weight.map { ", weight: \($0)" } ?? "") }"
+    private static func text(of quotedAddress: String, _ weight: Int?) -> String {
+        "{ address: \(quotedAddress)\(weight.map { ", weight: \($0)" } ?? "") }"
     }
 }
 
@@ -55,6 +62,19 @@ private struct BackendListEditor {
     struct List {
         var range: Range<Int>
         var elements: [Element]
+        /// False if a single backend is written without brackets.
+        var isArray: Bool
+        var upstream: JSON5Value
+
+        /// Whether the upstream uses TLS only because its backends are `https` URLs.
+        var impliesTLS: Bool { (upstream["tls"]?.content ?? .null) == .null && upstream.impliesBackendTLS }
+
+        /// The replacements that keep TLS on for future backends when the last URL is removed.
+        var explicitTLS: [TextReplacement] {
+            guard impliesTLS else { return [] }
+            if let null = upstream["tls"] { return [TextReplacement(range: null.range, text: "{}")] }
+            return [TextReplacement(range: range.upperBound..<range.upperBound, text: ", tls: {}")]
+        }
     }
 
     struct Element {
@@ -67,26 +87,32 @@ private struct BackendListEditor {
     init(_ source: String) { bytes = Array(source.utf8) }
 
     func backends(of upstream: String) throws(BackendConfigurationEdit.EditError) -> List {
-        guard let root = try? JSON5Parser.parse(bytes), let upstreams = root["upstreams"]?.elements else {
-            throw .unreadable
-        }
+        guard let root = try? JSON5Parser.parse(bytes) else { throw .unreadable }
+        if upstream.contains(":") { throw .unnamedUpstream(upstream) }
+        let upstreams = root["upstreams"]?.listElements ?? []
         guard let found = upstreams.first(where: { $0["name"]?.string == upstream }) else {
             throw .unknownUpstream(upstream, known: upstreams.compactMap { $0["name"]?.string })
         }
-        guard let list = found["backends"], let elements = list.elements else { throw .unreadable }
-        return List(range: list.range, elements: try elements.map(Self.element))
+        guard let list = found["backends"] else { throw .unreadable }
+        return List(
+            range: list.range, elements: try list.listElements.map(Self.element), isArray: list.elements != nil,
+            upstream: found)
     }
 
     private static func element(_ value: JSON5Value) throws(BackendConfigurationEdit.EditError) -> Element {
         guard let address = value.string ?? value["address"]?.string ?? value["service"]?.string else {
             throw .unreadable
         }
-        return Element(value: value, address: SocketAddress(address))
+        return Element(value: value, address: SocketAddress(address) ?? HTTPURL(address)?.hostPort.numericAddress)
     }
 
     /// Returns the text replacements that append an element to a backend list in the gateway file. The element gets its
     /// own line if the last element has one.
     func addition(_ element: String, to list: List) -> [TextReplacement] {
+        guard list.isArray else {
+            let only = String(decoding: bytes[list.range], as: UTF8.self)
+            return [TextReplacement(range: list.range, text: "[\(only), \(element)]")]
+        }
         let end = list.range.upperBound - 1
         guard let last = list.elements.last else { return [TextReplacement(range: end..<end, text: element)] }
         let hasComma = commaFollows(last.value.range.upperBound, before: end)
@@ -101,7 +127,8 @@ private struct BackendListEditor {
         }
         let indent = String(
             decoding: bytes[(last.value.range.lowerBound - indentation)..<last.value.range.lowerBound], as: UTF8.self)
-        let line = TextReplacement(range: closingLineStart..<closingLineStart, text: "\(indent)\(element),\n")
+        let lineEnd = bytes[closingLineStart - 2] == UInt8(ascii: "\r") ? "\r\n" : "\n"
+        let line = TextReplacement(range: closingLineStart..<closingLineStart, text: "\(indent)\(element),\(lineEnd)")
         let position = last.value.range.upperBound
         return hasComma ? [line] : [TextReplacement(range: position..<position, text: ","), line]
     }

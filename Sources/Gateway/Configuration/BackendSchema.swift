@@ -48,6 +48,7 @@ extension Schema where Value == HostPort {
         let expected =
             "an address and port such as \"192.0.2.10:8080\", \"[2001:db8::10]:8080\" or \"app.internal:8080\""
         let parsed = text(expected) { text throws(SchemaValueError) in
+            if text.contains("://") { return try HTTPURL(backend: text).hostPort }
             guard let parsed = HostPort(parsing: text) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not an address and port", hint: "use \(expected)")
             }
@@ -79,7 +80,8 @@ extension SchemaField where Value == HostPort {
     fileprivate static var address: SchemaField {
         .required(
             "address", .backendAddress.distinct(),
-            "IP address or DNS name of the backend, with its port. Each address of a DNS name becomes a backend.")
+            "IP address or DNS name with a port, or URL. Each address of a DNS name becomes a backend."
+        )
     }
 }
 

@@ -37,7 +37,7 @@ extension Schema where Value == ClientLimits {
             default: HeadLimits.standard.fields,
             "Maximum number of request headers. Requests with more get 431."),
         .optional(
-            "bodyBytes", .size(0...(1 << 50)), default: Int(ClientLimits.standard.bodyBytes),
+            "bodyBytes", .bodyLimit, default: Int(ClientLimits.standard.bodyBytes),
             "Maximum size of a request body. Larger requests get 413. Bodies are streamed, not buffered."),
         .optional(
             "connectionsPerAddress", .integer(1...1_000_000),
@@ -77,9 +77,7 @@ extension Schema where Value == ClientTimeouts {
         timeoutField(
             "write", upTo: .seconds(3600), default: Value.standard.write,
             "Period over which minimumBytesPerSecond is measured for responses."),
-        timeoutField(
-            "tunnel", upTo: .seconds(86_400), default: Value.standard.tunnel,
-            "Idle timeout for WebSockets and other upgraded connections."),
+        tunnelTimeout,
         .optional(
             "minimumBytesPerSecond", .integer(0...1_000_000), default: Int(Value.standard.minimumRate),
             "Minimum transfer rate for request and response bodies. Only time spent waiting for the client counts."),
@@ -88,6 +86,12 @@ extension Schema where Value == ClientTimeouts {
                 requestHead: head, requestBody: body, keepAlive: keepAlive, write: write, tunnel: tunnel,
                 minimumRate: UInt64(rate))
         })
+
+    private static var tunnelTimeout: SchemaField<Nanoseconds> {
+        .optional(
+            "tunnel", .longTimeout(from: .milliseconds(100), releasedMaximum: .seconds(86_400)),
+            default: Value.standard.tunnel, "Idle timeout for WebSockets and other upgraded connections.")
+    }
 
     private static func timeoutField(
         _ key: String, upTo maximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String

@@ -3,6 +3,7 @@ import Model
 import Posix
 
 /// Replaces `${NAME}` in a configuration file with the value of that environment variable before the file is parsed.
+/// `${NAME:-default}` falls back to the default if the variable is unset or empty, as in a shell.
 ///
 /// Inside a string, the value becomes part of the string. Elsewhere it must be a number, `true` or `false`. Comments
 /// are left unchanged. The output contains no references, because a literal `${` is escaped with a backslash that JSON5
@@ -36,7 +37,10 @@ package struct EnvironmentExpander {
         }
         var expander = EnvironmentExpander(ConfigurationSourceText(file: file, bytes: bytes), lookup)
         expander.resolveAll()
-        guard expander.problems.isEmpty else { throw ConfigurationProblems(problems: expander.problems) }
+        guard expander.problems.isEmpty else {
+            throw ConfigurationProblems(
+                problems: ForeignFileFormat.problem(in: expander.source).map { [$0] } ?? expander.problems)
+        }
         return expander.output
     }
 
@@ -88,14 +92,18 @@ package struct EnvironmentExpander {
             output += "\\${".utf8
             offset += 3
         } else if isNext("${") {
-            substituteInString()
+            substituteInString(quote: quote)
         } else {
             copy(1)
         }
     }
 
-    private mutating func substituteInString() {
-        guard let (_, value) = consumeReference() else { return }
+    private mutating func substituteInString(quote: UInt8) {
+        guard let (_, value, isDefault) = consumeReference(quote: quote) else { return }
+        guard !isDefault else {
+            output += value.utf8
+            return
+        }
         for byte in value.utf8 {
             switch byte {
             case UInt8(ascii: "\\"), UInt8(ascii: "\""), UInt8(ascii: "'"), UInt8(ascii: "$"): output += [0x5c, byte]
@@ -109,7 +117,7 @@ package struct EnvironmentExpander {
     /// value is not quoted in the error message, because it may be a secret.
     private mutating func substituteBareValue() {
         let start = offset
-        guard let (name, value) = consumeReference() else { return }
+        guard let (name, value, _) = consumeReference(quote: nil) else { return }
         switch (try? JSON5Parser.parse(Array(value.utf8)))?.content {
         case .number(let number): output += number.literal.utf8
         case .boolean(let boolean): output += "\(boolean)".utf8
@@ -120,23 +128,54 @@ package struct EnvironmentExpander {
         }
     }
 
-    /// Consumes `${NAME}` and returns the environment variable's name and value. Reports a problem and returns nil if
-    /// the syntax is invalid or the variable is not set.
-    private mutating func consumeReference() -> (name: String, value: String)? {
+    /// Consumes `${NAME}` or `${NAME:-default}` and returns the environment variable's name and value. A default is
+    /// source text, so it needs no escaping. Reports a problem and returns nil if the syntax is invalid or there is no
+    /// value.
+    private mutating func consumeReference(quote: UInt8?) -> (name: String, value: String, isDefault: Bool)? {
         let start = offset
         offset += 2
         let name = source.bytes[offset...].prefix { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "_") }
         offset = name.endIndex
-        guard let first = name.first, !(0x30...0x39 ~= first), isNext("}") else {
-            report(at: start, "no variable name after ${", "write ${NAME}, or $${ for a literal ${")
+        let text = String(decoding: name, as: UTF8.self)
+        guard let first = name.first, !(0x30...0x39 ~= first), isNext("}") || isNext(":-") else {
+            report(
+                at: start, name.isEmpty ? "no variable name after ${" : "not a reference to an environment variable",
+                "write ${NAME} or ${NAME:-default}, or $${ for a literal ${")
             return nil
         }
+        if isNext(":-") {
+            offset += 2
+            guard let fallback = consumeDefault(quote: quote) else {
+                report(
+                    at: start, "the default of \(text) is not closed, or contains another ${",
+                    "write ${\(text):-default}")
+                return nil
+            }
+            if let value = lookup(text), !value.isEmpty { return (text, value, false) }
+            return (text, fallback, true)
+        }
         offset += 1
-        let text = String(decoding: name, as: UTF8.self)
-        if let value = lookup(text) { return (text, value) }
+        if let value = lookup(text) { return (text, value, false) }
         report(
             at: start, "the environment variable \(text) is not set",
             "set it, or write $${\(text)} for a literal ${\(text)}")
+        return nil
+    }
+
+    /// Consumes a default and its closing brace. The default may contain pairs of braces, as placeholders have.
+    private mutating func consumeDefault(quote: UInt8?) -> String? {
+        var text: [UInt8] = []
+        var depth = 0
+        while offset < source.bytes.count, source.bytes[offset] != quote, !isNext("\n"), !isNext("\r"), !isNext("${") {
+            let bytes = source.bytes[offset...].prefix(isNext("\\") ? 2 : 1)
+            if isNext("{") { depth += 1 }
+            if isNext("}") { depth -= 1 }
+            // A final dollar sign must not form a reference with the text that follows.
+            if isNext("$") { text.append(UInt8(ascii: "\\")) }
+            offset = bytes.endIndex
+            if depth < 0 { return String(decoding: text, as: UTF8.self) }
+            text += bytes
+        }
         return nil
     }
 

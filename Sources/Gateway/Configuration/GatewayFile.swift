@@ -28,7 +28,8 @@ extension GatewayConfiguration {
                 + "held by one node at a time. If a node fails, the leader takes over its addresses."),
         .required(
             "listeners", .array(of: .listener, count: 1...Limit.listeners),
-            "Ports that serve clients, on the virtual addresses and on each node's own addresses."),
+            "Ports that serve clients, on the virtual addresses and on each node's own addresses."
+        ).required(unless: "acme"),
         .acme, .rateLimits, .authProviders, .policies, .routeDefaults,
         .required(
             "routes", .routes,
@@ -45,7 +46,9 @@ extension GatewayConfiguration {
                 upstreams: upstreams + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
                 tracing: tracing, rateLimits: limits, authProviders: providers)
         }
-    ).preprocessed(RouteInheritance.resolve).preprocessed(DefaultACMEListeners.resolve).rule(
+    ).preprocessed(BackendURLs.resolve).preprocessed(RouteInheritance.resolve).preprocessed(
+        DefaultACMEListeners.resolve
+    ).rule(
         at: "spreadVirtualAddresses", { !$0.spreadsAddresses || $0.virtualAddresses.count > 1 },
         message: "needs at least two virtual addresses", hint: "add addresses, or remove it"
     ).rule(

@@ -52,7 +52,7 @@ extension Schema where Value == RetryPolicy {
 
     private static var tryTimeout: SchemaField<Nanoseconds?> {
         .optional(
-            "tryTimeout", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(3600)),
+            "tryTimeout", Schema<Nanoseconds>.longTimeout(releasedMaximum: .seconds(3600)),
             "Timeout for one attempt, after which the request is retried on another backend if possible. "
                 + "Default: timeouts.response.")
     }

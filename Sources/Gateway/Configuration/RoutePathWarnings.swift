@@ -9,18 +9,18 @@ extension GatewayConfiguration {
     /// literally. `bytes` is the source text of this configuration.
     package func patternLikePathProblems(in bytes: [UInt8], file: String) -> [ConfigurationProblem] {
         guard self.routes.contains(where: { $0.paths.contains { Self.prefix(meantBy: $0) != nil } }),
-            case .object(let members)? = (try? JSON5Parser.parse(bytes))?.content,
-            case .array(let routeNodes)? = members.first(where: { $0.key == "routes" })?.value.content
+            let routeNodes = (try? JSON5Parser.parse(bytes))?["routes"]?.listElements
         else { return [] }
         let source = ConfigurationSourceText(file: file, bytes: bytes)
         return routeNodes.enumerated().flatMap { index, route -> [ConfigurationProblem] in
             guard let value = route["path"] else { return [] }
-            return (value.elements ?? [value]).compactMap { value in
+            return value.listElements.compactMap { value in
                 guard let path = value.string, let prefix = Self.prefix(meantBy: path) else { return nil }
                 return source.problem(
                     at: value.offset, path: "routes[\(index)].path",
                     message: "\(quoted(path)) is not a pattern here and would match almost nothing",
-                    hint: "use \(quoted(prefix)): a path also matches everything below it")
+                    hint: ForeignPathHints.hint(for: path)
+                        ?? "use \(quoted(prefix)): a path also matches everything below it")
             }
         }
     }
@@ -34,8 +34,6 @@ extension GatewayConfiguration {
     }
 
     private static func isPattern(_ segment: Substring) -> Bool {
-        if segment.contains("*") { return true }
-        guard segment.first == ":", let second = segment.dropFirst().first else { return false }
-        return second.isLetter && segment.dropFirst().allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" }
+        segment.first != "{" && segment.contains("*") || ForeignPathHints.parameterName(in: segment) != nil
     }
 }

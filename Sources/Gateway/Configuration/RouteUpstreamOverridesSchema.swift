@@ -3,14 +3,14 @@ import Posix
 
 extension Schema where Value == RouteUpstreamOverrides.Timeouts {
     static let routeTimeouts = object(
-        timeoutField("connect", upTo: .seconds(60)), timeoutField("response", upTo: .seconds(3600)),
-        timeoutField("idle", upTo: .seconds(3600)), timeoutField("total", upTo: .seconds(86_400)),
+        timeoutField("connect", .duration(from: .milliseconds(10), to: .seconds(60))),
+        timeoutField("response", .longTimeout(releasedMaximum: .seconds(3600))),
+        timeoutField("idle", .longTimeout(releasedMaximum: .seconds(3600))),
+        timeoutField("total", .longTimeout(releasedMaximum: .seconds(86_400))),
         make: Value.init)
 
-    private static func timeoutField(_ key: String, upTo maximum: Nanoseconds) -> SchemaField<Nanoseconds?> {
-        .optional(
-            key, Schema<Nanoseconds>.duration(from: .milliseconds(10), to: maximum),
-            "Overrides the upstream's key of the same name. Default: the upstream's value.")
+    private static func timeoutField(_ key: String, _ schema: Schema<Nanoseconds>) -> SchemaField<Nanoseconds?> {
+        .optional(key, schema, "Overrides the upstream's key of the same name. Default: the upstream's value.")
     }
 }
 
@@ -18,7 +18,8 @@ extension Schema where Value == RouteUpstreamOverrides.Retries {
     static let routeRetryPolicy = object(
         .optional("statuses", Schema<ServerErrorStatusSet>.failureStatuses, overrideDocumentation),
         .optional("grpcStatuses", Schema<GRPCStatusSet>.grpcStatuses, overrideDocumentation).since(.second),
-        durationField("tryTimeout", from: .milliseconds(10), to: .seconds(3600)),
+        .optional(
+            "tryTimeout", Schema<Nanoseconds>.longTimeout(releasedMaximum: .seconds(3600)), overrideDocumentation),
         durationField("backoff", from: .zero, to: .seconds(10)),
         durationField("maximumBackoff", from: .zero, to: .seconds(60)),
         durationField("hedgeDelay", from: .zero, to: .seconds(60)),

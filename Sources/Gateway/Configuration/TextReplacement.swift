@@ -25,12 +25,15 @@ extension JSON5Value {
         if case .array(let elements) = content { elements } else { nil }
     }
 
+    /// The elements of a list as written in the source text: an array, a single value, or `null` for none.
+    var listElements: [JSON5Value] { elements ?? (content == .null ? [] : [self]) }
+
     var string: String? {
         if case .string(let text) = content { text } else { nil }
     }
 
     var integer: Int? {
-        if case .number(let number) = content { number.integer } else { nil }
+        if case .number(let number) = content { number.integer } else { string.flatMap(JSON5Number.init)?.integer }
     }
 
     subscript(_ key: String) -> JSON5Value? { member(key)?.value }

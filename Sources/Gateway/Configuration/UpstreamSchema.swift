@@ -61,32 +61,36 @@ extension Schema where Value == Upstream {
 
 extension Schema where Value == UpstreamTimeouts {
     fileprivate static let upstreamTimeouts = object(
+        connect,
         timeoutField(
-            "connect", upTo: .seconds(60), default: Value.standard.connect,
-            "Timeout for connecting, including the TLS handshake."),
-        timeoutField(
-            "response", upTo: .seconds(3600), default: Value.standard.response,
+            "response", default: Value.standard.response,
             "Timeout for the response headers, measured from the end of the request."),
         timeoutField(
-            "idle", upTo: .seconds(3600), default: Value.standard.idle,
+            "idle", default: Value.standard.idle,
             "Maximum time without data while a request or response body is transferred."),
         timeoutField(
-            "keepAlive", upTo: .seconds(3600), default: Value.standard.keepAlive,
+            "keepAlive", default: Value.standard.keepAlive,
             "How long an idle backend connection stays open. Set it below the backend's own idle timeout."),
         total,
         make: { connect, response, idle, keepAlive, total in
             UpstreamTimeouts(connect: connect, response: response, idle: idle, keepAlive: keepAlive, total: total)
         })
 
+    private static var connect: SchemaField<Nanoseconds> {
+        .optional(
+            "connect", .duration(from: .milliseconds(10), to: .seconds(60)), default: Value.standard.connect,
+            "Timeout for connecting, including the TLS handshake.")
+    }
+
     private static var total: SchemaField<Nanoseconds?> {
         .optional(
-            "total", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(86_400)),
+            "total", Schema<Nanoseconds>.longTimeout(releasedMaximum: .seconds(86_400)),
             "Timeout for the whole request, including retries. Default: no limit.")
     }
 
     private static func timeoutField(
-        _ key: String, upTo maximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String
+        _ key: String, default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
-        .optional(key, .duration(from: .milliseconds(10), to: maximum), default: defaultValue, documentation)
+        .optional(key, .longTimeout(releasedMaximum: .seconds(3600)), default: defaultValue, documentation)
     }
 }

@@ -22,7 +22,8 @@ package enum CommandLineFileIO {
     ) throws(CommandError) -> [UInt8] {
         let bytes = try read(path, limit: JSON5Parser.Limit.bytes, allowsPipes: allowsPipes)
         do throws(ConfigurationProblems) {
-            return try EnvironmentExpander.resolve(bytes, file: displayName(of: path), lookup: environment)
+            return try EnvironmentExpander.resolve(
+                WideTextEncoding.convertedToUTF8(bytes), file: displayName(of: path), lookup: environment)
         } catch {
             throw CommandError(.failure, lines: error.problems.map(\.description))
         }

@@ -19,7 +19,8 @@ extension CLIInvocation {
     static func registration(_ parsed: ParsedArguments) throws(UsageError) -> CLIInvocation {
         let (first, last) = (BackendRegistrations.ttlRange.lowerBound, BackendRegistrations.ttlRange.upperBound)
         let text = parsed.value("--ttl") ?? "30"
-        guard let seconds = Int(text), BackendRegistrations.ttlRange.contains(seconds) else {
+        let duration = parseDuration(text).flatMap { Int(exactly: Double($0.count) / 1e9) }
+        guard let seconds = Int(text) ?? duration, BackendRegistrations.ttlRange.contains(seconds) else {
             throw UsageError("--ttl \(printable(text)) is not a number of seconds from \(first) to \(last)")
         }
         let registration = BackendRegistration(

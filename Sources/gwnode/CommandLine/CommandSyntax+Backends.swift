@@ -22,7 +22,9 @@ extension CommandName {
     static let backendRegisterSyntax = CommandSyntax(
         operands: "UPSTREAM NAME ADDRESS", operandCount: 3...3,
         options: accessOptions + [
-            .value("--ttl", "SECONDS", "Time until the registration expires, 5 to 3600 seconds. Default: 30."), weight,
+            .value(
+                "--ttl", "SECONDS",
+                "Time until the registration expires, 5 to 3600 seconds, as in 90 or 2m. Default: 30."), weight,
         ],
         summary: "Registers a backend with a TTL, or renews it.",
         details: """

@@ -39,7 +39,8 @@ package enum ValidateCommand {
     ) -> ValidationResult {
         do throws(ConfigurationProblems) {
             guard NodeOrGatewayFileKind(of: bytes) == .node else {
-                let gateway = try GatewayConfiguration.read(bytes, file: file)
+                let loaded = try GatewayConfiguration.load(bytes, file: file, as: .new)
+                let gateway = loaded.value
                 let findings = gateway.certificateDiagnostics()
                 let problems =
                     gateway.patternLikePathProblems(in: bytes, file: file).map(\.description)
@@ -49,7 +50,8 @@ package enum ValidateCommand {
                     + "\(count(gateway.routes, "route")), \(count(gateway.upstreams, "upstream"))"
                 return ValidationResult(
                     problems: problems,
-                    warnings: findings.warnings + gateway.unreachableRouteWarnings
+                    warnings: loaded.warnings.map(\.descriptionWithinFile) + findings.warnings
+                        + gateway.unreachableRouteWarnings
                         + gateway.strippedRateLimitHeaderWarnings,
                     summary: summary)
             }

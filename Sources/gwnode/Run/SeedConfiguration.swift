@@ -30,7 +30,8 @@ struct SeedConfiguration: Sendable {
             throw .unreadable(error)
         }
         do throws(ConfigurationProblems) {
-            let bytes = try EnvironmentExpander.resolve(bytes, file: path, lookup: environmentVariable)
+            let bytes = try EnvironmentExpander.resolve(
+                WideTextEncoding.convertedToUTF8(bytes), file: path, lookup: environmentVariable)
             let reading = try GatewayConfiguration.load(bytes, file: path, as: .new)
             configuration = reading.value
             source = String(decoding: bytes, as: UTF8.self)

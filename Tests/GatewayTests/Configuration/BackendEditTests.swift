@@ -74,7 +74,24 @@ import Testing
             .put(key("10.0.0.2:80"), weight: nil), "['10.0.0.1:80']",
             "['10.0.0.1:80', { address: \"10.0.0.2:80\" }]"
         ),
-        (.put(key("10.0.0.1:80"), weight: 3), "['10.0.0.1:80']", "[{ address: \"10.0.0.1:80\", weight: 3 }]"),
+        (.put(key("10.0.0.1:80"), weight: 3), "['10.0.0.1:80']", "[{ address: '10.0.0.1:80', weight: 3 }]"),
+        (.put(key("10.0.0.1:80"), weight: 3), "'http://10.0.0.1'", "{ address: 'http://10.0.0.1', weight: 3 }"),
+        (.put(key("10.0.0.2:80"), weight: nil), "'10.0.0.1:80'", "['10.0.0.1:80', { address: \"10.0.0.2:80\" }]"),
+        (
+            .put(key("10.0.0.1:80"), weight: 3), "{ address: '10.0.0.1:80', weight: null }",
+            "{ address: '10.0.0.1:80', weight: 3 }"
+        ),
+        (.remove(key("10.0.0.1:80")), "'10.0.0.1:80'", "[]"),
+        (
+            .put(key("10.0.0.2:443"), weight: nil), "['https://10.0.0.1']",
+            "['https://10.0.0.1', { address: \"https://10.0.0.2:443\" }]"
+        ),
+        (.remove(key("10.0.0.1:443")), "['https://10.0.0.1']", "[], tls: {}"),
+        (.remove(key("10.0.0.1:443")), "'https://10.0.0.1', tls: null", "[], tls: {}"),
+        (
+            .put(key("10.0.0.2:80"), weight: nil), "[\r\n '10.0.0.1:80',\r\n]",
+            "[\r\n '10.0.0.1:80',\r\n { address: \"10.0.0.2:80\" },\r\n]"
+        ),
     ])
     func changesOnlyTheEditedBackend(edit: BackendConfigurationEdit, before: String, after: String) throws {
         let edited = try #require(try edit.applied(to: Self.file(before)))
@@ -89,6 +106,16 @@ import Testing
         #expect(
             try BackendConfigurationEdit.put(Self.key("10.0.0.2:80"), weight: 5).applied(to: Self.file(Self.lines))
                 == nil)
+    }
+
+    @Test func explainsFileWithoutUpstreams() {
+        let text = "{ routes: [{ path: '/', upstream: '10.0.0.1:80' }] }"
+        #expect(throws: BackendConfigurationEdit.EditError.unnamedUpstream("10.0.0.1:80")) {
+            try BackendConfigurationEdit.remove(Self.key("10.0.0.1:80", upstream: "10.0.0.1:80")).applied(to: text)
+        }
+        #expect(throws: BackendConfigurationEdit.EditError.unknownUpstream("app", known: [])) {
+            try BackendConfigurationEdit.remove(Self.key("10.0.0.1:80")).applied(to: text)
+        }
     }
 
     @Test func unknownNameErrorListsKnownNames() {

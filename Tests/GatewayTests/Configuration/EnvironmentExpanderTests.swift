@@ -28,6 +28,8 @@ private func problems(_ text: String) -> [String] {
         ("{ a: \"${HOST}:${PORT}\" }", "{ a: \"10.0.0.7:8080\" }"),
         ("{ a: '${WORD}${EMPTY}-${_x1}' }", "{ a: 'shop-y' }"),
         ("{ port: ${PORT}, b: ${ON} }", "{ port: 8080, b: true }"),
+        ("{ a: ${GONE:-80}, b: ${PORT:-80}, c: '${EMPTY:-x}${GONE:-}' }", "{ a: 80, b: 8080, c: 'x' }"),
+        (#"['${GONE:-http://{host}/\'}', '${WORD:-{a}}', '${GONE:-$}{a}']"#, #"['http://{host}/\'', 'shop', '\${a}']"#),
         // Text that is not a reference is preserved byte for byte.
         ("{ a: \"$5 {x} $\" } // ${GONE}\n/* ${GONE} ' */", "{ a: \"$5 {x} $\" } // ${GONE}\n/* ${GONE} ' */"),
         ("{ a: \"x\\\"${PORT}\", /*/ ${GONE} */ b: '//${PORT}' }", "{ a: \"x\\\"8080\", /*/ ${GONE} */ b: '//8080' }"),
@@ -66,7 +68,7 @@ private func problems(_ text: String) -> [String] {
 
     @Test(arguments: [
         "{ a: ${WORD} }", "{ port: ${SLY} }", "{ a: ${EMPTY} }", "{ a: \"${\" }", "{ a: \"${A-B}\" }",
-        "{ a: \"${1}\" }",
+        "{ a: \"${1}\" }", "{ a: '${A:-x' }", "{ a: ${GONE:-x} }", "{ a: '${A:-${PORT}}' }",
     ])
     func rejectsMalformedReferencesAndUnquotedText(text: String) {
         let found = problems(text)

@@ -26,7 +26,8 @@ private let fragments: [[UInt8]] =
         "{", "}", "[", "]", ",", ":", "\"", "'", "\\", "\\u", "\\ud800", "\\x", "//", "/*", "*/", "\r", "\n", "\r\n",
         "-", "+",
         ".", "0x", "1e", "1e999", "NaN", "Infinity", "null", "\u{feff}", "\u{2028}", "\u{202e}", "\u{0}", "\u{1b}[2J",
-        "e\u{301}", "\u{1f468}\u{200d}\u{1f469}", "99999999999999999999", "\"web\"", "name", "[[[[[[[[",
+        "e\u{301}", "\u{1f468}\u{200d}\u{1f469}", "99999999999999999999", "\"web\"", "name", "#", "http://", "https://",
+        "$schema", "[[[[[[[[",
     ].map { Array($0.utf8) } + [[0xff], [0xc3], [0xed, 0xa0, 0x80], [0xf4, 0x90, 0x80, 0x80]]
 
 private func mutated(_ bytes: [UInt8], with random: inout RandomSource) -> [UInt8] {

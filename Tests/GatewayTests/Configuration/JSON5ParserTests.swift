@@ -74,7 +74,7 @@ private func describe(_ value: JSON5Value) -> String {
         ("[{", "1: the object that begins here is never closed; expected a `}` at its end"),
         ("{a:[1,", "3: the array that begins here is never closed; expected a `]` at its end"),
         ("/* a", "0: the comment that begins here is never closed; expected a */ at its end"),
-        ("[yes]", "1: the word \"yes\" without quotes; put a string in quotes"),
+        ("[web]", "1: the word \"web\" without quotes; put a string in quotes"),
         ("{a: 10s}", "4: `s` inside a number; use a number alone, or a string in quotes such as \"500ms\""),
         ("127.0.0.1", "0: `.` inside a number; use a number alone, or a string in quotes such as \"500ms\""),
         ("010", "0: a number with a leading zero; remove the zero, or use 0x for hexadecimal"),
@@ -82,7 +82,7 @@ private func describe(_ value: JSON5Value) -> String {
         ("1e", "0: an exponent without digits; write it as in 1e3"),
         ("-a", "0: a sign without a number; expected digits after it"),
         ("-", "0: \"-\" is not a number; expected digits"),
-        ("{\u{202e}a: 1}", "1: the character U+202E instead of a key; expected a key or `}`"),
+        ("{\u{202e}a: 1}", "1: the character U+202E instead of a key; delete this invisible character"),
         ("{a\\x: 1}", "3: `x` after a backslash in a key; expected \\u and four hexadecimal digits"),
         ("{\\u0020a: 1}", "1: this character is not allowed in an unquoted key; put the key in quotes"),
     ])

@@ -13,14 +13,18 @@ import Testing
     }
 
     @Test(arguments: [
-        ("/api/*", "/api"), ("/*", "/"), ("/*.php", "/"), ("/users/:id", "/users"), ("/users/:id/orders", "/users"),
-        ("/static/**/img", "/static"),
+        ("/api/*", "/api"), ("/*", "/"), ("/static/**/img", "/static"),
     ])
     func warnsAboutPatternSyntaxOfOtherProxies(_ path: String, _ prefix: String) throws {
         let expected =
             "g:2:50: routes[1].path: \"\(path)\" is not a pattern here and would match almost nothing; "
             + "use \"\(prefix)\": a path also matches everything below it"
         #expect(try warnings(path) == [expected])
+    }
+
+    @Test(arguments: [("/*.php", "regex"), ("/users/:id/orders", "use \"/users/{id}/orders\""), ("/a/*/b", "{name}")])
+    func translatesPatternsThatAreNoPrefix(_ path: String, _ hint: String) throws {
+        #expect(try warnings(path).map { $0.contains(hint) } == [true])
     }
 
     @Test func checksEveryPathInList() throws {

@@ -22,6 +22,12 @@ package enum ConfigurationEdit: Sendable {
     private static func response(to refusal: BackendConfigurationEdit.EditError) -> AdminResponse {
         switch refusal {
         case .unknownUpstream(let name, let known): .unknown(upstream: name, known: known)
+        case .unnamedUpstream(let address):
+            .problem(
+                409, "\(address) is an address, but only an upstream with a name has a list of backends",
+                hint:
+                    "add upstreams: [{ name: \"app\", backends: [\"\(address)\"] }] to the gateway file, and use that "
+                    + "name in its routes")
         case .unknownBackend(let backend, let known): .unknown(backend, known: known)
         case .unreadable: unreadable
         }

@@ -67,7 +67,14 @@ extension Schema where Value == String {
                 return nil
             }
             return text.read(node, &reader)
-        }
+        }.warning(
+            unless: { !endsInOpenClass($0) }, message: "the `[` at the end is never closed",
+            hint: "complete the class, as in [0-9], or write \\\\[ for the character itself")
+    }
+
+    /// Released versions accept a final `[` or `[^` as a class. Only then can a valid expression be followed by a `]`.
+    private static func endsInOpenClass(_ pattern: String) -> Bool {
+        pattern.utf8.suffix(3).contains(UInt8(ascii: "[")) && (try? LinearRegex(pattern + "]")) != nil
     }
 }
 

@@ -1,13 +1,14 @@
 import HTTP
 import Model
 import Posix
+import TLS
 
 /// The schema of a route's action, which exactly one of the keys `upstream`, `split`, `redirect` and `respond`
 /// specifies.
 enum RouteActionSchema {
     static let upstream = SchemaField<String?>.optional(
         "upstream", Schema<String>.upstreamName,
-        "Name of the upstream that serves the requests, or the address or DNS name and port of a single backend."
+        "Name of the upstream that serves the requests, or the address and port or the URL of a single backend."
     ).example("\"10.0.0.11:3000\"")
 
     static let split = SchemaField<[WeightedUpstream]?>.optional(
@@ -31,7 +32,8 @@ enum RouteActionSchema {
             let presentKeys = keys.filter { members[$0] != nil }
             guard let key = presentKeys.last, presentKeys.count == 1 else {
                 reader.report(
-                    at: presentKeys.last.flatMap { members[$0]?.offset } ?? members["path"]?.offset ?? 0,
+                    at: presentKeys.last.flatMap { members[$0]?.offset } ?? (members["path"] ?? members["host"])?.offset
+                        ?? 0,
                     presentKeys.isEmpty
                         ? "the route has no upstream, redirect or response"
                         : "has \(presentKeys.joined(separator: " and "))",
@@ -88,6 +90,10 @@ extension Schema where Value == String {
             guard case .string(let text) = node.content, text.contains(":") else {
                 return nameSchema.read(node, &reader)
             }
+            if let url = try? HTTPURL(backend: text) {
+                reader.noteAlternativeSpelling()
+                return url.upstreamName
+            }
             reader.requireLevel(.second)
             return address.read(node, &reader)?.description
         }
@@ -99,11 +105,14 @@ extension GatewayConfiguration {
     static func upstreams(namedByAddressIn routes: [Route]) -> [Upstream] {
         let names = Set(routes.flatMap { $0.upstreams + ($0.behavior.mirror.map { [$0.upstream] } ?? []) })
         return names.sorted().compactMap { name in
-            guard let hostPort = HostPort(parsing: name) else { return nil }
+            let url = HTTPURL(name)
+            guard let hostPort = url?.hostPort ?? HostPort(parsing: name) else { return nil }
+            let tls = url?.isHTTPS == true ? TLSClientSettings() : nil
             if let address = hostPort.numericAddress {
-                return Upstream(name: name, backends: [Backend(address: address)])
+                return Upstream(name: name, backends: [Backend(address: address)], tls: tls)
             }
-            return Upstream(name: name, backends: [], names: [BackendDNSName(host: hostPort.host, port: hostPort.port)])
+            return Upstream(
+                name: name, backends: [], tls: tls, names: [BackendDNSName(host: hostPort.host, port: hostPort.port)])
         }
     }
 }

@@ -64,10 +64,10 @@ extension Schema where Value == Route {
     }
 
     private static var path: SchemaField<[String]> {
-        .required(
-            "path", .oneOrMore(.routePath, upTo: 100),
+        .optional(
+            "path", .oneOrMore(.routePath, upTo: 100), default: ["/"],
             "Path prefixes to match, in whole segments: \"/api\" matches \"/api/users\" but not \"/apis\"."
-        ).example("[\"/api\", \"/v1\"]")
+        ).optional(since: .third).required(unless: "host").example("[\"/api\", \"/v1\"]")
     }
 
     private static var pathType: SchemaField<Route.PathType> {

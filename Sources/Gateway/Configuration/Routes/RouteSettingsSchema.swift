@@ -213,7 +213,7 @@ extension Schema where Value == [IPNetwork] {
 extension Schema where Value == UInt64? {
     fileprivate static let routeLimits = object(
         .optional(
-            "bodyBytes", Schema<Int>.size(0...(1 << 50)),
+            "bodyBytes", Schema<Int>.bodyLimit,
             "Maximum size of a request body. Larger requests get 413. Default: clients.limits.bodyBytes."
         ).example("\"64MB\""),
         make: { $0.map { UInt64($0) } })

@@ -18,6 +18,9 @@ package struct ConfigurationProblem: Equatable, Sendable, CustomStringConvertibl
     }
 
     package var description: String { "\(file):\(line):\(column): \(path): \(message); \(hint)" }
+
+    /// The description for a list that already names the file.
+    package var descriptionWithinFile: String { "line \(line): \(path): \(message); \(hint)" }
 }
 
 /// All problems in a configuration file, in file order. The list is never empty.

@@ -119,7 +119,7 @@ struct ConfigurationReferenceTables {
     }
 
     private static func describeDefault(of field: SchemaFieldShape) -> String {
-        if field.isRequired { return "required" }
+        if field.isRequired { return "required" + (field.substituteKey.map { " without `\($0)`" } ?? "") }
         guard let text = field.defaultText else { return "" }
         if case .scalar(_, .size) = field.shape, let bytes = Int(text), sizeText(bytes) != text {
             return "`\"\(sizeText(bytes))\"`"

@@ -10,7 +10,11 @@ package enum JSONSchema {
     package static var gateway: String { text(GatewayConfiguration.schema.shape, title: "gwnode gateway file") }
 
     private static func text(_ shape: SchemaShape, title: String) -> String {
-        let schema = describe(shape).with([
+        let reference = SchemaFieldShape(
+            key: SchemaReadingContext.editorSchemaKey, shape: .scalar("", .text), isRequired: false,
+            documentation: "Path or URL of this schema, for editors.")
+        guard case .object(let fields) = shape else { preconditionFailure("a configuration file is an object") }
+        let schema = describe([reference] + fields).with([
             "$schema": "http://json-schema.org/draft-07/schema#", "title": .string(title),
         ])
         let encoder = JSONEncoder()
@@ -21,36 +25,64 @@ package enum JSONSchema {
 
     private static func describe(_ shape: SchemaShape) -> JSONValue {
         switch shape {
-        case .scalar(_, .any), .scalar(_, .size): ["type": ["string", "number", "boolean"]]
-        case .scalar(_, .text), .scalar(_, .name), .scalar(_, .filePath), .scalar(_, .duration): ["type": "string"]
-        case .scalar(_, .boolean): ["type": "boolean"]
-        case .scalar(_, .integer(let range)):
-            ["type": "integer", "minimum": .integer(range.lowerBound), "maximum": .integer(range.upperBound)]
-        case .scalar(_, .keywords(let keywords)): ["enum": .array(keywords.map { .string($0) })]
-        case .array(let element, let count):
-            [
-                "type": "array", "items": describe(element), "minItems": .integer(count.lowerBound),
-                "maxItems": .integer(count.upperBound),
-            ]
+        case .scalar(_, let kind): describe(kind)
+        case .array(let element, let count): describe(arrayOf: element, count: count)
         case .dictionary(let element): ["type": "object", "additionalProperties": describe(element)]
         case .object(let fields): describe(fields)
         case .tagged(let key, let alternatives): ["anyOf": .array(describe(alternatives, by: key))]
+        case .shorthand(let single, .array(let element, let count)) where single == element:
+            describe(arrayOf: element, count: count)
         case .shorthand(let shorthand, let full): ["anyOf": .array([describe(shorthand), describe(full)])]
         }
     }
 
+    private static func describe(_ kind: SchemaScalarKind) -> JSONValue {
+        switch kind {
+        case .any: ["type": ["string", "number", "boolean", "array"]]
+        case .size: ["type": ["string", "integer"]]
+        case .text, .name, .filePath, .duration: ["type": "string"]
+        case .boolean: ["type": ["boolean", "string"], "pattern": "^(true|false)$"]
+        case .integer(let range):
+            [
+                "type": ["integer", "string"], "pattern": "^-?[0-9]+$", "minimum": .integer(range.lowerBound),
+                "maximum": .integer(range.upperBound),
+            ]
+        case .keywords(let keywords):
+            keywords.contains { Double($0) != nil }
+                ? ["anyOf": [["enum": .array(keywords.map { .string($0) })], ["type": "number"]]]
+                : ["enum": .array(keywords.map { .string($0) })]
+        }
+    }
+
+    private static func describe(arrayOf element: SchemaShape, count: ClosedRange<Int>) -> JSONValue {
+        let item = describe(element)
+        let array: JSONValue = [
+            "type": "array", "items": item, "minItems": .integer(count.lowerBound),
+            "maxItems": .integer(count.upperBound),
+        ]
+        return count.contains(1) ? ["anyOf": .array([array, item])] : array
+    }
+
     private static func describe(_ fields: [SchemaFieldShape]) -> JSONValue {
-        [
+        let object: JSONValue = [
             "type": "object", "additionalProperties": false,
             "properties": .object(Dictionary(uniqueKeysWithValues: fields.map { ($0.key, describe($0)) })),
-            "required": .array(fields.filter(\.isRequired).map { .string($0.key) }),
+            "required": .array(fields.filter { $0.isRequired && $0.substituteKey == nil }.map { .string($0.key) }),
         ]
+        let choices: [JSONValue] = fields.compactMap { field in
+            guard let substitute = field.substituteKey else { return nil }
+            return ["anyOf": .array([field.key, substitute].map { ["required": .array([.string($0)])] })]
+        }
+        return choices.isEmpty ? object : object.with(["allOf": .array(choices)])
     }
 
     private static func describe(_ field: SchemaFieldShape) -> JSONValue {
         var members: [String: JSONValue] = ["description": .string(field.documentation)]
         if let value = field.defaultText.flatMap(value) { members["default"] = value }
-        return describe(field.shape).with(members)
+        let schema = describe(field.shape)
+        if field.isRequired && field.substituteKey == nil { return schema.with(members) }
+        let nullable: JSONValue = ["anyOf": .array([schema, ["type": "null"]])]
+        return nullable.with(members)
     }
 
     /// Returns the JSON Schemas of a tagged union, an object in which the value of `key` selects the other keys.

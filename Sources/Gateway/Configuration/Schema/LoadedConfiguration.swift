@@ -12,7 +12,8 @@ package struct LoadedConfiguration<Value: Sendable>: Sendable {
     }
 
     package var value: Value
-    /// The problems that would reject this configuration if it were newly submitted.
+    /// The problems that would reject this configuration if it were newly submitted, and the values that are valid but
+    /// probably unintended.
     package var warnings: [ConfigurationProblem]
     /// The feature level that the configuration requires, or nil if every released gwnode version can read it.
     package var levelRequirement: FeatureLevelRequirement?

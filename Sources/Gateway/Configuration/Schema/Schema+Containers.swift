@@ -9,7 +9,7 @@ extension Schema {
         let shape = SchemaShape.array(of: element.shape, count: allowed)
         return Schema(shape, write: { "[\($0.map(element.write).joined(separator: ", "))]" }) { node, reader in
             guard case .array(let nodes) = node.content else {
-                reader.report(at: node.offset, "found \(node.kind)", "use \(shape.summary)")
+                reader.reject(node, "found \(node.kind)", "use \(shape.summary)")
                 return nil
             }
             reader.enterArray()

@@ -64,7 +64,9 @@ extension Schema where Value == HostPattern {
             if isHostName(lower[...]) { return .exact(lower) }
             if let address = IPAddress(lower) { return .exact(address.isIPv4 ? "\(address)" : "[\(address)]") }
             throw SchemaValueError(message: "\(quoted(text)) is not a host name", hint: "use \(expected)")
-        }
+        }.warning(
+            unless: { $0 != .exact("_") }, message: "unlike in nginx, \"_\" does not catch other hosts",
+            hint: "use \"*\"")
     }
 }
 

@@ -75,19 +75,16 @@ extension SchemaReadingContext {
         of node: JSON5Value, known: [String], required: [SchemaFieldShape]
     ) -> [String: JSON5Value]? {
         guard case .object(let members) = node.content else {
-            report(at: node.offset, "found \(node.kind)", "use an object with \(known.joined(separator: ", "))")
+            reject(node, "found \(node.kind)", "use an object with \(known.joined(separator: ", "))")
             return nil
         }
         let byKey = distinctMembers(members)
         for member in members where !known.contains(member.key) {
             inside(key: member.key) { reader in
-                reader.report(
-                    at: member.keyOffset, "unknown key",
-                    ForeignConfigurationKeyHints.hint(for: member.key, among: known)
-                        ?? SchemaReadingContext.suggestion(for: member.key, among: known, else: "remove it"))
+                reader.report(at: member.keyOffset, "unknown key", UnknownKeyHint.text(for: member.key, among: known))
             }
         }
-        for field in required where byKey[field.key] == nil {
+        for field in required where byKey[field.key] == nil && field.substituteKey.flatMap({ byKey[$0] }) == nil {
             inside(key: field.key) { $0.report(at: node.offset, "missing", "use \(field.shape.summary)") }
         }
         return byKey

@@ -22,13 +22,13 @@ extension Schema {
     ) -> Schema {
         Schema(.scalar(expected, kind), write: write) { node, reader in
             guard case .string(let text) = node.content else {
-                reader.report(at: node.offset, "found \(node.kind)", "use \(expected)")
+                reader.reject(node, "found \(node.kind)", "use \(expected)")
                 return nil
             }
             do throws(SchemaValueError) {
                 return try parse(text)
             } catch {
-                reader.report(at: node.offset, error.message, error.hint)
+                reader.reject(node, error.message, error.hint)
                 return nil
             }
         }
@@ -39,7 +39,8 @@ extension Schema where Value == Bool {
     static var boolean: Schema {
         Schema(.scalar("true or false", .boolean)) { node, reader in
             if case .boolean(let value) = node.content { return value }
-            reader.report(at: node.offset, "found \(node.kind)", "use true or false")
+            let hint = node.string.flatMap(JSON5Parser.booleanHint(for:)) ?? "use true or false"
+            reader.reject(node, "found \(node.kind)", hint)
             return nil
         }
     }
@@ -50,7 +51,7 @@ extension Schema where Value == Int {
         let expected = "a whole number from \(range.lowerBound) to \(range.upperBound)"
         return Schema(.scalar(expected, .integer(range))) { node, reader in
             guard case .number(let number) = node.content else {
-                reader.report(at: node.offset, "found \(node.kind)", "use \(expected)")
+                reader.reject(node, "found \(node.kind)", "use \(expected)")
                 return nil
             }
             guard let value = number.integer, range.contains(value) else {
@@ -61,33 +62,6 @@ extension Schema where Value == Int {
             return value
         }
     }
-}
-
-extension Schema where Value == Int {
-    /// Returns the schema of a size in bytes, written as a number or as a string with a unit.
-    static func size(_ range: ClosedRange<Int>) -> Schema {
-        let number = integer(range)
-        let expected = "\(number.shape.summary), or a size such as \"64MB\""
-        return Schema(.scalar(expected, .size(range))) { node, reader in
-            guard case .string(let text) = node.content else { return number.read(node, &reader) }
-            reader.requireLevel(.second)
-            if let size = parseSize(text), range.contains(size) { return size }
-            reader.report(at: node.offset, "\(quoted(text)) is not a size, or out of range", "use \(expected)")
-            return nil
-        }
-    }
-}
-
-private let sizeUnits = [
-    "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "KB": 1000, "MB": 1_000_000, "GB": 1_000_000_000, "B": 1,
-]
-
-/// Parses digits followed by a size unit. Returns nil for any other text and on overflow.
-private func parseSize(_ text: String) -> Int? {
-    let digits = text.prefix { $0.isASCII && $0.isNumber }
-    guard let unit = sizeUnits[String(text.dropFirst(digits.count))], let count = Int(digits) else { return nil }
-    let (product, overflow) = count.multipliedReportingOverflow(by: unit)
-    return overflow ? nil : product
 }
 
 extension Schema where Value == UInt16 {
@@ -136,31 +110,4 @@ extension Schema where Value == String {
             return text
         }
     }
-}
-
-extension Schema where Value == Nanoseconds {
-    /// Returns the schema of a duration, written as an integer with a unit.
-    static func duration(from minimum: Nanoseconds, to maximum: Nanoseconds) -> Schema {
-        let bounds = "from \(durationText(minimum)) to \(durationText(maximum))"
-        let expected = "a duration \(bounds), such as \"500ms\", \"2s\" or \"1m\""
-        return text(expected, kind: .duration(minimum...maximum), write: { quoted(durationText($0)) }) {
-            text throws(SchemaValueError) in
-            guard let duration = parseDuration(text) else {
-                throw SchemaValueError(message: "\(quoted(text)) is not a duration", hint: "use \(expected)")
-            }
-            guard minimum <= duration && duration <= maximum else {
-                throw SchemaValueError(message: "\(quoted(text)) is out of range", hint: "use a duration \(bounds)")
-            }
-            return duration
-        }
-    }
-}
-
-/// Parses digits followed by a time unit. Returns nil for any other text and on overflow.
-private func parseDuration(_ text: String) -> Nanoseconds? {
-    let digits = text.prefix { $0.isASCII && $0.isNumber }
-    let suffix = text.dropFirst(digits.count)
-    guard let unit = durationUnits.first(where: { $0.name == suffix }), let count = UInt64(digits) else { return nil }
-    let (product, overflow) = count.multipliedReportingOverflow(by: unit.length.count)
-    return overflow ? nil : Nanoseconds(product)
 }

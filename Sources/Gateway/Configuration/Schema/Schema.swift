@@ -39,17 +39,18 @@ package struct Schema<Value: Sendable>: Sendable {
             root = try JSON5Parser.parse(bytes)
         } catch {
             throw ConfigurationProblems(problems: [
-                source.problem(at: error.offset, path: "syntax", message: error.message, hint: error.hint)
+                ForeignFileFormat.problem(in: source)
+                    ?? source.problem(at: error.offset, path: "syntax", message: error.message, hint: error.hint)
             ])
         }
         var reader = SchemaReadingContext(source: source)
-        let value = read(root, &reader)
-        let levelRequirement = reader.levelRequirement
+        let value = read(reader.normalizedFile(root, as: shape), &reader)
+        let (levelRequirement, warnings) = (reader.levelRequirement, reader.warnings)
         let (errors, newerRuleErrors) = reader.finish()
         let problems = origin == .new ? (errors + newerRuleErrors).sorted(by: ConfigurationProblem.isBefore) : errors
         guard let value, problems.isEmpty else { throw ConfigurationProblems(problems: problems) }
         return LoadedConfiguration(
-            value: value, warnings: origin == .new ? [] : newerRuleErrors, levelRequirement: levelRequirement)
+            value: value, warnings: newerRuleErrors + warnings, levelRequirement: levelRequirement)
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
@@ -87,6 +88,16 @@ package struct Schema<Value: Sendable>: Sendable {
         }
     }
 
+    /// Returns a schema that warns about a value that is valid but probably unintended.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func warning(unless isPlausible: @escaping @Sendable (Value) -> Bool, message: String, hint: String) -> Schema {
+        Schema(shape, write: write) { node, reader in
+            let value = self.read(node, &reader)
+            if let value, !isPlausible(value) { reader.warn(at: node.offset, message, hint) }
+            return value
+        }
+    }
+
     /// Returns a schema whose value must be unique among the elements of the innermost enclosing array.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func distinct(by text: @escaping @Sendable (Value) -> String = { "\($0)" }) -> Schema {
@@ -109,14 +120,14 @@ package struct Schema<Value: Sendable>: Sendable {
     }
 }
 
-extension Schema where Value == Int {
-    /// Returns a schema in which numbers above `limit` can only be applied once all nodes support feature level
+extension Schema where Value: Comparable {
+    /// Returns a schema in which values above `limit` can only be applied once all nodes support feature level
     /// `level`.
-    func requiring(_ level: FeatureLevel, above limit: Int) -> Schema {
+    func requiring(_ level: FeatureLevel, above limit: Value) -> Schema {
         Schema(shape, write: write) { node, reader in
-            let number = self.read(node, &reader)
-            if let number, number > limit { reader.requireLevel(level) }
-            return number
+            let value = self.read(node, &reader)
+            if let value, value > limit { reader.requireLevel(level) }
+            return value
         }
     }
 }
@@ -178,6 +189,8 @@ package struct SchemaFieldShape: Hashable, Sendable {
     package var key: String
     package var shape: SchemaShape
     package var isRequired: Bool
+    /// Another key of the object whose presence allows this required key to be omitted.
+    package var substituteKey: String?
     /// The default in JSON5 syntax, or nil if there is no default that can be written in a file.
     package var defaultText: String?
     package var documentation: String

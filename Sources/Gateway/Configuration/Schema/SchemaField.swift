@@ -40,6 +40,15 @@ struct SchemaField<Value: Sendable>: Sendable {
     /// nodes support that level.
     func optional(since level: FeatureLevel) -> SchemaField { modified { $0.optionalSince = level } }
 
+    /// Marks the key as required in objects that lack the key `substitute`.
+    func required(unless substitute: String) -> SchemaField {
+        modified {
+            $0.shape.isRequired = true
+            $0.shape.substituteKey = substitute
+            $0.shape.defaultText = nil
+        }
+    }
+
     /// Marks an optional array whose elements define names that other configuration keys refer to. If the array is
     /// omitted, references to such names are still reported as undefined.
     var definingNames: SchemaField { modified { $0.definesNames = true } }

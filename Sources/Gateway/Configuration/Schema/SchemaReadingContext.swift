@@ -38,6 +38,8 @@ struct SchemaReadingContext {
     private var path: [PathComponent] = []
     private var pendingProblems: [PendingProblem] = []
     private var uncollectedCount = 0
+    /// The warnings by source offset, so that a value that many routes inherit gets only one.
+    private var warningsByOffset: [Int: ConfigurationProblem] = [:]
     private var references: [Reference] = []
     /// The source offset of each value that must be unique, such as an upstream's name. It is indexed by key path, such
     /// as `upstreams[].name`, and then by the value's text.
@@ -102,6 +104,20 @@ struct SchemaReadingContext {
     ) {
         collect(PendingProblem(level: level, offset: offset, path: displayPath(of: path), message: message, hint: hint))
     }
+
+    /// Reports an invalid value. If the value is another gateway's syntax, a hint that translates it replaces `hint`.
+    mutating func reject(_ node: JSON5Value, _ message: String, _ hint: String) {
+        let keys = path.compactMap { if case .key(let key) = $0 { key } else { nil } }
+        report(at: node.offset, message, ForeignValueHints.hint(for: node, at: keys) ?? hint)
+    }
+
+    /// Records a warning about a value that is valid but probably unintended.
+    mutating func warn(at offset: Int, _ message: String, _ hint: String) {
+        guard warningsByOffset[offset] == nil, warningsByOffset.count < Self.maximumProblems else { return }
+        warningsByOffset[offset] = source.problem(at: offset, path: displayPath(of: path), message: message, hint: hint)
+    }
+
+    var warnings: [ConfigurationProblem] { warningsByOffset.values.sorted(by: ConfigurationProblem.isBefore) }
 
     /// Records that the value at the current key path can only be applied once all nodes support feature level `level`.
     mutating func requireLevel(_ level: FeatureLevel) {

@@ -17,7 +17,8 @@ extension JSON5Parser {
         }
         throw JSON5SyntaxError(
             offset: opening, message: "the string that begins here is not closed on its line",
-            hint: "expected a \(Unicode.Scalar(quote)) at its end")
+            hint: String(decoding: text, as: UTF8.self).unicodeScalars.contains(where: Self.isTypographicQuote)
+                ? Self.straightQuotesHint : "expected a \(Unicode.Scalar(quote)) at its end")
     }
 
     /// Parses an escape sequence whose backslash has already been consumed.

@@ -21,7 +21,7 @@ extension JSON5Parser {
     }
 
     func syntaxError(_ message: String, _ hint: String) -> JSON5SyntaxError {
-        JSON5SyntaxError(offset: offset, message: message, hint: hint)
+        JSON5SyntaxError(offset: offset, message: message, hint: peekScalar.flatMap(Self.hint(forUnexpected:)) ?? hint)
     }
 
     /// A description of the next character, for error messages.

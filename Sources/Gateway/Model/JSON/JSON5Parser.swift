@@ -18,6 +18,10 @@ package struct JSON5Parser {
             throw JSON5SyntaxError(
                 offset: 0, message: "the file has \(bytes.count) bytes", hint: "at most \(Limit.bytes) are allowed")
         }
+        if let encoding = WideTextEncoding(of: bytes) {
+            throw JSON5SyntaxError(
+                offset: 0, message: "the file is in \(encoding.name)", hint: "save the file in UTF-8")
+        }
         do throws(UTF8.ValidationError) {
             _ = try UTF8Span(validating: bytes.span)
         } catch {
@@ -66,7 +70,10 @@ package struct JSON5Parser {
             let key = try parseKey()
             try skipWhitespace(inside: "object", openedAt: opening)
             guard consumeIf(":") else {
-                throw syntaxError("\(nextDescription) after the key \(quoted(key))", "expected a colon and a value")
+                let isPartOfKey = peek == UInt8(ascii: "-") || peek == UInt8(ascii: ".")
+                throw syntaxError(
+                    "\(nextDescription) after the key \(quoted(key))",
+                    isPartOfKey ? Self.compoundKeyHint : "expected a colon and a value")
             }
             try skipWhitespace(inside: "object", openedAt: opening)
             members.append(JSON5Member(key: key, keyOffset: keyOffset, value: try parseValue(depth: depth)))
@@ -116,7 +123,8 @@ package struct JSON5Parser {
         case "NaN": return .number(JSON5Number(literal: identifier, value: .nan, integer: nil))
         case _:
             throw JSON5SyntaxError(
-                offset: start, message: "the word \(quoted(identifier)) without quotes", hint: "put a string in quotes")
+                offset: start, message: "the word \(quoted(identifier)) without quotes",
+                hint: Self.booleanHint(for: identifier) ?? "put a string in quotes")
         }
     }
 }

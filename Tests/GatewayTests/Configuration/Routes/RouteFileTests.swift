@@ -85,7 +85,7 @@ import Testing
             "{ path: '/', upstream: 'a', host: 'a.org', everyHost: true }",
             "routes[0].everyHost: the route has its own host"
         ),
-        ("{ path: '/', upstream: 'a', files: '/srv' }", "routes[0].files: unknown key; gwnode serves no files"),
+        ("{ path: '/', upstream: 'a', root: '/srv' }", "routes[0].root: unknown key; set files"),
         ("{ path: '/', upstream: 'a', plugins: true }", "routes[0].plugins: unknown key"),
         ("{ path: '/', upstream: 'a', auth: ['none'] }", "routes[0].auth"),
         ("{ path: '/', upstream: 'a', consumers: ['a'] }", "routes[0].consumers"),
@@ -114,8 +114,8 @@ import Testing
         ),
         ("{ path: '/', respond: { type: 'html' } }", "routes[0].respond.type: \"html\" is not a content type"),
         (
-            "{ path: '/', upstream: 'a', limits: { bodyBytes: '64M' } }",
-            "routes[0].limits.bodyBytes: \"64M\" is not a size"
+            "{ path: '/', upstream: 'a', limits: { bodyBytes: '64X' } }",
+            "routes[0].limits.bodyBytes: \"64X\" is not a size"
         ),
         (
             "{ path: '/', upstream: 'a', errors: { '200': { body: '' } } }",

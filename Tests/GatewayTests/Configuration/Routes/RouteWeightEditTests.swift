@@ -39,4 +39,12 @@ import Testing
             try RouteWeightEdit(route: "/v1", upstream: "b", weight: 1).applied(to: Self.file("", another))
         }
     }
+
+    @Test func editsAlternativeSpellings() throws {
+        let text = "{ routes: { host: 'a.org', split: [{ upstream: 'http://a', weight: '5' }, { upstream: 'b' }] } }"
+        #expect(try RouteWeightEdit(route: "a.org/", upstream: "a:80", weight: 5).applied(to: text) == nil)
+        #expect(
+            try RouteWeightEdit(route: "a.org /", upstream: "http://a", weight: 7).applied(to: text)
+                == text.replacing("'5'", with: "7"))
+    }
 }

@@ -116,10 +116,13 @@ extension ClusterTests {
                 #expect(message?.contains("shop.key") == true)
                 #expect(eventually { cluster.log(of: id).contains(consequence) ? true : nil } == true)
             }
-            let (status, statusOutput) = try cluster.run(["status"])
-            #expect(
-                status == 1 && statusOutput.contains("gw2: listener secure: cannot use the certificate"),
-                "\(statusOutput)")
+            // Any node may respond, and each one receives the restarted node's report at a different time.
+            let exitCode = eventually {
+                (try? cluster.run(["status"])).flatMap { status, output in
+                    output.contains("gw2: listener secure: cannot use the certificate") ? status : nil
+                }
+            }
+            #expect(exitCode == 1, "\(cluster.logs())")
         }
     }
 }
